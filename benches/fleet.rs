@@ -307,6 +307,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
                 memory: 512,
                 state: state.clone(),
                 uuid: None,
+                vcpus: None,
             })
             .collect(),
         replicas: domus.iter().map(|d| replica(d)).collect(),

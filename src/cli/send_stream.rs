@@ -30,6 +30,9 @@ pub struct SendStreamCli {
     /// The id of its domain
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub domid: Option<u32>,
+    /// How many vCPUs it has online
+    #[arg(long, default_value_t = 1)]
+    pub vcpus: u32,
     /// A shared DRBD resource to check before the handover
     #[arg(long, requires = "target")]
     pub shared: Vec<ResourceName>,

@@ -116,6 +116,9 @@ pub struct Domain {
     pub state: DomainState,
     /// The domain's UUID. `None`: it was not asked for.
     pub uuid: Option<String>,
+    /// How many vCPUs are online. `None`: a peer's domain.
+    #[serde(skip)]
+    pub vcpus: Option<u32>,
 }
 
 /// Whether this is the name of a stub domain: `web-dm` runs the device model of the HVM guest

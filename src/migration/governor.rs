@@ -37,13 +37,18 @@ impl<'a> Governor<'a> {
             may_cancel: !cli.never_cancel,
         });
         let has_bwlimit = WireOptions::from(cli.wire).limit().is_some();
-        let domain = cli.domu.as_ref().zip(cli.domid).filter(|_| limit.is_some());
+        let throttle = match (&cli.domu, cli.domid, limit) {
+            (Some(domu), Some(id), Some(limit)) => {
+                Some(Throttle::new(system, domu, id, cli.vcpus, limit.time))
+            }
+            _ => None,
+        };
         Governor {
             system,
             log,
             controller: Controller::new(limit, has_bwlimit),
             domid: cli.domid,
-            throttle: domain.map(|(domu, id)| Throttle::new(system, domu, id)),
+            throttle,
             percent: None,
             guard: cli
                 .target
@@ -121,9 +126,12 @@ impl<'a> Governor<'a> {
             return;
         };
         match throttle.slow_to(percent) {
-            Ok((cap, share)) => {
-                self.controller.cap_is_set(self.system.clock(), Some(share));
-                self.note(&CopyNote::Slowed(cap));
+            Ok(slowdown) => {
+                self.controller.set_least_percent(slowdown.least_percent);
+                self.controller
+                    .cap_is_set(self.system.clock(), Some(slowdown.share));
+                self.percent = self.controller.percent();
+                self.note(&CopyNote::Slowed(slowdown.cap));
             }
             Err(why) => {
                 self.controller.do_without_caps();

@@ -22,6 +22,7 @@ pub(super) struct PauseBound {
     pub max_pause: MaxPause,
     pub never_cancel: bool,
     pub domid: u32,
+    pub vcpus: u32,
 }
 
 impl PauseBound {
@@ -31,6 +32,7 @@ impl PauseBound {
             self.max_pause.argument(),
             format!("--domu={domu}"),
             format!("--domid={}", self.domid),
+            format!("--vcpus={}", self.vcpus),
         ];
         words.extend(self.never_cancel.then(|| "--never-cancel".to_string()));
         words

@@ -87,16 +87,17 @@ pub(crate) fn run<'a>(
     let is_xl = here.toolstack == Toolstack::Xl;
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = context.wire.or(settings.wire);
-    let domid = here.running().map(|copy| copy.domain.id);
+    let domain = here.running().map(|copy| &copy.domain);
     // At a `reverse`, the options are those of the host that has asked.
     let ours = pause::limit_in_entry(context, here);
     let of_entry = options.max_pause.or(ours).or(order.max_pause_there);
     let max_pause = how.max_pause.or(of_entry).or(settings.max_pause);
     let max_pause = max_pause.filter(|limit| limit.limit().is_some());
-    let bound = max_pause.zip(domid).map(|(max_pause, domid)| PauseBound {
+    let bound = max_pause.zip(domain).map(|(max_pause, domain)| PauseBound {
         max_pause,
         never_cancel: how.never_cancel,
-        domid,
+        domid: domain.id,
+        vcpus: domain.vcpus.unwrap_or(1),
     });
     let transport = if session.peer.is_some() && is_xl && !options.own_transport {
         let transport = XlTransport {
@@ -124,7 +125,10 @@ pub(crate) fn run<'a>(
     call.quiet_after = Some(early_demotion::quiet_while_freeing(here, STALLED));
     call.keeps_lock = Some(domu_lock::lock_name(domu));
     call.log = Some(format!("/run/xen-migrate/{domu}.log"));
-    let watch_for_suspend = domid.filter(|_| is_xl).map(xen::argv::watch_for_suspend);
+    let watch_for_suspend = domain
+        .map(|domain| domain.id)
+        .filter(|_| is_xl)
+        .map(xen::argv::watch_for_suspend);
     call.beside = watch_for_suspend.map(Box::new);
     call.spared_after_beside = SUSPENDING;
 

@@ -192,6 +192,7 @@ mod tests {
             memory: 512,
             state,
             uuid: None,
+            vcpus: None,
         };
         for (files, unwatched) in cases {
             let system = files

@@ -43,6 +43,7 @@ pub(crate) fn copy(called: CopyName, letters: &str) -> DomainSnapshot {
         memory: 512,
         state: state(letters),
         uuid: Some("u".into()),
+        vcpus: None,
     };
     let blocks = Some(vec![BlockDevice {
         vdev: "51712".into(),

@@ -1,6 +1,7 @@
 //! The cap of Xen's scheduler: how much of one processor a domain may use, in percent. 0 is no cap.
 
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The schedulers that have caps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -8,6 +9,41 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum Scheduler {
     Credit2,
     Credit,
+}
+
+/// credit parks a vCPU until it has repaid up to 30 ms, which takes 3 s at 1 % of a CPU
+/// (`csched_acct`). Real Xen took up to a tenth longer.
+const CREDIT_STALL_AT_ONE_PERCENT: f64 = 3.5;
+
+/// With this cap for each vCPU, credit2 has its least quota of 500 µs for every one in each period.
+const CREDIT2_FAIR_PERCENT: f64 = 5.0;
+
+/// Below this cap for each vCPU, credit2 starved some of them for many seconds on real Xen.
+const CREDIT2_LEAST_PERCENT: f64 = 2.0;
+
+impl Scheduler {
+    /// The lowest cap at which no vCPU stands still for longer than `limit`, even if all are busy.
+    /// The measurements are in `tests/real/README.md`.
+    pub(crate) fn lowest_cap(self, vcpus: u32, limit: Duration) -> u32 {
+        let under_credit = CREDIT_STALL_AT_ONE_PERCENT / limit.as_secs_f64();
+        let per_vcpu = match self {
+            Scheduler::Credit => under_credit,
+            // An only vCPU gets every turn, so it waits for 50 ms at most.
+            Scheduler::Credit2 if vcpus <= 1 => 1.0,
+            Scheduler::Credit2 => under_credit.clamp(CREDIT2_LEAST_PERCENT, CREDIT2_FAIR_PERCENT),
+        };
+        (per_vcpu * f64::from(vcpus.max(1))).ceil() as u32
+    }
+}
+
+/// A cap that slows a guest.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Slowdown {
+    pub cap: u32,
+    /// The share of its speed that the guest keeps.
+    pub share: f64,
+    /// The percent of its speed that it keeps at the lowest cap that it may get.
+    pub least_percent: u32,
 }
 
 /// What a migration has done to the cap of a domU, or is about to do.
@@ -37,16 +73,19 @@ impl CapRecord {
         self.ours.push(cap);
     }
 
-    /// The cap that leaves the guest so many percent of its speed, and the share that this is.
-    pub(crate) fn cap_for(&self, percent: u32) -> (u32, f64) {
+    /// The cap that leaves the guest this percent of its speed, but not below `lowest_cap`, and
+    /// never above its own.
+    pub(crate) fn slowdown(&self, percent: u32, lowest_cap: u32) -> Slowdown {
+        let own = if self.own == 0 { u32::MAX } else { self.own };
         // A cap of several processors may not hold back the one that writes.
-        let full = if self.own == 0 {
-            100
-        } else {
-            self.own.min(100)
-        };
-        let cap = (full * percent / 100).max(1);
-        (cap, f64::from(cap) / f64::from(full))
+        let full = own.min(100);
+        let lowest_cap = lowest_cap.clamp(1, own);
+        let cap = (full * percent / 100).max(lowest_cap);
+        Slowdown {
+            cap,
+            share: f64::from(cap.min(full)) / f64::from(full),
+            least_percent: lowest_cap.min(full) * 100 / full,
+        }
     }
 }
 
@@ -54,17 +93,52 @@ impl CapRecord {
 mod tests {
     use super::*;
 
+    fn with_own_cap(own: u32) -> CapRecord {
+        CapRecord {
+            scheduler: Scheduler::Credit2,
+            own,
+            ours: vec![],
+            id: 1,
+            is_lifted: false,
+        }
+    }
+
     #[test]
     fn a_cap_is_never_above_the_guests_own_and_never_none() {
         for (own, percent, cap) in [(0, 38, 38), (40, 50, 20), (40, 1, 1), (400, 100, 100)] {
-            let record = CapRecord {
-                scheduler: Scheduler::Credit2,
-                own,
-                ours: vec![],
-                id: 1,
-                is_lifted: false,
-            };
-            assert_eq!(record.cap_for(percent).0, cap);
+            assert_eq!(with_own_cap(own).slowdown(percent, 1).cap, cap);
+        }
+        assert_eq!(with_own_cap(10).slowdown(2, 14).cap, 10);
+    }
+
+    #[test]
+    fn a_guest_with_many_vcpus_may_keep_more_than_one_cpu() {
+        let slowdown = with_own_cap(0).slowdown(2, 112);
+        assert_eq!((slowdown.cap, slowdown.share), (112, 1.0));
+        assert_eq!(slowdown.least_percent, 100);
+    }
+
+    #[test]
+    fn no_cap_is_allowed_that_has_stalled_real_xen_for_longer() {
+        use Scheduler::{Credit, Credit2};
+        // The scheduler, the vCPUs, the cap, and the longest stall in milliseconds.
+        let measured = [
+            (Credit, 2, 6, 1060),
+            (Credit, 2, 2, 2810),
+            (Credit, 4, 40, 290),
+            (Credit, 4, 12, 990),
+            (Credit, 4, 2, 4230),
+            (Credit, 8, 40, 660),
+            (Credit2, 2, 6, 150),
+            (Credit2, 2, 2, 610),
+            (Credit2, 4, 12, 240),
+            (Credit2, 4, 6, 1240),
+            (Credit2, 4, 2, 12_000),
+            (Credit2, 8, 6, 6020),
+        ];
+        for (scheduler, vcpus, cap, stall) in measured {
+            let lowest = scheduler.lowest_cap(vcpus, Duration::from_millis(stall));
+            assert!(lowest > cap, "{scheduler:?}, {vcpus} vCPUs: {lowest}");
         }
     }
 }

@@ -66,6 +66,8 @@ pub(crate) struct Controller {
     phase: CopyPhase,
     /// The percent of its speed that the guest should have now.
     percent: Option<u32>,
+    /// The least that it may be given.
+    least_percent: u32,
     /// The guest is known to miss the limit by itself.
     needs_cap: bool,
     has_caps: bool,
@@ -91,6 +93,7 @@ impl Controller {
             rounds: Rounds::new(has_bwlimit),
             phase: CopyPhase::Live,
             percent: None,
+            least_percent: 1,
             needs_cap: false,
             has_caps: true,
             cap_takes: Duration::ZERO,
@@ -137,7 +140,8 @@ impl Controller {
 
     /// `None`: full speed. The caller lifts a cap that is left when the stream has ended.
     pub(crate) fn percent(&self) -> Option<u32> {
-        self.percent.filter(|_| self.has_caps)
+        let percent = self.percent.filter(|_| self.has_caps)?;
+        Some(percent.max(self.least_percent))
     }
 
     /// From now on the guest has this share of its speed.
@@ -149,6 +153,11 @@ impl Controller {
         self.moved = now;
         self.rounds.pass_until(now);
         self.rounds.share = share;
+    }
+
+    /// Sets how far the guest can be slowed. That is known once its scheduler is.
+    pub(crate) fn set_least_percent(&mut self, percent: u32) {
+        self.least_percent = percent;
     }
 
     pub(crate) fn do_without_caps(&mut self) {
@@ -364,7 +373,7 @@ impl Controller {
     }
 
     fn outlook<'a>(&self, rounds: &'a [MeasuredRound]) -> Option<Outlook<'a>> {
-        Outlook::of(rounds, self.rounds.speed()?)
+        Outlook::of(rounds, self.rounds.speed()?, self.least_percent)
     }
 
     fn is_too_long(&self, last_copy: Duration) -> bool {

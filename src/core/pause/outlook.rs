@@ -35,8 +35,8 @@ const SAME: f64 = 1.25;
 /// The part of the limit that the worst guest may need.
 const RESCUED: f64 = 0.95;
 
-/// The lowest cap is 1 %.
-const LEAST_SHARE: f64 = 0.01;
+/// From this percent of its speed on, a cap is mild.
+const MILD_PERCENT: u32 = 4;
 
 /// How long a guest works on at full speed after the last live round.
 const TIME_TO_SUSPEND: f64 = 0.03;
@@ -53,6 +53,8 @@ pub(super) struct Outlook<'a> {
     current: &'a MeasuredRound,
     /// Of the link, in bytes a second.
     speed: f64,
+    /// The percent of its speed that the guest keeps at the lowest cap.
+    least_percent: u32,
 }
 
 /// A round, and the work in which the guest has changed that much.
@@ -116,7 +118,11 @@ impl Curve {
 }
 
 impl<'a> Outlook<'a> {
-    pub(super) fn of(rounds: &'a [MeasuredRound], speed: f64) -> Option<Outlook<'a>> {
+    pub(super) fn of(
+        rounds: &'a [MeasuredRound],
+        speed: f64,
+        least_percent: u32,
+    ) -> Option<Outlook<'a>> {
         let [.., before, last, current] = rounds else {
             return None;
         };
@@ -126,6 +132,7 @@ impl<'a> Outlook<'a> {
             last,
             current,
             speed,
+            least_percent,
         })
     }
 
@@ -154,7 +161,8 @@ impl<'a> Outlook<'a> {
             at_the_end.changes_in(planned + afterwards) <= aim
                 && worst.changes_in(rescued + TIME_TO_SUSPEND) <= RESCUED * limit
         };
-        (1..=100).rev().find(will_do).unwrap_or(1)
+        let highest = (self.least_percent..=100).rev().find(will_do);
+        highest.unwrap_or(self.least_percent)
     }
 
     /// The guest has probably changed its whole working set in this round already, so a lower cap is
@@ -237,13 +245,19 @@ impl<'a> Outlook<'a> {
         guest
     }
 
-    /// Half the rate at which two rounds at the lowest cap just keep the limit. To be ready for a
-    /// faster guest, every guest would need the lowest cap.
+    /// The fastest guest to plan for. Two rounds at the lowest cap just keep the limit at some
+    /// rate, but to be ready for that every guest needs the lowest cap. That is only worth it where
+    /// the lowest cap is mild; otherwise the plan is for half that rate.
     fn fastest_to_save(&self, limit: f64) -> f64 {
         // The positive solution of square * rate^2 + TIME_TO_SUSPEND * rate = limit.
-        let square = self.working_set() * LEAST_SHARE * LEAST_SHARE;
+        let square = self.working_set() * self.least_share() * self.least_share();
         let root = (TIME_TO_SUSPEND * TIME_TO_SUSPEND + 4.0 * square * limit).sqrt();
-        limit / (TIME_TO_SUSPEND + root)
+        let fastest = 2.0 * limit / (TIME_TO_SUSPEND + root);
+        if self.least_percent >= MILD_PERCENT {
+            fastest
+        } else {
+            fastest / 2.0
+        }
     }
 
     /// What the guest changes in a round without a cap.
@@ -298,8 +312,9 @@ impl<'a> Outlook<'a> {
     fn last_work_if_mistaken(&self, likely: Guest, worst: Guest, share: f64) -> f64 {
         let rest = self.rest_of_round(worst);
         let unnoticed = self.rest_of_round(likely).min(rest);
-        let work = self.current.work() + share * unnoticed + LEAST_SHARE * (rest - unnoticed);
-        self.work_after(work, worst, LEAST_SHARE)
+        let work =
+            self.current.work() + share * unnoticed + self.least_share() * (rest - unnoticed);
+        self.work_after(work, worst, self.least_share())
     }
 
     /// The work in the last live round, from that in this one.
@@ -316,6 +331,10 @@ impl<'a> Outlook<'a> {
             length = length.max(guest.changes_in(self.last.work()));
         }
         (length - self.current.elapsed).max(0.0)
+    }
+
+    fn least_share(&self) -> f64 {
+        f64::from(self.least_percent) / 100.0
     }
 
     fn time(&self, bytes: u64) -> f64 {

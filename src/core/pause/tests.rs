@@ -30,6 +30,8 @@ struct Case {
     /// How long it works on at full speed after the last live round.
     time_to_suspend: f64,
     has_caps: bool,
+    /// The floor of its cap, which the controller learns with the first one.
+    least_percent: u32,
     limit: Option<f64>,
     may_cancel: bool,
 }
@@ -45,6 +47,7 @@ const DATABASE: Case = Case {
     command: 0.02,
     time_to_suspend: 0.03,
     has_caps: true,
+    least_percent: 1,
     limit: Some(1.0),
     may_cancel: true,
 };
@@ -194,6 +197,7 @@ impl Model {
             if !self.outcome.was_suspended {
                 self.pass(self.case.command);
             }
+            self.controller.set_least_percent(self.case.least_percent);
             self.cap = self.controller.percent();
             self.outcome.caps.extend(self.cap);
             self.controller.cap_is_set(self.now(), self.share());
@@ -523,5 +527,22 @@ fn a_limit_that_cannot_hold_for_an_unknown_stream_is_reported() {
         let mut controller = Controller::new(limit, false);
         controller.on_event(Duration::ZERO, CopyEvent::UnknownFormat);
         assert_eq!(controller.take_notes(), notes);
+    }
+}
+
+#[test]
+fn a_floor_for_the_cap_cancels_only_guests_that_need_about_that_much() {
+    for least_percent in [4, 7, 14, 28] {
+        for case in grid(1.3, &[1.2, 1.5, 2.0, 3.0, 5.0, 8.0]) {
+            let case = Case {
+                least_percent,
+                ..case
+            };
+            let ours = migrate(case);
+            assert!(ours.caps.iter().all(|cap| *cap >= least_percent));
+            if best_cap(case, 2) >= 1.3 * f64::from(least_percent) {
+                assert!(!ours.is_cancelled, "{case:?} {ours:?}");
+            }
+        }
     }
 }

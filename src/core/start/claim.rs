@@ -551,6 +551,7 @@ mod tests {
             memory: 128,
             state,
             uuid: None,
+            vcpus: None,
         };
         let disk = |state| BlockDevice {
             vdev: "51712".into(),

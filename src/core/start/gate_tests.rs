@@ -46,6 +46,7 @@ fn domain(called: &str) -> Domain {
         memory: 512,
         state,
         uuid: None,
+        vcpus: None,
     }
 }
 

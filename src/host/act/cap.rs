@@ -2,19 +2,23 @@
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
-use crate::core::pause::cap::CapRecord;
+use crate::core::pause::cap::{CapRecord, Slowdown};
 use crate::core::xen::Toolstack;
 use crate::host::store::caps;
 use crate::msg;
 use crate::system::System;
 use crate::xen::{self, scheduler};
 use std::io;
+use std::time::Duration;
 
 /// The cap of a domain while it migrates.
 pub(crate) struct Throttle<'a> {
     system: &'a dyn System,
     domu: DomuName,
     id: u32,
+    vcpus: u32,
+    /// How long a cap may stall one of them.
+    longest_stall: Duration,
     /// What was done to the cap. `None`: the domain has its own cap.
     record: Option<CapRecord>,
     /// The cap that was set last. `None`: that command has failed.
@@ -22,18 +26,26 @@ pub(crate) struct Throttle<'a> {
 }
 
 impl<'a> Throttle<'a> {
-    pub(crate) fn new(system: &'a dyn System, domu: &DomuName, id: u32) -> Throttle<'a> {
+    pub(crate) fn new(
+        system: &'a dyn System,
+        domu: &DomuName,
+        id: u32,
+        vcpus: u32,
+        longest_stall: Duration,
+    ) -> Throttle<'a> {
         Throttle {
             system,
             domu: domu.clone(),
             id,
+            vcpus,
+            longest_stall,
             record: None,
             last_set: None,
         }
     }
 
-    /// Leaves the guest so many percent of its speed. Returns [`CapRecord::cap_for`].
-    pub(crate) fn slow_to(&mut self, percent: u32) -> Result<(u32, f64), Message> {
+    /// Leaves the guest this percent of its speed, or more if that would stall it for too long.
+    pub(crate) fn slow_to(&mut self, percent: u32) -> Result<Slowdown, Message> {
         self.adopt_operators_cap()?;
         let mut record = match self.record.clone() {
             Some(record) => record,
@@ -50,14 +62,16 @@ impl<'a> Throttle<'a> {
                 }
             }
         };
-        let (cap, share) = record.cap_for(percent);
+        let lowest_cap = record.scheduler.lowest_cap(self.vcpus, self.longest_stall);
+        let slowdown = record.slowdown(percent, lowest_cap);
+        let cap = slowdown.cap;
         record.announce(cap);
         caps::write(self.system, &self.domu, &record).map_err(|why| of_file(&self.domu, &why))?;
         let scheduler = self.record.insert(record).scheduler;
         self.last_set = None;
         scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(plain)?;
         self.last_set = Some(cap);
-        Ok((cap, share))
+        Ok(slowdown)
     }
 
     /// Gives the domain its own cap back. The record stays for [`lift_if_left`]: a guest that

@@ -62,13 +62,14 @@ fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
         time = last()?;
     }
     let state = state(ts, last().filter(|_| is_seconds(time))?)?;
-    last()?.parse::<u32>().ok()?;
+    let vcpus = last()?.parse().ok()?;
     Some(Domain {
         memory: last()?.parse().ok()?,
         id: last()?.parse().ok()?,
         name: rest.trim_end().to_string(),
         state,
         uuid: None,
+        vcpus: Some(vcpus),
     })
 }
 

@@ -680,6 +680,7 @@ impl super::state::Dom0 {
             memory: 512,
             state,
             uuid: None,
+            vcpus: None,
         })
     }
 
