@@ -35,6 +35,9 @@ power_on() { # [--fresh]
 # The Dom0s were made for as many as this story needs.
 has_wanted_hosts() { [ "$(cat "$RUN/hosts" 2>/dev/null)" = "$REAL_HOSTS" ]; }
 
+# The next story gets new Dom0s, because this one changes what `rest` cannot take back.
+spends_the_pair() { rm -f "$RUN/hosts"; }
+
 # Boots what is off and puts everything on it. Ends with 77 where the program does not run there.
 start_pair() { # [--fresh]
 	local host fresh=$1
@@ -152,6 +155,7 @@ rest() {
 			pkill -9 -f "^([^ ]*/)?(xen-migrate|xen-drbd-auto|xen-drbd|migrate2)( |\$)"; pkill -9 -f "^/usr/lib/xen-[0-9.]*/bin/xl .*migrate "
 			'"$NO_CLUSTER"'
 			ip link set eth1 up; tc qdisc del dev xenbr0 root
+			'"$NO_GUEST_NETWORK"'
 			rm -rf /run/xen-drbd-auto /etc/xen/drbd-auto/* /run/pump /run/pump.cut /root/tool.* /etc/xen/migrate-status.txt /var/lib/xen-migrate /etc/xen/migrate-tab.txt /etc/xen/*.cfg
 			for _ in $(seq 10); do
 				left=$(xl list | awk "NR>2{print \$2}")

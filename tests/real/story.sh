@@ -423,8 +423,8 @@ record_is() { # a|b "state host" | none
 
 # Nothing of the tool or of a transfer goes on any more.
 nobody_at_work() {
-	local host hosts='a b'
-	if has_three; then hosts=$(living); fi
+	local host hosts
+	hosts=$(living)
 	together "$hosts" 0 "for _ in \$(seq $REAL_PATIENCE); do
 			pgrep -f '^([^ ]*/)?(xen-migrate|migrate2|libxl-save-helper)( |\$)|^/usr/lib/xen-[0-9.]*/bin/xl .*migrate ' >/dev/null || exit 0
 			sleep 1
@@ -569,6 +569,7 @@ figures_of() { # file
 			if (n["change"]) line = line (line ? " · " : "beats ") spread("change")
 			if (n["both"]) line = line (line ? " · " : "both ") spread("both")
 			if (n["add-ours"]) line = line " · block-drbd add: ours " spread("add-ours") ", old " spread("add-old")
+			if (n["stall-ours"]) line = line " · client stalls: ours " spread("stall-ours") ", xl " spread("stall-xl")
 			if (n["event"]) line = n["event"] " events: " spread("event")
 			if (n["qemu-lost"]) line = "plain xl migrate lost writes: " v["qemu-lost", 1]
 			print line

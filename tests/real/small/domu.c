@@ -2,7 +2,8 @@
  *
  * It counts: block N and block 0 of its disk get "beat N LIFE", and when both writes are confirmed it says "NAME beat N LIFE" on
  * Xen's own console, which outlasts the power of the Dom0. LIFE is a number that it draws at each start. It never flushes.
- * It speaks xenstore and blkif itself, and obeys suspend, poweroff and reboot. */
+ * It speaks xenstore and blkif itself, and obeys suspend, poweroff and reboot.
+ * With more than one vCPU it never sleeps: all of them keep rewriting 4 MiB. */
 #include <stdint.h>
 
 /* The note is XEN_ELFNOTE_PHYS32_ENTRY. */
@@ -23,13 +24,14 @@ __asm__(".section .note.Xen, \"a\", @note\n"
 enum { SELF = 0x7ff0, XVDA = 51712, CONNECTED = '4' };
 enum { GRANTS_FRAME = 0x2000, RING_FRAME = 0x200, DATA_FRAME = 0x201, RING_GRANT = 8, DATA_GRANT = 9 };
 enum { MEMORY_OP = 12, ADD_TO_PHYSMAP = 7, GRANT_TABLE = 1 };
-enum { VCPU_OP = 24, GET_RUNSTATE = 4 };
+enum { VCPU_OP = 24, INITIALISE = 0, UP = 1, GET_RUNSTATE = 4 };
 enum { SCHED_OP = 29, YIELD = 0, SHUTDOWN = 2, POLL = 3 };
 enum { EVENT_OP = 32, SEND = 4, ALLOC_UNBOUND = 6 };
 enum { HVM_OP = 34, GET_PARAM = 1, STORE_FRAME = 1, STORE_PORT = 2 };
 enum { POWEROFF, REBOOT, SUSPEND };
 enum { XS_READ = 2, XS_WATCH = 4, XS_WRITE = 11, XS_EVENT = 15, XS_ERROR = 16 };
 enum { READ, WRITE };
+enum { BUSY_BEGIN = 3 << 20, BUSY_END = 7 << 20, MOST_VCPUS = 8 };
 
 static volatile struct {
     char out[1024], in[1024];
@@ -39,11 +41,12 @@ static volatile struct {
     uint32_t asked, wake_them, answered, wake_us, pad[12], slot[32][28];
 } *const ring = (void *)(RING_FRAME << 12);
 static char *const data = (void *)(DATA_FRAME << 12);
-static uint32_t store_port, disk_port, has_event, life;
+static uint32_t store_port, disk_port, has_event, life, is_busy;
 static char answer[256], name[64];
 
-static void hypercall(int number, int command, void *a, void *b) {
+static int hypercall(int number, int command, void *a, void *b) {
     __asm__ volatile("vmmcall" : "+a"(number), "+b"(command), "+c"(a), "+d"(b)::"memory");
+    return number;
 }
 
 static void notify(uint32_t port) {
@@ -56,8 +59,43 @@ static uint32_t parameter(uint32_t index) {
     return request[2];
 }
 
-/* Its only clock is the time at which Xen last scheduled it. */
+/* Fills a page with bytes that cannot be compressed. */
+static void rewrite_a_page(void) {
+    static uint32_t pages;
+    uint32_t n = pages++;
+    volatile uint32_t *page = (void *)(BUSY_BEGIN + (n << 12) % (BUSY_END - BUSY_BEGIN));
+    for (int i = 0; i < 1024; i++) page[i] = n = n * 1664525 + 1013904223;
+}
+
+static void keep_rewriting(void) {
+    for (;;) rewrite_a_page();
+}
+
+static void start_other_vcpus(void) {
+    static char stacks[MOST_VCPUS][1024];
+    for (uint32_t vcpu = 1; vcpu < MOST_VCPUS; vcpu++) {
+        /* vcpu_hvm_context, for flat 32-bit segments. */
+        struct {
+            uint32_t mode, pad, before_esp[4], esp, after_esp[3], eip, eflags, cr0, cr3, cr4, pad1, efer[2];
+            uint32_t bases[5], limits[5];
+            uint16_t rights[8];
+        } context = {
+            .esp = (uint32_t)&stacks[vcpu][1008], .eip = (uint32_t)keep_rewriting, .eflags = 2, .cr0 = 0x11,
+            .limits = { ~0u, ~0u, ~0u, ~0u, 0x67 }, .rights = { 0xc9b, 0xc93, 0xc93, 0xc93, 0x8b },
+        };
+        if (hypercall(VCPU_OP, INITIALISE, (void *)vcpu, &context) != 0) return;
+        hypercall(VCPU_OP, UP, (void *)vcpu, 0);
+        is_busy = 1;
+    }
+}
+
+/* Its only clock is the time at which Xen last scheduled it. A busy one counts two million cycles as a millisecond. */
 static void nap(uint32_t ms) {
+    if (is_busy) {
+        uint64_t began = __builtin_ia32_rdtsc();
+        while (__builtin_ia32_rdtsc() - began < ms * 2000000ull) rewrite_a_page();
+        return;
+    }
     static struct { int state; uint64_t since, times[4]; } vcpu;
     hypercall(VCPU_OP, GET_RUNSTATE, 0, &vcpu);
     struct { void *ports; uint32_t count; uint64_t until; } poll = { &disk_port, 0, vcpu.since + ms * 1000000ull };
@@ -217,6 +255,7 @@ void run(void) {
     }
     for (char *c = data + length("beat "); *c >= '0' && *c <= '9'; c++) last = last * 10 + *c - '0';
     say("up", last);
+    start_other_vcpus();
     for (;;) {
         for (int i = 0; i < 512; i++) data[i] = 0;
         append_record(data, "beat", last + 1);

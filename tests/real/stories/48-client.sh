@@ -34,9 +34,9 @@ gives 0
 
 say "--- there and back"
 moves_to b 'xen-migrate migrate web'
-client_goes_on
+client_goes_on a
 moves_to a 'xen-migrate reverse web'
-client_goes_on
+client_goes_on a
 
 say "--- the domU loses its uplink; its own port is none"
 on a 'xen-migrate status --fleet --exit-code'
