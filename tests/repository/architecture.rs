@@ -11,7 +11,7 @@ const LONGER: [(&str, &str); 0] = [];
 
 /// The folders of `src`, from the command line down to the decisions. Each may import only folders
 /// below it. Those on one line may import each other in one direction.
-const LAYERS: [&[&str]; 12] = [
+const LAYERS: [&[&str]; 13] = [
     &["applets"],
     &["pacemaker"],
     &["batch", "failover", "hotplug", "lifecycle", "status"],
@@ -24,6 +24,7 @@ const LAYERS: [&[&str]; 12] = [
     &["messages"],
     &["cli"],
     &["core"],
+    &["lz4"],
 ];
 
 /// `core` gets everything as values, so it must not use these.
