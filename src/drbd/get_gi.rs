@@ -23,13 +23,40 @@ pub(crate) fn uuids(
     file: &Configured,
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
+    let call = call_about(file, peer);
+    volumes_of(file, &call, &answer(system, &call)?)
+}
+
+/// Like [`uuids`], for several resources side by side.
+pub(crate) fn uuids_of_each(
+    system: &dyn System,
+    wanted: &[(&Configured, &Peer)],
+) -> Vec<Result<Vec<VolumeUuids>, DrbdError>> {
+    let calls: Vec<Call> = wanted
+        .iter()
+        .map(|(file, peer)| call_about(file, peer))
+        .collect();
+    let outputs = system.run_all(&calls, AT_ONCE);
+    let mut found = Vec::new();
+    for (((file, _), call), output) in wanted.iter().zip(&calls).zip(outputs) {
+        let text = output
+            .map_err(DrbdError::from)
+            .and_then(|output| checked(call, output));
+        found.push(text.and_then(|text| volumes_of(file, call, &text)));
+    }
+    found
+}
+
+fn call_about(file: &Configured, peer: &Peer) -> Call {
     let target = if file.peers.len() > 1 {
         file.operand_for(&peer.name)
     } else {
         file.resource.to_string()
     };
-    let call = Call::new("drbdadm", ["get-gi", &target]).within(QUERY);
-    let text = answer(system, &call)?;
+    Call::new("drbdadm", ["get-gi", &target]).within(QUERY)
+}
+
+fn volumes_of(file: &Configured, call: &Call, text: &str) -> Result<Vec<VolumeUuids>, DrbdError> {
     let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume).collect();
     volumes
         .filter(|volumes| volumes.len() == file.volumes.len())

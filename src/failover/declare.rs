@@ -114,18 +114,22 @@ fn uuids_of<'a>(
     names: &'a [ResourceName],
     host: &HostName,
 ) -> (BTreeMap<ResourceName, BitmapUuids>, Vec<&'a ResourceName>) {
-    let (mut ahead, mut others) = (BTreeMap::new(), Vec::new());
+    let mut ahead = drbd.bitmap_uuids_of_each(system, names, host);
+    let mut others = Vec::new();
     for name in names {
-        let absent = drbd.absent_disks(name);
-        if !absent.iter().any(|link| link.leads_to(host)) {
+        let is_shared = drbd
+            .absent_disks(name)
+            .iter()
+            .any(|link| link.leads_to(host));
+        if !is_shared || ahead.contains_key(name) {
             continue;
         }
-        let uuids = drbd.bitmap_uuids(system, name, host).or_else(|| {
-            read_if_primary(system, drbd, name).then(|| drbd.bitmap_uuids(system, name, host))?
-        });
-        match uuids {
-            Some(uuids) => drop(ahead.insert(name.clone(), uuids)),
-            None => others.push(name),
+        if read_if_primary(system, drbd, name)
+            && let Some(uuids) = drbd.bitmap_uuids(system, name, host)
+        {
+            ahead.insert(name.clone(), uuids);
+        } else {
+            others.push(name);
         }
     }
     (ahead, others)

@@ -3,17 +3,19 @@
 
 use crate::core::absence::AbsentPeer;
 use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
-use crate::core::drbd::{Disk, DrbdVersion, Role};
+use crate::core::drbd::generation::VolumeUuids;
+use crate::core::drbd::{Configured, Disk, DrbdVersion, Peer, Role};
 use crate::core::fleet::{DrbdLink, connected_to, links};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::status_file::StateEntry;
-use crate::drbd::get_gi;
+use crate::drbd::{DrbdError, get_gi};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::dead_hosts;
 use crate::host::store::rewritten_uuids;
 use crate::host::store::status_file;
 use crate::system::System;
+use std::collections::BTreeMap;
 
 impl DrbdState {
     /// The hosts that were declared dead here, and that DRBD does not show to be up.
@@ -118,6 +120,28 @@ impl DrbdState {
         self.absent_peer(system, name, host)?.since()
     }
 
+    /// Like `bitmap_uuids`, for several resources side by side. Those without any are left out.
+    pub(crate) fn bitmap_uuids_of_each(
+        &self,
+        system: &dyn System,
+        names: &[ResourceName],
+        host: &HostName,
+    ) -> BTreeMap<ResourceName, BitmapUuids> {
+        let wanted: Vec<_> = names
+            .iter()
+            .filter_map(|name| self.lost_peer(name, host))
+            .collect();
+        let answers = get_gi::uuids_of_each(system, &wanted);
+        let mut found = BTreeMap::new();
+        for ((file, _), answer) in wanted.iter().zip(answers) {
+            let peer = absent_peer_from(system, &file.resource, host, answer);
+            if let Some(uuids) = peer.and_then(|peer| peer.since()) {
+                found.insert(file.resource.clone(), uuids);
+            }
+        }
+        found
+    }
+
     /// What the metadata has about each host with a disk that DRBD tries in vain to reach.
     pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
         self.absent_disks(name)
@@ -134,6 +158,12 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<AbsentPeer> {
+        let (file, peer) = self.lost_peer(name, host)?;
+        absent_peer_from(system, name, host, get_gi::uuids(system, file, peer))
+    }
+
+    /// A resource and its connection to a host, if that is absent and the metadata can be read.
+    fn lost_peer(&self, name: &ResourceName, host: &HostName) -> Option<(&Configured, &Peer)> {
         if !matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
@@ -150,18 +180,7 @@ impl DrbdState {
         let link = absent
             .iter()
             .find(|link| link.leads_only_to(host) && link.is_lost())?;
-        match get_gi::uuids(system, self.file(name)?, link.peer?) {
-            Ok(volumes) => Some(AbsentPeer {
-                resource: name.clone(),
-                host: host.clone(),
-                volumes,
-                rewritten: rewritten_uuids::find(system, name, host),
-            }),
-            Err(why) => {
-                system.log(&why.to_string());
-                None
-            }
-        }
+        Some((self.file(name)?, link.peer?))
     }
 
     /// Whether the disk has gone on without each absent host, although DRBD calls it only
@@ -206,4 +225,22 @@ impl DrbdState {
             .cloned()
             .collect()
     }
+}
+
+/// Makes an [`AbsentPeer`] of the answer of `get-gi`, or logs its error.
+fn absent_peer_from(
+    system: &dyn System,
+    name: &ResourceName,
+    host: &HostName,
+    answer: Result<Vec<VolumeUuids>, DrbdError>,
+) -> Option<AbsentPeer> {
+    let volumes = answer
+        .inspect_err(|why| system.log(&why.to_string()))
+        .ok()?;
+    Some(AbsentPeer {
+        resource: name.clone(),
+        host: host.clone(),
+        volumes,
+        rewritten: rewritten_uuids::find(system, name, host),
+    })
 }
