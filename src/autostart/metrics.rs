@@ -43,7 +43,7 @@ fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     Some(status)
 }
 
-/// The lines of `xen-migrate status`.
+/// The labels of each domU that `xen-migrate status` lists.
 fn domus(status: &LocalStatus) -> Vec<DomuLabels> {
     status.domus().iter().map(DomuLabels::of).collect()
 }
@@ -53,6 +53,7 @@ fn rehearse(status: &LocalStatus) -> Rehearsal {
     Rehearsal::of_standby(&status.fleet, &status.fleet.domus())
 }
 
+/// The labels of one domU in the metrics.
 struct DomuLabels {
     domu: DomuName,
     state: DomuState,
@@ -82,6 +83,7 @@ impl DomuLabels {
     }
 }
 
+/// Everything that the metrics are computed from.
 struct MetricsInput {
     /// `None` if the file cannot be read.
     boot_state: Option<BootState>,
@@ -245,6 +247,7 @@ fn write_status_file(output: &mut MetricsText, status_file: &StatusFile) {
     );
 }
 
+/// The metrics in the text format of Prometheus, while they are being written.
 #[derive(Default)]
 struct MetricsText(String);
 

@@ -48,13 +48,14 @@ pub(crate) struct Round {
     pub boot_state: BootState,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched: Vec<ResourceName>,
-    /// A domU on a shared resource waits. DRBD sends no event for its volume, or for another host's sshd.
+    /// A domU on a shared resource waits. DRBD sends no event for its volume, or for another host's
+    /// sshd.
     pub waits_without_event: bool,
     /// `None` if the state of this host could not be read.
     pub host_state: Option<HostState>,
     /// [`Exit::Usage`] if a config, the table or the state file has an error.
     pub exit: Exit,
-    /// Why the diary could not be saved.
+    /// Why the boot state could not be saved.
     pub save_error: Option<Message>,
 }
 
@@ -111,7 +112,7 @@ pub(crate) fn run(
     Ok(round)
 }
 
-/// Reads the diary and notes the options of this round.
+/// Reads the boot state and notes the options of this round.
 fn begin_boot_state(context: Context<'_>, trigger: Trigger, all: bool) -> BootState {
     let system = context.system;
     let mut boot_state = autostart_files::boot_state_to_continue(system, context.console);
@@ -136,7 +137,7 @@ fn begin_boot_state(context: Context<'_>, trigger: Trigger, all: bool) -> BootSt
     boot_state
 }
 
-/// Removes domUs without a config file from the diary. Only a `start` removes those that are
+/// Removes domUs without a config file from the boot state. Only a `start` removes those that are
 /// still waiting: the folder may not be mounted, or an editor may be replacing the file.
 fn forget_missing_files(
     context: Context<'_>,
@@ -201,12 +202,13 @@ impl Round {
         }
     }
 
-    /// Saves the diary. An error does not stop the round, and the daemon goes on waiting.
+    /// Saves the boot state. An error does not stop the round, and the daemon goes on waiting.
     fn save(&mut self, system: &dyn System) {
         self.save_error = autostart_files::save(system, &self.boot_state).err();
     }
 
-    /// Keeps dead hosts dead for the disks that are resynced after a boot, whichever host uses them.
+    /// Keeps dead hosts dead for the disks that are resynced after a boot, whichever host uses
+    /// them.
     fn renew_proofs(&mut self, system: &dyn System, host_state: &HostState, all: bool) {
         let drbd = &host_state.drbd;
         let mut names: Vec<_> = drbd
@@ -308,7 +310,7 @@ impl Round {
         }
     }
 
-    /// Prints a result, logs it if it is new, and adds it to the diary.
+    /// Prints a result, logs it if it is new, and adds it to the boot state.
     fn add_result(
         &mut self,
         context: Context<'_>,

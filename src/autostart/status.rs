@@ -68,7 +68,8 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     Ok(code)
 }
 
-/// A domU that was taken over stays in the diary until the next round, also when it has left since.
+/// Leaves out the domUs that were taken over and have left since. They stay in the boot state until
+/// the next round.
 fn leave_out_returned(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
     if boot_state.has_taken_over()
@@ -107,12 +108,13 @@ fn remark(context: Context<'_>, about: &str, note: &Note) {
 struct Change {
     domu: DomuName,
     decision: Decision,
-    /// As in `xen-migrate status`.
+    /// The domU's state, as in `xen-migrate status`.
     state: DomuState,
     runs_here: bool,
 }
 
-/// By config file. Those that wait are left out while the daemon checks them.
+/// The domUs whose state has changed since their last check, by config file. Those that wait are
+/// left out while the daemon checks them.
 fn changes(
     context: Context<'_>,
     input: &StatusInput,
@@ -220,12 +222,14 @@ impl Standing {
     }
 }
 
-/// The further lines of a config error show the place in the file, and are left to `explain`.
+/// The first line of a reason. The further lines of a config error show the place in the file, and
+/// are left to `explain`.
 fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
     let text = context.console.language().text(reason);
     TableCell::plain(text.lines().next().unwrap_or_default())
 }
 
+/// Everything that `status` shows.
 struct StatusInput {
     boot_state: BootState,
     changed: BTreeMap<String, Change>,
@@ -364,7 +368,7 @@ impl StatusInput {
                     (0, text, None)
                 }
             }
-            // Without the diary it is not known whether a daemon should be running.
+            // Without the boot state it is not known whether a daemon should be running.
             _ if !self.read_errors.is_empty() => (4, msg!("daemon: unknown"), start),
             // It may take minutes, and starts a daemon at its end if that is needed.
             (None, Some(who)) => (0, msg!("starting domUs now: {}", who), None),
@@ -416,7 +420,8 @@ impl StatusInput {
     }
 }
 
-/// Older versions have given two starts in a row one entry.
+/// When an entry's result began. For a start that is its last time: older versions have given two
+/// consecutive starts one entry.
 fn began(entry: &DecisionEntry) -> Moment {
     match entry.outcome {
         StartOutcome::Started(_) | StartOutcome::Forced(_) => entry.until,
@@ -424,8 +429,8 @@ fn began(entry: &DecisionEntry) -> Moment {
     }
 }
 
-/// A round that creates many domUs may take long, so a daemon is not late while a round is running.
-/// If that process is suspended (SIGSTOP), it is.
+/// Whether the daemon has missed its planned check. A round that creates many domUs may take long,
+/// so that does not count while a round is running, unless its process is suspended (SIGSTOP).
 fn is_late(due: Moment, now: Moment, round: Option<HolderState>) -> bool {
     now.0.saturating_sub(due.0) > LATE && round.is_none_or(|state| state == HolderState::Stopped)
 }
@@ -497,7 +502,8 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     Ok(0)
 }
 
-/// The further lines of a config error show the place in the file, so they are not shortened.
+/// Formats one decision for `explain`. The further lines of a config error show the place in the
+/// file, so they are not shortened.
 fn line(context: Context<'_>, entry: &DecisionEntry) -> String {
     let language = context.console.language();
     let evidence = language.text(&entry.outcome.evidence().what);

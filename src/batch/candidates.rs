@@ -1,5 +1,5 @@
-//! What one look has found for a run of `migrate` or `reverse`: the domUs that may migrate, the
-//! hosts that each may migrate to, and why the others do not migrate.
+//! The candidates of a run of `migrate` or `reverse`: the domUs that may migrate, the hosts that
+//! each may migrate to, and why the others do not migrate.
 
 use crate::core::batch::planner::Planner;
 use crate::core::batch::{Left, Plan};
@@ -8,6 +8,7 @@ use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
 use std::collections::BTreeSet;
 
+/// The selected domUs of a run, sorted by whether they can migrate.
 #[derive(Default)]
 pub(super) struct Candidates {
     pub planner: Planner,

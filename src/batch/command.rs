@@ -1,4 +1,4 @@
-//! One run of `migrate` or `reverse` for several domUs, from the first look to the summary.
+//! One run of `migrate` or `reverse` for several domUs, from the first inspection to the summary.
 
 use crate::batch::candidates::{Candidates, left};
 use crate::batch::going_down::Holds;
@@ -97,7 +97,8 @@ pub(crate) fn run(
     run.finish(&recovery, progress)
 }
 
-/// At a shutdown the host goes down even if it cannot be looked at, and must get no domU then.
+/// Inspects this host at the beginning. At a shutdown it is closed to domUs even if that fails,
+/// because it goes down anyway.
 fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
     if !request.is_shutdown() || request.is_dry_run() {
         return session::host_state(context);
@@ -107,10 +108,11 @@ fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> Command
 }
 
 impl Run<'_> {
-    /// Recovers interrupted migrations, then looks at all domUs.
+    /// Recovers interrupted migrations, then inspects all domUs.
     ///
-    /// While another process migrates a domU, its two hosts are not looked at in the same moment
-    /// and can contradict each other. So objections count only if a second look confirms them.
+    /// While another process migrates a domU, its two hosts are not inspected at the same moment
+    /// and can contradict each other. So objections count only if a second inspection confirms
+    /// them.
     fn recover_and_inspect(&mut self) -> CommandResult<(Recovery, Candidates)> {
         let (mut recovery, mut candidates) = self.recover_and_inspect_once()?;
         let all_can_migrate =
@@ -220,7 +222,7 @@ impl Run<'_> {
         }
     }
 
-    /// Brings that list up to date, and warns if the domUs will not come back at boot.
+    /// Updates the list of evacuated domUs, and warns if they will not come back at boot.
     fn end_evacuated(&mut self) {
         let (context, file) = (self.context, &self.here.status_file);
         if self.request.only_evacuated()
@@ -268,14 +270,15 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Looks where the domUs are now, and prints the summary.
+    /// Finds out where the domUs are now, and prints the summary.
     fn finish(
         mut self,
         recovery: &Recovery,
         mut progress: BatchProgress<'_>,
     ) -> CommandResult<BatchEnd> {
         let (context, request) = (self.context, self.request);
-        // Before the look: a domU that arrives later finds the mark, and fails its own `migrate ALL`.
+        // Before the inspection: a domU that arrives later finds the mark, and fails its own
+        // `migrate ALL`.
         if !request.is_shutdown() && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
@@ -322,7 +325,8 @@ impl Run<'_> {
         })
     }
 
-    /// At a shutdown, the wait for the domUs that need this host depends on it.
+    /// Inspects this host after the migrations. At a shutdown it retries, because the wait for the
+    /// domUs that need this host depends on the result.
     fn last_inspection(&self) -> Result<HostState, InspectError> {
         let context = self.context;
         let inspect = || inspect::host_state(context.system, context.toolstack);
@@ -333,7 +337,7 @@ impl Run<'_> {
         }
     }
 
-    /// Neither here nor on its way from or to this host.
+    /// Whether a domU is neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
         let entry = self.here.status_file.state_entry(domu);
         let here = remaining::all(self.context.system, &self.here, &[]);

@@ -12,7 +12,8 @@ use crate::system::To;
 use std::time::Duration;
 
 impl Run<'_> {
-    /// The dry run of a shutdown rehearses what the service would do.
+    /// The time limit of this run. The dry run of a shutdown takes that of the service, which it
+    /// rehearses.
     pub(super) fn deadline(&self) -> Option<Duration> {
         let request = self.request;
         let typed = request.selection().deadline;
@@ -23,7 +24,8 @@ impl Run<'_> {
         Some(of_service.unwrap_or(deadline::OF_THE_SERVICE))
     }
 
-    /// Nothing is known of a cold move, which copies no memory, or of what another host sends.
+    /// The speeds of earlier migrations. There are none for a cold move, which copies no memory, or
+    /// for what another host sends.
     pub(super) fn speeds(&self) -> Speeds {
         if self.request.flags().cold || matches!(self.request, BatchRequest::Reverse(_)) {
             return Speeds::default();

@@ -33,7 +33,7 @@ impl FailedAttempts {
         }
     }
 
-    /// The delay explains the failures so far.
+    /// Forgets the failures of a migration, because this delay explains them.
     fn excuse(&mut self, delay: &Delay) {
         self.0.remove(&(delay.domu.clone(), delay.host.clone()));
     }
@@ -74,7 +74,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Looks at the hosts until a domU can migrate. `None`: none will, or the time is over.
+    /// Inspects the hosts until a domU can migrate, and returns the plan. `None`: no domU will, or
+    /// the time is over.
     fn wait_for_plan(
         &mut self,
         context: Context<'_>,
@@ -110,7 +111,8 @@ impl Run<'_> {
                 return Ok(Some(plan));
             }
             progress.result.update_reasons(&plan.left);
-            // Two hosts are not seen in the same moment, so a second look has to confirm this.
+            // Two hosts are not seen in the same moment, so a second inspection has to confirm
+            // this.
             let is_hopeless = plan.moves.is_empty() && candidates.delays.is_empty();
             if is_hopeless && was_hopeless {
                 break;
@@ -124,7 +126,7 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Recovers interrupted migrations, and looks at the domUs that still have to leave, if any.
+    /// Recovers interrupted migrations, and inspects the domUs that still have to leave, if any.
     fn inspect_remaining(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
         self.inspect_here_again()?;
         if self.recover_interrupted(context).any {

@@ -1,5 +1,5 @@
-//! `rebalance --dry-run`: makes the checks of each migration, and plans them together as `migrate ALL`
-//! does, which adds up their memory.
+//! `rebalance --dry-run`: makes the checks of each migration, and plans them together as `migrate
+//! ALL` does, which adds up their memory.
 
 use crate::core::advice::Note;
 use crate::core::batch::Left;
@@ -22,7 +22,7 @@ pub(super) struct Visitor {
     pub home: HostName,
 }
 
-/// A domU on its host and on its home.
+/// The snapshots of a domU on its current host and on its home.
 struct WayHome {
     source: DomuSnapshot,
     target: DomuSnapshot,

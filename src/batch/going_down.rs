@@ -17,7 +17,7 @@ use crate::{fleet, msg};
 #[derive(Default)]
 pub(super) struct Holds {
     pub dependents: Vec<Dependent>,
-    /// DRBD could not be read, so there may be some.
+    /// Why DRBD could not be read. Other domUs may depend on this host then.
     read_errors: Vec<String>,
     /// The domUs that may need this host. They only get a warning.
     doubts: Vec<Dependent>,
@@ -33,7 +33,8 @@ impl Holds {
         }
     }
 
-    /// Waiting does not bring a migration key.
+    /// Whether waiting can end one of the holds. It cannot for one that is only due to a missing
+    /// migration key.
     fn may_end(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
@@ -74,8 +75,8 @@ impl Run<'_> {
         Ok(Holds::new(found, &self.here))
     }
 
-    /// The host is marked before the others are asked. So of two that are emptied at the same time,
-    /// at least one does not count on the other.
+    /// Marks this host as emptied, before the others are asked. So of two hosts that are emptied at
+    /// the same time, at least one does not count on the other.
     pub(super) fn mark_emptied(&self) {
         if self.request.empties_host()
             && let Err(why) = shutdown_mark::mark_emptied(self.context.system)
@@ -87,7 +88,8 @@ impl Run<'_> {
         }
     }
 
-    /// Removes that mark again if the host must stay up. `is_empty`: nothing else keeps it up.
+    /// Finds what keeps this host up, and removes the mark "emptied" if anything does. `is_empty`:
+    /// no domU is left here.
     pub(super) fn find_holds(&self, is_empty: bool) -> CommandResult<Holds> {
         let context = self.context;
         if !self.request.empties_host() {
@@ -105,8 +107,8 @@ impl Run<'_> {
         Ok(Holds::new(found, &self.here))
     }
 
-    /// At a shutdown the host goes down whatever the exit code is, so it is kept up until the
-    /// deadline. Returns what still needs it then.
+    /// Waits until no domU elsewhere needs this host, or until the deadline, and returns what still
+    /// needs it. At a shutdown the host goes down whatever the exit code is.
     pub(super) fn wait_while_needed(&mut self) -> CommandResult<Holds> {
         if !self.request.empties_host() {
             return Ok(Holds::default());
@@ -129,7 +131,7 @@ impl Run<'_> {
             if context.sleep(PAUSE) == SleepEnd::Stopped {
                 break;
             }
-            // A look that fails does not show that they have stopped needing this host.
+            // An inspection that fails does not show that they have stopped needing this host.
             match self.inspect_here_again().and_then(|()| self.holds_now()) {
                 Ok(now) if now.can_replace(&holds) => holds = now,
                 Ok(_) => {}
@@ -139,7 +141,8 @@ impl Run<'_> {
         Ok(holds)
     }
 
-    /// One look that fails must not end the wait before it has begun.
+    /// Finds the holds at the beginning of the wait. It retries, so that one failed inspection does
+    /// not end the wait before it has begun.
     fn first_holds(&mut self) -> CommandResult<Holds> {
         let is_seen = |holds: &Holds| holds.read_errors.is_empty();
         let first = self.holds_now();

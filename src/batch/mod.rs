@@ -1,4 +1,4 @@
-//! `migrate` and `reverse` for several domUs: look at all hosts, plan all migrations, then print
+//! `migrate` and `reverse` for several domUs: inspect all hosts, plan all migrations, then print
 //! the plan, refuse it or run it ([`command`]).
 //!
 //! Each migration is a process of its own, which runs the `xen-migrate migrate DOMU` or

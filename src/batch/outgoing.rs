@@ -1,4 +1,4 @@
-//! Looks at the domUs that are to leave this host, and at the hosts that they may migrate to.
+//! Inspects the domUs that are to leave this host, and the hosts that they may migrate to.
 
 use crate::batch::candidates::{Candidates, Delay, left};
 use crate::batch::remaining;
@@ -23,7 +23,7 @@ use crate::msg;
 type DomuRoute = (Vec<HostName>, Checked);
 
 impl Run<'_> {
-    /// No more domUs are sent to a host on which one has crashed.
+    /// The objection to a host on which a domU has crashed. No more domUs are sent there.
     fn crash_on(&self, host: &HostName) -> Option<Objection> {
         let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
         let what = msg!("{} crashed when it arrived on {}", domu, host);
@@ -31,7 +31,7 @@ impl Run<'_> {
         Some(Objection::new(Check::Cpu, what, see))
     }
 
-    /// Looks at these domUs here, and at all hosts that they may migrate to.
+    /// Inspects these domUs here, and on all hosts that they may migrate to.
     pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],

@@ -13,6 +13,7 @@ use crate::system::{To, progress_bar};
 use indicatif::{MultiProgress, ProgressBar};
 use std::time::Duration;
 
+/// The progress of all migrations of a run.
 pub(super) struct BatchProgress<'a> {
     context: Context<'a>,
     /// How many migrations are planned.
@@ -36,7 +37,7 @@ struct Worker {
     bar: ProgressBar,
     /// What it has printed so far.
     lines: Vec<(To, String)>,
-    /// In bytes, as `sent`.
+    /// The domU's memory in bytes, like `sent`.
     memory: u64,
     sent: u64,
 }

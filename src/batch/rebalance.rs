@@ -74,8 +74,8 @@ fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostN
     })
 }
 
-/// The domUs whose replicas `recover` can make agree, each with the host to run it on. DRBD leaves such
-/// replicas when the resyncs after the return of a host end.
+/// The domUs whose replicas `recover` can make agree, each with the host to run it on. DRBD leaves
+/// such replicas when the resyncs after the return of a host end.
 fn repairs(
     fleet: &Fleet,
     args: &RebalanceArgs,
@@ -137,7 +137,7 @@ fn unsettled(
         let Some(found) = problems.iter().find(|it| it.problem.is_for_recover()) else {
             continue;
         };
-        // All domUs of a shared resource have its split brain, and it is told once.
+        // All domUs of a shared resource have its split brain, and it is reported once.
         if let Problem::SharedSplit(split) = &found.problem {
             if split_resources.contains(&split.resource) {
                 continue;
@@ -151,7 +151,8 @@ fn unsettled(
     unsettled
 }
 
-/// `recover` ends only the migrations of its own host, and after a failover two other hosts may still have one.
+/// The hosts on which `recover` has to run for a domU, beginning with `first`. `recover` ends only
+/// the migrations of its own host, and after a failover two other hosts may still have one.
 fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a HostName> {
     let mut hosts = Vec::new();
     let Some(runner) = domu.runner() else {
@@ -177,7 +178,8 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a H
     hosts
 }
 
-/// The warning must not wait behind a question.
+/// Whether a problem means that the domU may be running twice. That warning must not wait behind a
+/// question.
 fn may_run_twice(problem: &Problem) -> bool {
     matches!(
         problem,
@@ -189,7 +191,8 @@ fn needs_a_person(problem: &Problem) -> bool {
     problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..))
 }
 
-/// Looks at all hosts when no domU that is to migrate has a resync any more, or that takes too long.
+/// Waits until no domU that is to migrate has a resync any more, or that takes too long, and
+/// returns the fleet as it is then.
 fn after_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fleet> {
     let until = context.system.clock() + LONGEST_RESYNC;
     let mut is_told = false;
@@ -217,7 +220,8 @@ fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
     })
 }
 
-/// `recovered`: the domUs for which `recover` has run, with its exit code.
+/// Migrates each domU to its home. `recovered` has the domUs for which `recover` has run, with its
+/// exit code.
 fn migrate_all(
     context: Context<'_>,
     fleet: &Fleet,
@@ -336,12 +340,12 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
     exits
 }
 
-/// After the return of a host, "nothing to migrate" must not pass for "all is well". Returns an exit code
-/// for a domU that has ended away from its home, and so was not brought there.
+/// Reports a domU that is down, because "nothing to migrate" must not pass for "all is well".
+/// Returns an exit code if it has ended away from its home, and so was not brought there.
 fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
     let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
     let mut problems = domu.problems();
-    // That was told with the standby.
+    // That was reported with the standby.
     problems.retain(|it| it.problem != Problem::StandAlone);
     problems.retain(|it| !is_up || it.problem.is_hang());
     let mut exit = None;

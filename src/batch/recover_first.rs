@@ -17,9 +17,10 @@ use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
 
-/// More than the migration of a large domU takes.
+/// How long to wait for a migration of another process. It is more than a large domU takes.
 const LONGEST_MIGRATION: Duration = Duration::from_secs(3600);
 
+/// The result of recovering the interrupted migrations before a run.
 #[derive(Default)]
 pub(super) struct Recovery {
     /// There were interrupted migrations.

@@ -8,6 +8,7 @@ use crate::core::xen::{Domain, is_stub_domain};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 
+/// A domain that is still on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Here {
     /// As the toolstack prints it. Not every name that Xen accepts is a [`DomuName`].
@@ -30,7 +31,7 @@ impl Here {
         }
     }
 
-    /// `web`, or `web (paused)`.
+    /// The name, with the state if it does not run: `web (paused)`.
     pub(super) fn describe(&self) -> String {
         match self.state {
             Some(state) => format!("{} ({state})", self.name),
@@ -39,7 +40,7 @@ impl Here {
     }
 }
 
-/// All domains but Dom0, stub domains, those being destroyed, the old copies that a migration
+/// All domains but Dom0, stub domains, those being destroyed, the old domains that a migration
 /// leaves, and `except`.
 pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuName]) -> Vec<Here> {
     let state_entries = &host_state.status_file.state_entries;
@@ -70,7 +71,7 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
     found
 }
 
-/// `None` for the old copy of a domU that migrates or has migrated away.
+/// Describes a domain. `None` for the old domain of a domU that migrates or has migrated away.
 fn here(domain: &Domain, entries: &[StateEntry], listed: &[DomuName]) -> Option<Here> {
     let mut known = entries.iter().map(|entry| &entry.domu).chain(listed);
     let copy = known.find_map(|domu| Some((domu, copy_name(domu, &domain.name)?)));

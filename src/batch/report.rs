@@ -18,7 +18,7 @@ use crate::migration::{progress, session};
 use crate::msg;
 use crate::system::To;
 
-/// `1 domU`, `4 domUs`.
+/// A number of domUs: `1 domU`, `4 domUs`.
 fn domus(count: usize) -> Message {
     match count {
         1 => msg!("1 domU"),
@@ -73,7 +73,7 @@ impl Run<'_> {
         }
     }
 
-    /// How many domUs migrate, and the memory that they need on each target.
+    /// Prints how many domUs migrate, and the memory that they need on each target.
     fn print_totals(&self, plan: &Plan, jobs: usize) {
         let (context, us, count) = (self.context, &self.here.host, domus(plan.moves.len()));
         let at_once = match (plan.moves.len(), jobs) {
@@ -168,7 +168,8 @@ impl Run<'_> {
         }
     }
 
-    /// The exit code does not count these domUs, so a script may go on to reboot this host.
+    /// Warns of the domUs of `--except` that still run here. The exit code does not count these
+    /// domUs, so a script may go on to reboot this host.
     fn warn_of_excepted(&self) {
         let mut excepted = self.request.selection().except.clone();
         excepted.retain(|domu| self.here.has_domain(domu));
@@ -182,7 +183,7 @@ impl Run<'_> {
         }
     }
 
-    /// The domUs that were selected and are not in the plan.
+    /// Prints the domUs that were selected and are not in the plan.
     pub(crate) fn not_migrated(&self, not_tried: &[Left]) {
         let text = self.objections(not_tried);
         if !text.is_empty() && self.context.events.is_none() {

@@ -7,6 +7,7 @@ use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use std::time::Duration;
 
+/// The arguments of `migrate` or `reverse`.
 pub(crate) enum BatchRequest<'a> {
     Migrate(&'a Migrate),
     Reverse(&'a Reverse),
@@ -56,12 +57,13 @@ impl BatchRequest<'_> {
         }
     }
 
-    /// `migrate --shutdown`: a domU that does not migrate is stopped with this host.
+    /// Whether this is `migrate --shutdown`: a domU that does not migrate is stopped with this
+    /// host.
     pub(crate) fn is_shutdown(&self) -> bool {
         matches!(self, BatchRequest::Migrate(args) if args.shutdown)
     }
 
-    /// `migrate ALL`: after its success, a person switches this host off.
+    /// Whether this is `migrate ALL`, after whose success a person switches this host off.
     pub(super) fn empties_host(&self) -> bool {
         matches!(self, BatchRequest::Migrate(args) if args.which.all())
     }
@@ -73,7 +75,8 @@ impl BatchRequest<'_> {
         }
     }
 
-    /// `reverse --evacuated`: only what `migrate --shutdown` has migrated.
+    /// Whether this is `reverse --evacuated`, which fetches only what `migrate --shutdown` has
+    /// sent.
     pub(crate) fn only_evacuated(&self) -> bool {
         matches!(self, BatchRequest::Reverse(args) if args.evacuated)
     }

@@ -28,6 +28,7 @@ impl BatchEnd {
     }
 }
 
+/// How each domU of a run has ended so far.
 #[derive(Default)]
 pub(super) struct BatchResult {
     /// The domUs that were selected and cannot migrate.
@@ -43,12 +44,12 @@ pub(super) struct BatchResult {
     pub crashes: Vec<(HostName, DomuName)>,
     /// A cold move has failed and may have left its guest down, so no other is begun.
     pub is_given_up: bool,
-    /// By a limit, or on request.
+    /// The domUs whose migration was cancelled, by a limit or on request.
     pub cancelled: BTreeSet<DomuName>,
 }
 
 impl BatchResult {
-    /// Before anything migrates, the domUs that cannot migrate have failed already.
+    /// A result in which only the domUs that cannot migrate have ended, as failed.
     pub(super) fn new(not_tried: Vec<Left>) -> BatchResult {
         let ends = not_tried.iter();
         let ends = ends.map(|left| (left.domu.clone(), exit_of_refusal(left)));
@@ -74,7 +75,7 @@ impl BatchResult {
             .retain(|(name, exit)| name != domu || *exit == Exit::Done);
     }
 
-    /// `None`: its migration was not begun.
+    /// The exit code for a domU. `None` if its migration was not begun.
     pub(crate) fn exit_of(&self, domu: &DomuName) -> Option<Exit> {
         let (_, exit) = self.ends.iter().find(|(name, _)| name == domu)?;
         Some(*exit)
@@ -109,7 +110,8 @@ impl BatchResult {
         self.crashes.is_empty() && (!self.not_begun.is_empty() || self.ends.iter().any(can_pass))
     }
 
-    /// A domU may have arrived although its migration has failed, as when the cleanup is pending.
+    /// Whether any domU may have moved. One can arrive although its migration has failed, as when
+    /// the cleanup is pending.
     pub(super) fn may_have_moved_any(&self) -> bool {
         let mut exits = self.ends.iter().map(|(_, exit)| exit);
         exits.any(|exit| matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided))

@@ -50,8 +50,8 @@ impl Console for PrintOnce<'_> {
     }
 }
 
-/// Calls `attempt` until it succeeds, a retry is pointless, or the time of `--wait` has passed. No lock is held
-/// during the pauses. A line that was printed once is not printed again.
+/// Calls `attempt` until it succeeds, a retry is pointless, or the time of `--wait` has passed. No
+/// lock is held during the pauses. A line that was printed once is not printed again.
 pub(crate) fn retry_for(
     context: Context<'_>,
     request: &BatchRequest<'_>,
@@ -102,7 +102,7 @@ fn after_all(last: CommandResult<BatchEnd>, setbacks: &Setbacks) -> CommandResul
     }
 }
 
-/// An attempt for a single domU, which migrates in this process.
+/// Makes one attempt for a single domU, which migrates in this process.
 pub(crate) fn attempt_one(
     context: Context<'_>,
     request: &BatchRequest<'_>,
@@ -134,7 +134,8 @@ pub(crate) fn attempt_one(
     Ok(BatchEnd::of_one(exit))
 }
 
-/// An error in a file, and what a person must decide, stay as they are until a person acts.
+/// Whether another attempt can end differently. An error in a file, and what a person must decide,
+/// stay as they are until a person acts.
 fn is_worth_a_retry(end: &CommandResult<BatchEnd>, setbacks: &Setbacks) -> bool {
     let may_succeed_later = end.as_ref().is_ok_and(|end| end.may_succeed_later);
     let exit = end

@@ -1,4 +1,4 @@
-//! Looks at the domUs that are to come back to this host.
+//! Inspects the domUs that are to come back to this host.
 
 use crate::batch::candidates::{Candidates, left};
 use crate::batch::run::Run;
@@ -91,7 +91,8 @@ impl Run<'_> {
         Ok(candidates)
     }
 
-    /// The host that has each domU, and what it shows. Each round asks each host once, for all domUs.
+    /// The host that has each domU, and what it shows. Each round asks each host once, for all
+    /// domUs.
     fn find_sources(
         &self,
         mut searches: Vec<DomuSearch>,
@@ -221,8 +222,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Adds those of these domUs that another host keeps in place of this one, and returns them. One that
-    /// cannot come back yet does not hold up those that have migrated from here.
+    /// Adds those of these domUs that another host keeps in place of this one, and returns them.
+    /// One that cannot come back yet does not hold up those that have migrated from here.
     fn add_taken_over(
         &self,
         domus: &[&DomuName],
@@ -268,7 +269,7 @@ fn where_is(domu: &DomuName) -> Advice {
     OwnCommand::Where(domu).see()
 }
 
-/// A person decides: this host need not be the only home of the domU.
+/// The advice to fetch a domU. A person decides, because this host need not be its only home.
 fn reverse(domu: &DomuName) -> Advice {
     let command = OwnCommand::Reverse(domu).to_string();
     Advice::If(msg!("it should run here"), command)

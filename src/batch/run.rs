@@ -1,4 +1,4 @@
-//! What all parts of one `migrate` or `reverse` for several domUs work on.
+//! The state that all parts of one `migrate` or `reverse` for several domUs share.
 
 use crate::batch::request::BatchRequest;
 use crate::core::command::OwnCommand;
@@ -12,12 +12,13 @@ use crate::msg;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Between two looks during a shutdown.
+/// The pause between two inspections during a shutdown.
 pub(super) const PAUSE: Duration = Duration::from_secs(5);
 
-/// How often one of them may fail.
+/// How often an inspection is tried during a shutdown.
 const INSPECTION_ATTEMPTS: u32 = 3;
 
+/// One run of `migrate` or `reverse` for several domUs.
 pub(super) struct Run<'a> {
     pub context: Context<'a>,
     pub request: &'a BatchRequest<'a>,
@@ -55,7 +56,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Looks at this host after migrations were begun.
+    /// Inspects this host again, after migrations were begun.
     pub(crate) fn inspect_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;
@@ -64,7 +65,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// A host that shuts down is busy, and one program that fails must not strand the rest.
+/// Calls `inspect`, and retries if it fails. A host that shuts down is busy, and one program that
+/// fails must not strand the remaining domUs.
 pub(super) fn patiently<T, E>(
     context: Context<'_>,
     mut inspect: impl FnMut() -> Result<T, E>,
@@ -78,7 +80,7 @@ pub(super) fn patiently<T, E>(
     inspect()
 }
 
-/// Why a look has failed after migrations were begun.
+/// The failure for an inspection that has failed after migrations were begun.
 pub(super) fn inspection_failure(error: InspectError) -> Failure {
     let why = error.after_a_change();
     let advice = OwnCommand::Status.see();

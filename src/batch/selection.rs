@@ -87,7 +87,7 @@ impl Run<'_> {
         )
     }
 
-    /// Looks at these domUs, here and on the other hosts.
+    /// Inspects these domUs, here and on the other hosts.
     pub(super) fn inspect(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         match self.request {
             BatchRequest::Migrate(args) => self.inspect_leaving(domus, args),

@@ -21,7 +21,8 @@ pub(crate) struct Setbacks {
 }
 
 impl Setbacks {
-    /// `is_final`: another attempt would be cancelled too, or would hide that the guest has crashed.
+    /// Counts a failed migration. With `is_final` the domU is not tried again: another attempt
+    /// would be cancelled too, or would hide that the guest has crashed.
     pub(super) fn add(&mut self, domu: &DomuName, is_final: bool) {
         *self.failures.entry(domu.clone()).or_default() += if is_final { ATTEMPTS } else { 1 };
     }
@@ -43,8 +44,8 @@ impl Setbacks {
         }
     }
 
-    /// After an attempt that has succeeded: fails if an earlier one has left a domU with a problem, or
-    /// on another host that is about to go down.
+    /// Fails if an earlier attempt has left a domU with a problem, or on another host that is about
+    /// to go down. It is called after an attempt that has succeeded.
     pub(super) fn check_healed(mut self, context: Context<'_>) -> CommandResult {
         let domus: Vec<DomuName> = self.bad_ends.keys().cloned().collect();
         if !domus.is_empty()

@@ -37,8 +37,8 @@ pub(super) fn called_dead(peers: &Peers, declared_here: &[DeadHost]) -> Vec<Host
     declared.map(|dead| dead.host.clone()).collect()
 }
 
-/// Whether the objections to a migration may all go away by themselves. No answer is expected from a
-/// silent host that is among the `dead`.
+/// Whether the objections to a migration may all go away by themselves. No answer is expected from
+/// a silent host that is among the `dead`.
 pub(super) fn is_worth_waiting(
     peers: &Peers,
     dead: &[HostName],

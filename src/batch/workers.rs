@@ -78,14 +78,16 @@ impl Run<'_> {
             WorkerEvent::Ended { who, code } => {
                 let planned = &plan.moves[begun[who]];
                 queues.ended(begun[who]);
-                // A killed process leaves its row in the state file, and `recover` decides by that.
+                // A killed process leaves its entry in the state file, and `recover` decides by
+                // that.
                 let exit = code.map_or(Exit::Undecided, Exit::of_code);
                 progress.ended(planned, exit, code.is_none());
                 if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
                     queues.give_up(planned.target);
                 }
                 let result = &mut progress.result;
-                // This guest may be down, or still be shutting down, and the next may fare the same.
+                // This guest may be down, or still be shutting down, and the next may fare the
+                // same.
                 if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
                     queues.give_up_all();
                     result.is_given_up = true;
@@ -119,8 +121,8 @@ impl Run<'_> {
         self.run_plan(plan, progress);
     }
 
-    /// The migrations from one host share the limit by themselves. Each of several hosts that send
-    /// at the same time gets a part of it.
+    /// The options of the stream for each worker. The migrations from one host share the limit by
+    /// themselves. Each of several hosts that send at the same time gets a part of it.
     fn wire_options(&self, plan: &Plan) -> WireOptions {
         let sources: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.from).collect();
         let jobs = self.request.jobs().unwrap_or(u16::MAX);

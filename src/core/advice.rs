@@ -7,6 +7,7 @@ use crate::core::xen::Toolstack;
 use crate::msg;
 use serde::{Serialize, Serializer};
 
+/// One piece of advice, by what the user has to do with it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advice {
     /// A command that can be pasted and needs no judgement.
@@ -18,7 +19,7 @@ pub enum Advice {
     If(Message, String),
     /// A command to be typed after the previous one.
     Then(String),
-    /// One of these commands, to be typed on another host.
+    /// A command of one of the other kinds, to be typed on another host.
     On(HostName, Box<Advice>),
     /// A whole sentence, without a command to paste.
     Do(Message),
@@ -43,7 +44,8 @@ impl Advice {
         all.when(msg!("{} is dead", host))
     }
 
-    /// For a domU whose disk is Secondary below it. Promoting the disk does not attach it again.
+    /// The advice to restart a domU whose disk is Secondary below it. Promoting the disk does not
+    /// attach it again.
     pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
         let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
         Advice::If(msg!("its memory need not be examined"), command)
@@ -73,7 +75,7 @@ impl Advice {
         }
     }
 
-    /// For a disk that has failed while DRBD is not connected.
+    /// The advice for a disk that has failed while DRBD is not connected.
     pub(crate) fn rescue_failed_disk(name: &ResourceName, host: &HostName) -> Advice {
         Advice::Do(msg!(
             "What {} wrote while DRBD {} was not connected is only on its failed disk. Rescue that before you replace it.",
@@ -172,7 +174,7 @@ impl ToMessage for Note {
     }
 }
 
-/// Compares the text, so that a note that was read from the diary equals the original.
+/// Compares the text, so that a note that was read from the boot state equals the original.
 impl PartialEq for Note {
     fn eq(&self, other: &Note) -> bool {
         self.to_message() == other.to_message()
@@ -188,7 +190,7 @@ impl Serialize for Note {
     }
 }
 
-/// DRBD stays connected to a dead host until a ping times out.
+/// The advice to try again, because DRBD stays connected to a dead host until a ping times out.
 pub(crate) fn just_died(host: &str) -> Advice {
     Advice::Do(msg!(
         "If {} has just lost power, DRBD notices in half a minute: try again.",
@@ -196,7 +198,7 @@ pub(crate) fn just_died(host: &str) -> Advice {
     ))
 }
 
-/// Each on a line of its own below a message.
+/// Formats each advice on a line of its own, to be put below a message.
 pub(crate) fn lines(advice: &[Advice]) -> Message {
     let mut all = Message::default();
     for one in advice {

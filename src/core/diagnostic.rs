@@ -8,6 +8,7 @@ use crate::core::table_cell::Color;
 use crate::msg;
 use std::fmt;
 
+/// One problem: what it is about, how urgent it is, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Diagnostic {
     pub subject: Subject,
@@ -46,7 +47,7 @@ pub(crate) enum Severity {
     Ok,
     /// Every domU does its work, and something needs attention.
     Warning,
-    /// Something could not be looked at.
+    /// Something could not be inspected.
     Unknown,
     /// A domU is down, its data is in danger, or `check` finds that it could not migrate.
     Critical,
@@ -91,7 +92,7 @@ impl Subject {
     }
 }
 
-/// The words are those of `check --json`, and of the keys in the file of `--notify`.
+/// Prints the subject as `check --json` and the keys in the file of `--notify` have it.
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

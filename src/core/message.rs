@@ -2,8 +2,8 @@
 //!
 //! It has no text that could be searched, so no decision can depend on its words. It becomes text
 //! only when it is printed: in the user's language by [`crate::messages`], or in English
-//! ([`Message::english`]) for logs, files, JSON and other hosts. [`crate::core::stored_note`] stores
-//! and sends its parts beside that text.
+//! ([`Message::english`]) for logs, files, JSON and other hosts. [`crate::core::stored_note`]
+//! stores and sends its parts beside that text.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;

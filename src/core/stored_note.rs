@@ -8,7 +8,8 @@ use crate::core::message::{Message, Part};
 use crate::core::names::HostName;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A note as released versions have it in the boot state: one text, with each advice on an indented line.
+/// A note as released versions have it in the boot state: one text, with each advice on an indented
+/// line.
 pub(crate) mod as_lines {
     use crate::core::advice::{Advice, Note};
     use crate::core::message::{Message, ToMessage};

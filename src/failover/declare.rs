@@ -1,4 +1,4 @@
-//! Saves the operator's word that hosts are dead.
+//! Saves the operator's declaration that hosts are dead.
 
 use super::abandoned;
 use crate::core::advice::Advice;
@@ -24,7 +24,8 @@ use crate::start::single;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 
-/// Saves the word. Returns [`Exit::Failed`] after a warning if it cannot: later starts then wait.
+/// Saves the declaration. Returns [`Exit::Failed`] after a warning if it cannot: later starts then
+/// wait.
 pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declaration) -> Exit {
     let system = context.system;
     for domu in &declaration.stopped {
@@ -135,7 +136,8 @@ fn uuids_of<'a>(
     (ahead, others)
 }
 
-/// Makes the disks of a stopped domU Primary for a moment, unless they are ahead of the hosts already.
+/// Makes the disks of a stopped domU Primary for a moment, unless they are ahead of the hosts
+/// already.
 fn begin_generations(
     context: Context<'_>,
     us: &HostName,
@@ -173,7 +175,7 @@ fn begin_generations(
     starter.give_up(claim).map_err(failed)
 }
 
-/// The disk is UpToDate, and only the dead hosts are absent.
+/// Whether the disk is UpToDate, and only the dead hosts are absent.
 fn is_current(drbd: &DrbdState, name: &ResourceName, dead: &[HostName]) -> bool {
     let mut absent = drbd.absent_disks(name).into_iter();
     drbd.shown(name).is_some_and(|it| it.is_up_to_date())

@@ -89,8 +89,8 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     }
 }
 
-/// A failover starts domUs during a maintenance, but nothing else does. Only the operator knows
-/// whether the work on this host is done.
+/// Warns if this host is in maintenance. A failover starts domUs during a maintenance, but nothing
+/// else does. Only the operator knows whether the work on this host is done.
 fn warn_of_maintenance(context: Context<'_>) {
     if let Some(mark) = maintenance::mark(context.system) {
         let text = msg!(
@@ -103,8 +103,8 @@ fn warn_of_maintenance(context: Context<'_>) {
     }
 }
 
-/// Pacemaker starts the domU elsewhere when its host was fenced. While Pacemaker is down, only the
-/// operator can start it.
+/// Refuses a domU that a running Pacemaker starts itself when its host was fenced. While Pacemaker
+/// is down, only the operator can start it.
 fn refuse_if_clustered(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
     let system = context.system;
     let is_clustered = conflicts::cluster_resource(system, domu).is_some();

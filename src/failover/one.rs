@@ -46,6 +46,7 @@ use crate::start::single;
 use crate::system::To;
 use crate::system::console::Redirected;
 
+/// Whether the checks are made before or after the operator's confirmation.
 #[derive(PartialEq, Eq)]
 enum Pass {
     First,
@@ -53,6 +54,7 @@ enum Pass {
     AfterConfirmation(Vec<HostName>),
 }
 
+/// How one pass through the checks has ended.
 enum AttemptEnd {
     Done(Exit),
     AlreadyRunning,
@@ -60,7 +62,8 @@ enum AttemptEnd {
     Confirm(Vec<HostName>),
 }
 
-/// No lock is held while the operator answers, so all checks are repeated afterwards.
+/// Fails one domU over. No lock is held while the operator answers, so all checks are repeated
+/// afterwards.
 pub(super) fn run(
     context: Context<'_>,
     domu: &DomuName,
@@ -253,7 +256,7 @@ fn attempt(
     Ok(AttemptEnd::Done(Exit::Done))
 }
 
-/// An interrupted migration has stopped calling the third hosts that were away. Nothing would call them
+/// Reconnects the third hosts that an interrupted migration has disconnected. Nothing would do that
 /// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
 fn call_thirds_again(session: &Session<'_>, before: &DomuSnapshot, left: &[ResourceName]) {
     let Some(entry) = &before.state_entry else {
@@ -344,7 +347,7 @@ fn pending(entry: &StateEntry, left: &[ResourceName]) -> StateEntry {
     }
 }
 
-/// After a start that failed.
+/// Restores the domU's state entry after a start that failed.
 fn restore_state_entry(
     session: &Session<'_>,
     before: &DomuSnapshot,
@@ -363,7 +366,8 @@ fn restore_state_entry(
     start::save(session, entry, action)
 }
 
-/// If the host that had the domU does not answer, the entry stays as a reminder.
+/// Updates the state file of the domU's home after the start. If the host that had the domU does
+/// not answer, the entry stays as a reminder.
 fn record_at_home(
     session: &mut Session<'_>,
     fleet: &Fleet,

@@ -1,4 +1,4 @@
-//! What `failover ALL` cannot see as a domU that is down, and names all the same.
+//! Reports the domUs that may be down although `failover ALL` cannot see that.
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -20,7 +20,8 @@ use crate::peer::ssh;
 use crate::system::To;
 use std::cell::LazyCell;
 
-/// Returns whether a domU may be down. `known`: the domUs that the failover has looked at.
+/// Prints all these reports, and returns whether a domU may be down. `known` has the domUs that the
+/// failover has handled.
 pub(super) fn print(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -59,8 +60,8 @@ pub(super) fn print(
     may_be_down
 }
 
-/// A lost peer without a name may be the dead host, or one that still runs the domU. Returns whether
-/// there is such a domU.
+/// Names the domUs whose lost peer has no name, and returns whether there is one. That peer may be
+/// the dead host, or one that still runs the domU.
 fn report_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
     let mut is_any = false;
     for domu in domus.iter().filter(|it| it.may_be_orphan_of(dead)) {
@@ -80,7 +81,8 @@ fn report_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) 
     is_any
 }
 
-/// Returns whether a host that should have told of its domUs has not.
+/// Names the hosts that should have reported their domUs and have not. Returns whether there is
+/// one.
 fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
     let print = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
     let mut is_any = false;
@@ -103,21 +105,23 @@ fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -
     is_any
 }
 
-/// A `floating` resource may be shared with any host.
+/// The resources that a host shares with the dead ones. A `floating` resource may be shared with
+/// any host.
 fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
     let files = host.configured.iter();
     let files = files.filter(|file| file.is_floating() || dead.iter().any(|it| file.has_host(it)));
     files.map(|file| &file.resource).collect()
 }
 
-/// With who stopped it and when: the dead host may have started it since, and told nobody.
+/// The message for a domU that was stopped on purpose. It says by whom and when, because the dead
+/// host may have started it since, and told nobody.
 pub(super) fn kept_off(context: Context<'_>, domu: &DomuName, mark: &StopMark) -> Message {
     let since = context.console.time(mark.since);
     msg!("{} is not started: {} ({})", domu, mark.describe(), since)
 }
 
-/// Without fencing, DRBD will call that disk UpToDate, so this is the only warning. Returns whether the
-/// domU should run.
+/// Reports a domU whose resource is down, and returns whether it should run. Without fencing, DRBD
+/// will call that disk UpToDate, so this is the only warning.
 fn report_down(
     context: Context<'_>,
     fleet: &Fleet,
@@ -152,7 +156,8 @@ fn report_down(
     true
 }
 
-/// A guest that has lost its quorum with the dead host still counts as running.
+/// Warns of guests that hang. One that has lost its quorum with the dead host still counts as
+/// running.
 fn warn_of_hangs(context: Context<'_>, us: &HostName, domus: &[Domu<'_>]) {
     for found in domus.iter().flat_map(Domu::problems) {
         if found.problem.is_hang() {
@@ -208,8 +213,8 @@ fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostN
     }
 }
 
-/// A domU whose config cannot be read, or whose volume cannot be used, may be one of the dead host.
-/// Returns whether there is such a config.
+/// Names the configs that cannot be read, or whose volume cannot be used, and returns whether there
+/// is one. Their domUs may be those of the dead host.
 pub(super) fn report_broken_configs(
     context: Context<'_>,
     args: &FailoverArgs,

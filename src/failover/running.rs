@@ -1,4 +1,4 @@
-//! Extends the word of a `failover DOMU` to the other domUs that run without the dead host.
+//! Extends the declaration of a `failover DOMU` to the other domUs that run without the dead host.
 
 use super::declare::declare;
 use super::whole_host;
@@ -11,8 +11,9 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::store::dead_hosts;
 
-/// Calls these hosts dead for every running domU but `started`, whose failover has just done so for
-/// itself. An error changes nothing about that failover: the other domUs then wait at their next start.
+/// Declares these hosts dead for every running domU but `started`, whose failover has just done so
+/// for itself. An error changes nothing about that failover: the other domUs then wait at their
+/// next start.
 pub(super) fn declare_for_others(context: Context<'_>, started: &DomuName, dead: &[HostName]) {
     let hosts = still_awaited(context, started, dead);
     if hosts.is_empty() {
@@ -63,8 +64,8 @@ fn awaits_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
     absent.iter().any(|host| has_host(hosts, host))
 }
 
-/// Those of the dead hosts for which a domU that may be running would wait. This host alone tells that,
-/// so mostly nobody has to be asked.
+/// The dead hosts for which a domU that may be running would still wait at its next start. This
+/// host can tell that alone, so usually no other has to be asked.
 fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) -> Vec<HostName> {
     let declarations = dead_hosts::read(context.system);
     let mut dead = dead.to_vec();

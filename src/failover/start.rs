@@ -93,8 +93,9 @@ pub(super) fn save(session: &Session<'_>, entry: &StateEntry, action: Action) ->
         .map_err(|why| failed(why).advise(Advice::recover(&entry.domu)))
 }
 
-/// With `allow-two-primaries` in drbd.conf, DRBD permits a second Primary after the start. A domU
-/// that is rebooting on another host would then run twice.
+/// Waits until a domU that may be rebooting on another host would have shown up. With
+/// `allow-two-primaries` in drbd.conf, DRBD permits a second Primary after the start, so it would
+/// run twice.
 fn wait_for_reboot(
     context: Context<'_>,
     here: &DomuSnapshot,

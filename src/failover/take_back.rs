@@ -28,7 +28,7 @@ pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     Ok(take_back_elsewhere(context, host))
 }
 
-/// A start here also goes by the word of the other hosts with its disks.
+/// Ends the declaration on the other hosts, too, because a start here also goes by theirs.
 fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
     let fleet = match fleet::ask_all(context, &[]) {
         Ok(fleet) => fleet,

@@ -1,6 +1,7 @@
 //! Removes what a migration has left here when the other host died. A migration to this host leaves
-//! a copy that has never run, and a receiver that waits for the source. A migration from this host
-//! leaves a suspended copy, whose memory is older than the disks if the domU has run on the target.
+//! a domain that has never run, and a receiver that waits for the source. A migration from this
+//! host leaves a suspended domain, whose memory is older than the disks if the domU has run on the
+//! target.
 
 use crate::core::exit::{CommandResult, failed};
 use crate::core::names::DomuName;
@@ -11,8 +12,8 @@ use crate::host::start_facts::left_over;
 use crate::msg;
 use crate::system::To;
 
-/// Ends the receiver first, so that it cannot start the copy. Call this only after all checks that
-/// the other host is dead.
+/// Ends the receiver first, so that it cannot start the domain. Call this only after all checks
+/// that the other host is dead.
 pub(super) fn remove(
     context: Context<'_>,
     host_state: &HostState,

@@ -35,8 +35,8 @@ use crate::standby;
 use crate::system::{To, WorkerEvent, quoted};
 use std::slice;
 
-/// Each failover logs in to every other host, and sshd there refuses more than ten logins at once
-/// (`MaxStartups 10`).
+/// How many failovers run at the same time. Each failover logs in to every other host, and sshd
+/// there refuses more than ten logins at once (`MaxStartups 10`).
 const AT_ONCE: usize = 8;
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
@@ -211,7 +211,8 @@ fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
     ));
 }
 
-/// The word about them may have been lost with the dead host.
+/// Warns of further absent hosts for which starts will wait. Their declaration may have been lost
+/// with the dead host.
 fn warn_of_absent(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -235,7 +236,8 @@ fn warn_of_absent(
     }
 }
 
-/// [`report_the_rest`] has named those that have a domU to start.
+/// Warns of survivors that need the declaration too. Those that have a domU to start were named by
+/// [`report_the_rest`].
 fn warn_of_survivors(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -264,7 +266,8 @@ fn warn_of_survivors(
     }
 }
 
-/// `failover DOMU` for a domU that runs here: its absent hosts are called dead for all that run.
+/// Handles `failover DOMU` for a domU that runs here: its absent hosts are declared dead for all
+/// domUs that run.
 pub(super) fn declare_for_running(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -286,7 +289,8 @@ pub(super) fn declare_for_running(
     Ok(())
 }
 
-/// If there was nothing to start, no question has been asked yet.
+/// Asks whether the hosts are dead, and saves the declaration. It is for a run with nothing to
+/// start, which has asked no question yet.
 fn declare_if_confirmed(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -358,7 +362,7 @@ pub(super) fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResul
     ask_from(context, session::host_state(context)?, dead)
 }
 
-/// Like `ask_about`, after a look at this host.
+/// Like `ask_about`, with the state of this host already read.
 fn ask_from(
     context: Context<'_>,
     host_state: HostState,
@@ -483,7 +487,8 @@ fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
     command.to_string()
 }
 
-/// After a power failure these are all domUs, so they get one command together.
+/// Names the domUs whose data may be old. They get one command together, because after a power
+/// failure they are all domUs.
 fn print_uncertain(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -508,8 +513,9 @@ fn print_uncertain(
     context.console.advise(To::Out, &text, &[advice], 2);
 }
 
-/// What is left for a person: the domUs that other hosts can start, those whose data may be old,
-/// those that no host can start, and those that may be stopped on purpose or running elsewhere.
+/// Prints what is left for a person: the domUs that other hosts can start, those whose data may be
+/// old, those that no host can start, and those that may be stopped on purpose or running
+/// elsewhere.
 fn report_the_rest(
     context: Context<'_>,
     args: &FailoverArgs,

@@ -56,7 +56,8 @@ fn sentence(text: Option<&StyledStr>, tr: Translate<'_>) -> Resettable<StyledStr
     text.map(translate).into()
 }
 
-/// clap needs `&'static str`. The program ends when the help was printed, so little memory is lost.
+/// Makes a text `&'static`, as clap needs it. The program ends when the help was printed, so little
+/// memory is lost.
 fn kept(name: String) -> &'static str {
     name.leak()
 }
@@ -82,7 +83,7 @@ fn prose(text: &str, tr: Translate<'_>) -> String {
     lines.join("\n")
 }
 
-/// Cells are separated by at least two blanks.
+/// Translates a table and aligns it anew. Cells are separated by at least two spaces.
 fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
     let cells: Vec<Vec<String>> = rows
         .iter()
@@ -119,7 +120,7 @@ fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
     cells.iter().map(line).collect()
 }
 
-/// A number at the beginning of a cell, an exit code, is not translated.
+/// Translates a cell. A number at the beginning of a cell, an exit code, is not translated.
 fn cell(cell: &str, tr: Translate<'_>) -> String {
     let digits = cell.bytes().take_while(u8::is_ascii_digit).count();
     let (number, words) = cell.split_at(digits);

@@ -21,7 +21,7 @@ pub(super) fn kept_together(text: &str) -> String {
     text.replace(' ', BLANK.encode_utf8(&mut [0; 4]))
 }
 
-/// `hang`: how far wrapped lines are indented more than the first.
+/// Wraps each line of a text. `hang`: how far wrapped lines are indented more than the first.
 pub(crate) fn fit(text: &str, hang: usize) -> String {
     let lines = text.split('\n').map(|line| {
         let plain = line.replace(COMMAND, "").replace(BLANK, " ");

@@ -3,7 +3,8 @@
 use crate::messages::Language;
 
 impl Language {
-    /// `var` returns the value of a variable; an empty one counts as not set.
+    /// The language that the environment asks for. `var` returns the value of a variable; an empty
+    /// one counts as not set.
     ///
     /// The locale is the first that is set of `LC_ALL`, `LC_MESSAGES` and `LANG`. In `C` and
     /// `POSIX` everything is English. Otherwise the first known language of `LANGUAGE`, a list with
@@ -37,12 +38,13 @@ impl Language {
     }
 }
 
-/// `fr` of `fr_CA.UTF-8@euro`.
+/// The language of a locale: `fr` of `fr_CA.UTF-8@euro`.
 fn language(locale: &str) -> &str {
     locale.split(['_', '.', '@']).next().unwrap_or_default()
 }
 
-/// `fr_FR.UTF-8`, `fr_FR.utf8@euro`. A locale without a character set has an old one (ISO-8859).
+/// Whether a locale has UTF-8, like `fr_FR.UTF-8` or `fr_FR.utf8@euro`. One without a character set
+/// has an old one (ISO-8859).
 fn is_utf8(locale: &str) -> bool {
     let characters = locale
         .split_once('.')

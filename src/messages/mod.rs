@@ -18,10 +18,12 @@ use std::sync::OnceLock;
 
 pub const FRENCH: &str = include_str!("fr.po");
 
+/// The language in which messages are printed.
 #[derive(Debug, Default)]
 pub struct Language {
     french: bool,
-    /// Parsed only when it is needed: most output of this program is for other programs.
+    /// The translations. They are parsed only when needed: most output of this program is for other
+    /// programs.
     catalog: OnceLock<HashMap<String, String>>,
 }
 
@@ -121,7 +123,7 @@ impl Language {
         self.catalog()?.get(english).map(String::as_str)
     }
 
-    /// `None` for English.
+    /// The translations by their English text. `None` for English.
     fn catalog(&self) -> Option<&HashMap<String, String>> {
         let read = || {
             po::parse(FRENCH)

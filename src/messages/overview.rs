@@ -1,5 +1,5 @@
-//! Lays out the help of an applet: its verbs grouped by task, in full for `--help` and on one screen
-//! for `-h`.
+//! Lays out the help of an applet: its verbs grouped by task, in full for `--help` and on one
+//! screen for `-h`.
 
 use crate::cli::verb_groups::{self, VerbGroup};
 use crate::messages::{Language, layout};

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+/// One message of a catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PoEntry {
     /// The English text.
@@ -12,7 +13,8 @@ pub(crate) struct PoEntry {
     pub line: usize,
 }
 
-/// Leaves out entries without a translation. An error begins with the number of its line.
+/// Parses a catalog. Leaves out entries without a translation. An error begins with the number of
+/// its line.
 pub(crate) fn parse(text: &str) -> Result<Vec<PoEntry>, String> {
     let mut entries: Vec<PoEntry> = Vec::new();
     let mut is_complete = true;

@@ -6,7 +6,8 @@ use crate::msg;
 use clap::error::{ContextKind, ErrorKind};
 use std::error::Error as _;
 
-/// `None`: it is no error, or a rare one. `command` is the name of the applet.
+/// The message for an error of clap. `None`: it is no error, or a rare one. `command` is the name
+/// of the applet.
 pub(crate) fn describe(error: &clap::Error, command: &str) -> Option<Message> {
     let part = |kind| error.get(kind).map(ToString::to_string);
     let argument = part(ContextKind::InvalidArg);

@@ -120,7 +120,8 @@ fn ask_thirds(
     Ok(precheck::objections_of_thirds(source, target, &answers))
 }
 
-/// A source looks at its own free memory only if the config asks for more than the guest has.
+/// The warning that the source could not start the domU again after a failed cold move. It reads
+/// its free memory only if the config asks for more than the guest has.
 fn no_room_for_rollback(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -135,7 +136,8 @@ fn no_room_for_rollback(
     precheck::no_room_for_rollback(&source.ok()?)
 }
 
-/// The whole command, because the reader may have typed `rebalance`, which has no `--ignore`.
+/// The `reverse` command that ignores these checks. It is spelled in full, because the reader may
+/// have typed `rebalance`, which has no `--ignore`.
 fn ignoring_by_reverse(
     domu: &DomuName,
     migration: &Migration,
@@ -195,7 +197,7 @@ fn warnings(
     warnings
 }
 
-/// `--dry-run`: prints the steps. `here` is the source, also when `reverse` calls this on the
+/// Prints the steps for `--dry-run`. `here` is the source, also when `reverse` calls this on the
 /// target.
 pub(crate) fn dry_run(
     context: Context<'_>,

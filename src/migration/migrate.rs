@@ -30,7 +30,7 @@ use crate::migration::{checks, events, route, send};
 use crate::msg;
 use crate::system::{System, To};
 
-/// To `to`, or else to the first host of its route that accepts it.
+/// Migrates the domU to `to`, or else to the first host of its route that accepts it.
 pub(crate) fn run(
     context: Context<'_>,
     domu: &DomuName,
@@ -112,8 +112,8 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     }
 }
 
-/// Plans the migration, and returns it with the look at its target. The hosts are looked at in turn,
-/// until the plan has one that no later one can beat. `first` is the look at the first.
+/// Plans the migration, and returns it with the look at its target. The hosts are inspected in
+/// turn, until the plan has one that no later one can beat. `first` is the look at the first.
 fn choose(
     session: &mut Session<'_>,
     route: &Route<'_>,
@@ -200,7 +200,7 @@ pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
     }
 }
 
-/// Such a visitor cannot be sent back here either.
+/// Whether a disk of the domU has failed here. Such a visitor cannot be sent back either.
 fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
     let snapshot = session::host_state(context).ok().and_then(|it| {
         it.snapshot(context.system, domu, &[], Purpose::General)

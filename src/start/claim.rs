@@ -93,7 +93,8 @@ fn create_in_turn<'a>(
     results.collect()
 }
 
-/// A start that has begun. Until [`create()`] does the rest, the disks are Primary on this host only.
+/// A start that has begun. Until [`create()`] does the rest, the disks are Primary on this host
+/// only.
 pub(crate) struct Claim<'a> {
     system: &'a dyn System,
     host_state: HostState,
@@ -103,9 +104,10 @@ pub(crate) struct Claim<'a> {
     created: Option<Domain>,
     /// Another process has created a domU with this name. It uses the disks, so they stay Primary.
     name_taken: bool,
-    /// `None` at the end of the claim.
+    /// The next step. `None` at the end of the claim.
     next: Option<ClaimStep>,
-    /// Resources that could not be demoted. They stay in the diary, so that this is tried again.
+    /// Resources that could not be demoted. They stay in the boot state, so that this is tried
+    /// again.
     still_primary: Vec<ResourceName>,
     /// A problem that does not stop the domU.
     warning: Option<Message>,
@@ -139,7 +141,8 @@ impl<'a> Claim<'a> {
         Ok(claim)
     }
 
-    /// Does the steps before the creation, for a caller that has made the check under the domU's lock.
+    /// Does the steps before the creation, for a caller that has made the check under the domU's
+    /// lock.
     pub(super) fn promote(
         system: &'a dyn System,
         check: StartCheck<'a>,
@@ -227,7 +230,7 @@ impl<'a> Claim<'a> {
     fn result(self) -> StartOutcome {
         match self.errors.split_first() {
             None => {
-                // A failover has told its reasons before it asked, and prints only the warning.
+                // A failover has printed its reasons before it asked, and prints only the warning.
                 let is_told = self.permit.cause().is_failover();
                 let evidence = (!is_told).then(|| self.permit.evidence().clone());
                 let texts = [evidence, self.warning].into_iter().flatten();
@@ -242,7 +245,7 @@ impl<'a> Claim<'a> {
         }
     }
 
-    /// Returns a warning about a domU that runs.
+    /// Does one step of the claim. Returns a warning about a domU that runs, if there is one.
     fn run_step(
         &mut self,
         step: ClaimStep,
@@ -361,7 +364,7 @@ impl<'a> Claim<'a> {
         failure.why
     }
 
-    /// Restores the options of drbd.conf. A resource that fails stays in the diary, and every
+    /// Restores the options of drbd.conf. A resource that fails stays in the boot state, and every
     /// round tries it again. Until then fencing stays on, which is safe.
     fn restore_options(&self, boot_state: &mut BootState) -> Result<(), Message> {
         let system = self.system;

@@ -30,6 +30,7 @@ pub(crate) struct Creation<'a> {
     before: Vec<Domain>,
 }
 
+/// Why a domU was not created, and what the attempt has left.
 pub(crate) struct CreateFailure {
     pub why: Message,
     /// Another process has created a domU with this name, which now uses the disks.

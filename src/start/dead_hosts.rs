@@ -1,4 +1,4 @@
-//! Looks for the hosts that were called dead, before and during a start that relies on that.
+//! Looks for the hosts that were declared dead, before and during a start that relies on that.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::message::Message;
@@ -7,7 +7,7 @@ use crate::host::observe::inspect::DrbdState;
 use crate::system::{SleepEnd, System};
 use std::time::Duration;
 
-/// DRBD calls a peer every ten seconds (`connect-int`).
+/// How long DRBD gets to find a peer. It tries every ten seconds (`connect-int`).
 const CONNECTING_TIME: Duration = Duration::from_secs(15);
 
 /// Gives DRBD time to find a peer, if one of these resources has none.
@@ -28,8 +28,8 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
     }
 }
 
-/// Reads the metadata again after the promotion. Since the decision, the host may have come back, taken
-/// the guest, and been cut off again. `drbd` is the state at the decision.
+/// Reads the metadata again after the promotion. Since the decision, the host may have come back,
+/// taken the guest, and been cut off again. `drbd` is the state at the decision.
 pub(super) fn check_again(
     system: &dyn System,
     drbd: &DrbdState,

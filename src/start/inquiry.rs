@@ -28,8 +28,8 @@ use std::time::Duration;
 /// How long a host that starts a domU waits for another one to give up.
 const RIVAL_TIME: Duration = Duration::from_secs(45);
 
-/// The questions to the other hosts before the starts of one command, or one round of the daemon. A host
-/// that has not answered is not asked again, so that only the first domU waits for a dead one.
+/// The questions to the other hosts before the starts of one command, or one round of the daemon. A
+/// host that has not answered is not asked again, so that only the first domU waits for a dead one.
 #[derive(Debug)]
 pub(crate) struct StartInquiry {
     peers: Peers,
@@ -48,7 +48,7 @@ impl StartInquiry {
         }
     }
 
-    /// For a command to which these hosts have answered before.
+    /// Notes that these hosts have answered the same command before.
     pub(crate) fn after_answers_of(mut self, hosts: &[HostName]) -> StartInquiry {
         for host in hosts {
             self.peers.assume(host, PeerState::Answered);
@@ -56,7 +56,8 @@ impl StartInquiry {
         self
     }
 
-    /// For a cold move. Its guest is down, so it does not wait for the hosts that it has held off.
+    /// Leaves out the hosts that a cold move has disconnected. Its guest is down, so it does not
+    /// wait for them.
     pub(crate) fn holding_off(
         mut self,
         host_state: &HostState,
@@ -74,7 +75,7 @@ impl StartInquiry {
         self
     }
 
-    /// For a failover, which probes the absent hosts itself.
+    /// Leaves out the absent hosts, for a failover, which probes them itself.
     pub(crate) fn only_connected(
         mut self,
         host_state: &HostState,
@@ -171,7 +172,7 @@ impl StartInquiry {
         }
     }
 
-    /// Probes the hosts that were called dead for one of these resources, once for each.
+    /// Probes the hosts that were declared dead for one of these resources, once for each.
     fn probe_dead(
         &mut self,
         system: &dyn System,
@@ -201,8 +202,8 @@ impl StartInquiry {
             PeerState::NotAsked | PeerState::NoKey | PeerState::Answered | PeerState::Reached => {
                 true
             }
-            // These errors come at once, and a host that is booting may have its sshd and Xen a moment
-            // later.
+            // These errors come at once, and a host that is booting may have its sshd and Xen a
+            // moment later.
             PeerState::Failed(error) => matches!(
                 error.fault,
                 PeerFault::Refused | PeerFault::Unreachable(Trouble::NoSession)
@@ -211,8 +212,8 @@ impl StartInquiry {
         }
     }
 
-    /// The decision before the domU's lock is taken. This host may have been down at a `stop` or at a
-    /// later `start`, so the others are asked about a domU that seems to be off.
+    /// The decision before the domU's lock is taken. This host may have been down at a `stop` or at
+    /// a later `start`, so the others are asked about a domU that seems to be off.
     pub(crate) fn first_decision(
         &mut self,
         system: &dyn System,
@@ -349,7 +350,8 @@ impl StartInquiry {
     }
 }
 
-/// The hosts that this one knows, and those without a disk that may run the domU on a shared resource.
+/// The hosts that this one knows, and those without a disk that may run the domU on a shared
+/// resource.
 fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
     for name in shared_resources_of(&planned.disks) {
@@ -367,7 +369,8 @@ fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName>
     hosts
 }
 
-/// A host with a disk is absent, and another one is connected. That one may know more about it.
+/// Whether a host with a disk is absent, and another one is connected. That one may know more about
+/// it.
 fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
     let drbd = &host_state.drbd;
     all_resources_of(&planned.disks).into_iter().any(|name| {

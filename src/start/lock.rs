@@ -1,4 +1,4 @@
-//! The lock that lets one process at a time start domUs and write the diary.
+//! The lock that lets one process at a time start domUs and write the boot state.
 
 use crate::core::exit::{Exit, Failure, failed};
 use crate::host::context::Context;

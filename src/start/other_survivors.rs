@@ -26,7 +26,8 @@ use crate::system::System;
 use std::slice;
 use std::time::Duration;
 
-/// DRBD calls a peer every ten seconds (`connect-int`), and the first call may fail.
+/// How long a handshake may take. DRBD tries every ten seconds (`connect-int`), and the first
+/// attempt may fail.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(30);
 
 /// Whether one disk of the resource is absent, and another is connected and as new as the one here.
@@ -120,7 +121,8 @@ impl<'a> OtherSurvivors<'a> {
         }
     }
 
-    /// Carries what rewritten bitmap UUIDs stand for into the generation that the guest would begin.
+    /// Carries what rewritten bitmap UUIDs stand for into the generation that the guest would
+    /// begin.
     fn carry_proofs_over(&self) {
         if self.absent.iter().all(|peer| peer.rewritten.is_none()) {
             return;

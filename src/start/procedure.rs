@@ -1,7 +1,7 @@
-//! The one way to start a domU: the lock for starts, the gate, the claim, and the diary.
+//! The one way to start a domU: the lock for starts, the gate, the claim, and the boot state.
 //!
-//! A start by name, a failover and a cold move go through a [`Starter`]. A round of the daemon holds the
-//! lock and the diary for all its domUs, and uses [`check`] and the same claim.
+//! A start by name, a failover and a cold move go through a [`Starter`]. A round of the daemon
+//! holds the lock and the boot state for all its domUs, and uses [`check`] and the same claim.
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::exit::Failure;
@@ -37,8 +37,8 @@ impl StartCheck<'_> {
     }
 }
 
-/// Asks the other hosts, looks at this one again, and has the gate decide. The caller holds the domU's
-/// lock. `before` may be older than that lock, except in a failover.
+/// Asks the other hosts, looks at this one again, and has the gate decide. The caller holds the
+/// domU's lock. `before` may be older than that lock, except in a failover.
 pub(crate) fn check<'a>(
     system: &dyn System,
     before: &HostState,
@@ -47,11 +47,12 @@ pub(crate) fn check<'a>(
     inquiry: &mut StartInquiry,
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
-    // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their answers too.
+    // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their
+    // answers too.
     let (answers, host_state) = if cause.is_failover() && !needs_answers(&planned.disks) {
         (PeerAnswers::default(), before.clone())
     } else {
-        // Asking can take long, so it comes before the look that the claim relies on.
+        // Asking can take long, so it comes before the inspection that the claim relies on.
         let answers = inquiry.ask_under_lock(system, before, planned, cause);
         (answers, before.known().inspect(system)?)
     };
@@ -65,7 +66,7 @@ pub(crate) fn check<'a>(
     })
 }
 
-/// One start, from the lock for starts to its entry in the diary.
+/// One start, from the lock for starts to its entry in the boot state.
 pub(crate) struct Starter<'a> {
     context: Context<'a>,
     purpose: String,
@@ -73,11 +74,12 @@ pub(crate) struct Starter<'a> {
     pub boot_state: BootState,
 }
 
+/// How a start has ended, and what it has left to do.
 pub(crate) struct StartResult {
     pub result: StartOutcome,
     /// The resources whose options are still to be restored.
     pub left: Vec<ResourceName>,
-    /// Why the diary could not be saved.
+    /// Why the boot state could not be saved.
     pub save_error: Option<Message>,
 }
 
@@ -120,7 +122,7 @@ impl<'a> Starter<'a> {
         Claim::promote(self.context.system, check, &mut self.boot_state)
     }
 
-    /// Creates the domU on the disks of the claim, and saves the diary.
+    /// Creates the domU on the disks of the claim, and saves the boot state.
     pub(crate) fn finish(
         self,
         wanted: WantedStart<'_>,
@@ -160,7 +162,7 @@ impl<'a> Starter<'a> {
         }
     }
 
-    /// Demotes the disks of a claim again without a domU, and saves the diary.
+    /// Demotes the disks of a claim again without a domU, and saves the boot state.
     pub(crate) fn give_up(mut self, claim: Result<Claim<'_>, StartOutcome>) -> Result<(), Message> {
         let ended = match claim {
             Ok(claim) => claim.give_up(&mut self.boot_state),
@@ -187,8 +189,8 @@ fn save_beside_others(
     note_and_save(context, wanted, result, boot_state)
 }
 
-/// The daemon may be waiting to start the domU, and must see that it runs. The diary has only the
-/// configs in its folder.
+/// Adds the result to the boot state, and saves that. The daemon may be waiting to start the domU,
+/// and must see that it runs. Only the configs in its folder are recorded.
 fn note_and_save(
     context: Context<'_>,
     wanted: WantedStart<'_>,

@@ -91,8 +91,8 @@ pub(crate) fn check_promoted(
     Ok(())
 }
 
-/// Sets the options of [`option_changes`] on this host only. DRBD negotiates `allow-two-primaries` with
-/// a connected peer, and the promotion needs `fencing` on this host alone.
+/// Sets the options of [`option_changes`] on this host only. DRBD negotiates `allow-two-primaries`
+/// with a connected peer, and the promotion needs `fencing` on this host alone.
 pub(crate) fn set_fencing(
     system: &dyn System,
     drbd: &DrbdState,

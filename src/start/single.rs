@@ -133,8 +133,8 @@ pub(crate) fn find_config(
     Ok(planned)
 }
 
-/// Claims the domU's disks if that is safe. If the domU may be rebooting on another host, this waits a
-/// minute and decides again.
+/// Claims the domU's disks if that is safe. If the domU may be rebooting on another host, this
+/// waits a minute and decides again.
 fn claim_patiently<'a>(
     context: Context<'a>,
     host_state: &HostState,
@@ -177,8 +177,9 @@ fn record_start(
     placement::record(context, &Domu::of_several(&here, others), event);
 }
 
-/// The absent hosts from which a start takes the domU over. The failover that called a host dead has
-/// decided that for its domUs. Any other domU was this host's own then, and a restart does not change that.
+/// The absent hosts from which a start takes the domU over. The failover that declared a host dead
+/// has decided that for its domUs. Any other domU was this host's own then, and a restart does not
+/// change that.
 fn absent_and_not_called_dead(
     system: &dyn System,
     host_state: &HostState,

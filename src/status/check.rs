@@ -45,6 +45,7 @@ use std::time::Duration;
 /// before the names.
 const MOST_WORDS: usize = 3500;
 
+/// The output of `check --json`.
 #[derive(Serialize)]
 struct CheckJson<'a> {
     version: u32,
@@ -52,6 +53,7 @@ struct CheckJson<'a> {
     findings: Vec<FindingJson<'a>>,
 }
 
+/// One finding in `check --json`.
 #[derive(Serialize)]
 struct FindingJson<'a> {
     level: Level,
@@ -149,7 +151,7 @@ pub(super) fn inspect(
     Ok((here.host, found, checked))
 }
 
-/// `None`: this host is not evacuated at its shutdown.
+/// The deadline of the evacuation. `None`: this host is not evacuated at its shutdown.
 fn evacuation_deadline(context: Context<'_>) -> Option<Duration> {
     let settings = settings::peek(context.system, SettingsFile::Evacuation);
     conflicts::evacuates_at_shutdown(context.system)
@@ -232,7 +234,7 @@ fn concerns(host_state: &HostState, domu: &CheckedDomu, host: &HostName) -> bool
     hosts.any(|h| h.same_host(host))
 }
 
-/// A domU that runs on another host may have got a disk there that its config here lacks.
+/// Adds the disks that a domU has got on another host, and that its config here lacks.
 fn add_disks_of_peers(
     context: Context<'_>,
     host_state: &HostState,
@@ -298,7 +300,8 @@ fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
     }
 }
 
-/// Brings the configs and marks of the checked domUs up to date, also on a peer that takes no lists.
+/// Brings the configs and marks of the checked domUs up to date, also on a peer that takes no
+/// lists.
 fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
     let Some(ours) = &mut here.health else { return };
     for HostAnswer { host, answer } in asked {
@@ -348,7 +351,7 @@ fn at<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
         .map(|entry| &entry.host)
 }
 
-/// The home of a domU that is visiting this host comes first among its partners.
+/// A domU with its entry, for the checks. The home of a visitor comes first among its partners.
 fn wanted(context: Context<'_>, host_state: &HostState, domu: DomuName) -> CheckedDomu {
     let entry = host_state.table.entry(&domu);
     let options = entry.and_then(|e| migrate_options::check(host_state.toolstack, &e.options).ok());

@@ -1,4 +1,4 @@
-//! The hosts that were called dead, below the table of `status` and in `--json`.
+//! The hosts that were declared dead, below the table of `status` and in `--json`.
 
 use crate::core::command::OwnCommand;
 use crate::core::file_error::printable;
@@ -9,7 +9,7 @@ use crate::msg;
 use crate::system::To;
 use serde::Serialize;
 
-/// `reader`: the host on which it is printed.
+/// Prints a line for each host that counts as dead. `reader` is the host on which it is printed.
 pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostName) {
     for dead in &inventory.dead_hosts {
         let text = msg!(
@@ -28,6 +28,7 @@ pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostNa
     }
 }
 
+/// A host that counts as dead, in `--json`.
 #[derive(Serialize)]
 pub(super) struct DeadHostJson<'a> {
     host: &'a HostName,

@@ -69,8 +69,9 @@ pub(super) fn run(
     })
 }
 
-/// The hosts are not seen in the same moment. A domU that migrates meanwhile seems to run on both, or
-/// on neither. Only a domU that runs twice is worth waiting for a silent host again.
+/// Whether the hosts have to be asked again before an alarm is raised. The hosts are not seen in
+/// the same moment. A domU that migrates meanwhile seems to run on both, or on neither. Only a domU
+/// that runs twice is worth waiting for a silent host again.
 fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
     fleet.domus_with(named).iter().any(|domu| {
         let is_critical =

@@ -27,6 +27,7 @@ pub(super) fn print(context: Context<'_>, report: &impl Serialize) -> Result<(),
     Ok(())
 }
 
+/// The output of `status --json`.
 #[derive(Serialize)]
 struct StatusJson<'a> {
     version: u32,
@@ -46,6 +47,7 @@ struct StatusJson<'a> {
     problems: Vec<HostProblem>,
 }
 
+/// One domU in `status --json`.
 #[derive(Serialize)]
 struct LocalDomuJson<'a> {
     domu: &'a DomuName,
@@ -79,6 +81,7 @@ fn shown<'a>(domu: &'a Domu<'a>) -> ShownJson<'a> {
     }
 }
 
+/// One DRBD resource of a domU in `status --json`.
 #[derive(Serialize)]
 struct ResourceJson<'a> {
     name: &'a ResourceName,
@@ -87,6 +90,7 @@ struct ResourceJson<'a> {
     disks: Vec<String>,
 }
 
+/// One peer of a resource in `status --json`.
 #[derive(Serialize)]
 struct PeerJson<'a> {
     name: &'a str,
@@ -209,6 +213,7 @@ fn resource(replica: &Replica) -> ResourceJson<'_> {
     }
 }
 
+/// The output of `status --fleet --json` and `where --json`.
 #[derive(Serialize)]
 struct FleetJson<'a> {
     version: u32,
@@ -219,6 +224,7 @@ struct FleetJson<'a> {
     failover_risks: Vec<FailoverRiskJson<'a>>,
 }
 
+/// One host in `status --fleet --json`.
 #[derive(Serialize)]
 struct HostJson<'a> {
     host: &'a HostName,
@@ -238,6 +244,7 @@ struct HostJson<'a> {
     dead_hosts: Vec<DeadHostJson<'a>>,
 }
 
+/// One domU in `status --fleet --json`.
 #[derive(Serialize)]
 struct FleetDomuJson<'a> {
     domu: &'a DomuName,
@@ -251,6 +258,7 @@ struct FleetDomuJson<'a> {
     shown: ShownJson<'a>,
 }
 
+/// One domain of a domU in `status --fleet --json`.
 #[derive(Serialize)]
 struct CopyJson<'a> {
     host: &'a HostName,
@@ -259,6 +267,7 @@ struct CopyJson<'a> {
     state: &'static str,
 }
 
+/// One resource of a domU on one host, in `status --fleet --json`.
 #[derive(Serialize)]
 struct ResourceOnHostJson<'a> {
     name: &'a ResourceName,
@@ -363,7 +372,8 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
     }
 }
 
-/// The table has this once for the host, and not for each domU.
+/// The note for a domU on a host that does not answer. The table has it once for the host, and not
+/// for each domU.
 fn on_missing_host(domu: &Domu<'_>) -> Option<Note> {
     if !matches!(
         domu.location,

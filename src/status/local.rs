@@ -84,7 +84,8 @@ pub(super) fn run(
     Ok(report.exit(args))
 }
 
-/// With the progress of a resync and of a migration, which only this host can see.
+/// The line of a domU, with the progress of a resync and of a migration, which only this host can
+/// see.
 fn line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     let here = domu.here();
     let mut line = StatusLine::of(domu);

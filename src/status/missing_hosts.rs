@@ -9,6 +9,7 @@ use crate::host::observe::conflicts::ClusterDomus;
 use crate::msg;
 use crate::system::System;
 
+/// What it takes to advise on the hosts that do not answer.
 pub(super) struct MissingHosts<'a> {
     fleet: &'a Fleet,
     domus: &'a [Domu<'a>],
@@ -104,7 +105,7 @@ impl<'a> MissingHosts<'a> {
                 join(read_errors, ", ")
             );
             advice.push(Advice::Do(text));
-            // It makes the copies that are missing, or says what is wrong.
+            // It makes the domains that are missing, or says what is wrong.
             commands = vec![failover_all(dead).when(msg!("{} is dead", dead)).on(us)];
         }
         commands.extend(self.for_next_starts(dead, &commands));
@@ -112,8 +113,8 @@ impl<'a> MissingHosts<'a> {
         advice
     }
 
-    /// A host that none of the `failovers` is typed on has to call the dead one dead, too. Otherwise
-    /// the domUs that it runs stay down after its next boot.
+    /// The advice to declare the host dead on each survivor on which none of the `failovers` is
+    /// typed. Otherwise the domUs that run there stay down after its next boot.
     fn for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
         let is_told = |on: &DomuOnHost<'_>| {
             let is_typed_there = |it: &Advice| matches!(it, Advice::On(host, _) if host == on.host);
@@ -207,8 +208,8 @@ impl<'a> MissingHosts<'a> {
     }
 }
 
-/// Whether a running domU would start without that host only once it counts as dead. No host does with
-/// DRBD 8.3, nor for a disk that is only in the config so far.
+/// Whether a running domU would start without that host only once it counts as dead. No host does
+/// with DRBD 8.3, nor for a disk that is only in the config so far.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
     let version = runner.snapshot.and_then(|it| it.major_version);
     let mut in_use = runner.clone();
@@ -234,7 +235,7 @@ fn may_be_on(domu: &Domu<'_>, host: &HostName) -> bool {
     }
 }
 
-/// `None` if there are none.
+/// The names of the wanted orphans. `None` if there are none.
 fn names(orphans: &[Orphan], is_wanted: impl Fn(&Orphan) -> bool) -> Option<String> {
     let domus: Vec<&DomuName> = orphans
         .iter()

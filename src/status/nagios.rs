@@ -1,5 +1,6 @@
-//! `status` and `check` with `-o nagios`, by the Monitoring Plugins Development Guidelines: a summary
-//! with performance data in the first line, the details below it, and exit codes from 0 to 3.
+//! `status` and `check` with `-o nagios`, by the Monitoring Plugins Development Guidelines: a
+//! summary with performance data in the first line, the details below it, and exit codes from 0 to
+//! 3.
 //!
 //! All of it is English, and goes to standard output.
 
@@ -19,9 +20,10 @@ use crate::system::{To, shortened};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-/// Of the problem in the first line, in characters. The details have all of it.
+/// The longest text of the problem in the first line, in characters. The details have all of it.
 const LONGEST_SUMMARY: usize = 120;
 
+/// The result of `status` or `check` as a monitoring plugin.
 pub(crate) struct PluginOutput {
     /// The summary if there is no alert.
     all_well: String,
@@ -52,7 +54,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     }
 }
 
-/// The domUs of hosts that do not answer are one alert.
+/// The alerts of a report. The domUs of hosts that do not answer are one alert.
 fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     let is_unreachable = |outage: &&Diagnostic| {
         let domu = outage.subject.domu();
@@ -101,7 +103,8 @@ fn is_running(domu: &DomuSummary) -> bool {
     )
 }
 
-/// Dual-primary mode is a part of every migration.
+/// Whether a domU's DRBD is not in order. Dual-primary mode does not count, because it is a part of
+/// every migration.
 fn is_degraded(domu: &DomuSummary) -> bool {
     !matches!(
         domu.drbd,
@@ -179,7 +182,7 @@ impl PluginOutput {
         }
     }
 
-    /// Returns the exit code.
+    /// Prints the result, and returns the exit code.
     pub(crate) fn print(self, context: Context<'_>) -> i32 {
         let (text, exit_code) = self.text_and_exit_code();
         context.console.say(To::Machine, &text);
@@ -191,7 +194,7 @@ impl PluginOutput {
         let worst = self.alerts.first().map_or(Severity::Ok, |it| it.severity);
         let (word, exit_code) = word_and_exit_code(worst);
         let mut text = format!("XEN-DRBD {word}: {}", harmless(&self.summary()));
-        // Zeros for a host that could not be looked at would be false.
+        // Zeros for a host that could not be inspected would be false.
         if !self.counts.is_empty() && worst != Severity::Unknown {
             text += " |";
             for (label, count) in &self.counts {

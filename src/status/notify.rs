@@ -14,11 +14,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-/// The keys of the problems that were reported, one on each line.
+/// The file with the keys of the problems that were reported, one on each line.
 const NOTIFIED_FILE: &str = "/var/lib/xen-migrate/notified";
 
-/// Before the key of a problem that was not found any more, and may only be hidden. If it is found
-/// again, it is reported again.
+/// The mark before the key of a problem that was not found any more, and may only be hidden. If it
+/// is found again, it is reported again.
 const DOUBTFUL: &str = "? ";
 
 pub(super) fn notify(
@@ -139,7 +139,7 @@ fn without_figures(text: &str) -> String {
     key
 }
 
-/// `12,`, `(53%)`, `30s` or `2026-01-01T03:00:00Z`.
+/// Whether a word is a number or a time, like `12,`, `(53%)`, `30s` or `2026-01-01T03:00:00Z`.
 fn is_figure(word: &str) -> bool {
     let word = word.trim_matches(|c: char| !c.is_alphanumeric());
     word.starts_with(|c: char| c.is_ascii_digit())

@@ -13,6 +13,7 @@ use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
 
+/// The problems that `status` has found, and the domUs of its table.
 #[derive(Default)]
 pub(super) struct ProblemReport {
     pub entries: Vec<Diagnostic>,
@@ -24,6 +25,7 @@ pub(super) struct ProblemReport {
     pub domus: Vec<DomuSummary>,
 }
 
+/// The state of one domU of the table, for monitoring.
 pub(super) struct DomuSummary {
     pub name: DomuName,
     pub state: DomuState,
@@ -86,7 +88,7 @@ impl ProblemReport {
         }
     }
 
-    /// `None`: no domU of the table has this name.
+    /// The state of a domU. `None`: no domU of the table has this name.
     pub(super) fn state_of(&self, name: &str) -> Option<&DomuState> {
         let domu = self.domus.iter().find(|domu| domu.name == *name)?;
         Some(&domu.state)

@@ -95,7 +95,7 @@ pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
     }
 }
 
-/// Below the table: the running domains that it does not have, and why.
+/// Prints the running domains that the table does not have, and why.
 pub(super) fn print_left_out(
     context: Context<'_>,
     args: &StatusArgs,

@@ -44,7 +44,8 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
     })
 }
 
-/// No host that answers knows the domU. While others are silent, its name may still be right.
+/// The message for a domU that no host that answers knows. While others are silent, its name may
+/// still be right.
 fn nowhere(context: Context<'_>, domu: &DomuName, fleet: &Fleet) -> CommandResult<Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     if fleet.is_complete() || elsewhere(context.system, &host_state, domu).is_some() {
@@ -54,7 +55,7 @@ fn nowhere(context: Context<'_>, domu: &DomuName, fleet: &Fleet) -> CommandResul
     Ok(msg!("domU '{}' not found. It may be on {}.", domu, missing))
 }
 
-/// `web: running on dom0-beta (home: dom0-alpha)`.
+/// The answer: `web: running on dom0-beta (home: dom0-alpha)`.
 fn sentence(domu: &Domu<'_>) -> Message {
     let (name, state) = (&domu.name, domu.state().cell().text);
     let hosts = join(domu.shown_hosts(), ",");

@@ -127,8 +127,8 @@ fn relay(
             break status;
         }
     };
-    // The last answers may still be in the pipe. xl's monitor has other outputs. As xl has ended, it
-    // is not ready, whatever it has said.
+    // The last answers may still be in the pipe. xl's monitor has other outputs. As xl has ended,
+    // it is not ready, whatever it has said.
     let until = now() + real.timeouts.late_output;
     while let Some(from) = &answers.from
         && now() < until
@@ -188,9 +188,10 @@ enum Room {
     Seen,
 }
 
+/// How far the memory stream has come.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StreamProgress {
-    /// Always, if the format of the stream is unknown.
+    /// The memory is being copied. A stream of an unknown format stays in this state.
     Copying,
     /// Only the last byte is missing.
     LastByte,
@@ -310,7 +311,7 @@ enum ReceiverAnswer {
 
 /// xl's answers to the source. All of them are read, even if they are discarded.
 struct Answers {
-    /// `None`: it is closed.
+    /// The standard output of xl. `None` once it is closed.
     from: Option<ChildStdout>,
     to: File,
     next: ReceiverAnswer,

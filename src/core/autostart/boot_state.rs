@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// is enough even for a domU that waits for a year.
 const KEPT: usize = 50;
 
-/// The content of the diary in `/run`. It is lost when the host reboots.
+/// The decisions since the boot, as stored in `diary.json` in `/run`. They are lost when the host
+/// reboots.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootState {
     /// The version of the file format; 0 if nothing has run since boot.
@@ -52,17 +53,18 @@ pub struct BootState {
     /// [`REBOOTS_WITHIN`] seconds ago.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub rebooting: BTreeSet<String>,
-    /// Resources that are being resynced while a host counts as dead. That proof has to be renewed when
-    /// the resync has ended.
+    /// Resources that are being resynced while a host counts as dead. That proof has to be renewed
+    /// when the resync has ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resyncing: Vec<ResourceName>,
 }
 
+/// The decisions about one config since the boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuDecisions {
     /// The domU's name, if the config is valid.
     pub domu: Option<String>,
-    /// Oldest first.
+    /// The decisions, oldest first.
     pub entries: Vec<DecisionEntry>,
 }
 
@@ -307,7 +309,7 @@ impl BootState {
 
     /// Delays a claim for [`REBOOTS_WITHIN`] seconds if the domU may be rebooting on another host.
     /// That is so if its disks were Primary there at the last check. If drbd.conf always allows two
-    /// Primaries (`two_primaries`), DRBD would not stop a second copy, so the first claim is
+    /// Primaries (`two_primaries`), DRBD would not stop a second domain, so the first claim is
     /// delayed as well: the check may have fallen into a reboot.
     pub fn delay_claim(
         &mut self,
@@ -348,8 +350,8 @@ impl BootState {
         self.rebooting.iter().any(waits)
     }
 
-    /// Whether a peer has not been Primary for [`PRIMARY_FOR_GOOD`] yet. DRBD sends no event when it
-    /// has.
+    /// Whether a peer has not been Primary for [`PRIMARY_FOR_GOOD`] yet. DRBD sends no event when
+    /// it has.
     pub(crate) fn awaits_a_peers_start(&self) -> bool {
         let mut waiting = self.waiting().filter_map(|(_, domu)| domu.entries.last());
         waiting.any(|last| {
@@ -375,7 +377,8 @@ impl BootState {
         self.has_run_here(domu) || self.last(file).is_some_and(has_failed)
     }
 
-    /// Nothing has shown that it runs on another host, or may start here.
+    /// Whether the last decision about a domU was to wait: nothing has shown that it runs on
+    /// another host, or may start here.
     pub(crate) fn waits_for_proof(&self, domu: &DomuName) -> bool {
         self.last_about(domu)
             .any(|last| matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_))))
@@ -401,12 +404,13 @@ impl BootState {
         self.domus.get(file)?.entries.last()
     }
 
-    /// The domUs that were taken over are listed by the paths of their configs.
+    /// Whether a domU that was taken over is listed. Its key is the full path of its config.
     pub(crate) fn has_taken_over(&self) -> bool {
         self.domus.keys().any(|file| file.starts_with('/'))
     }
 
-    /// Removes those of them that are not among these files, and so are left to their homes again.
+    /// Removes the taken-over domUs that are not among these files, and so are left to their homes
+    /// again.
     pub(crate) fn forget_returned(&mut self, files: &BTreeSet<&String>) {
         self.domus
             .retain(|file, _| !file.starts_with('/') || files.contains(file));

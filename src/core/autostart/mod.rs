@@ -1,6 +1,6 @@
 //! What `xen-drbd-auto` adds to a start.
 //!
-//! * [`diary`]: the decisions since boot.
+//! * [`boot_state`]: the decisions since boot.
 
 pub mod boot_state;
 mod stored_entry;

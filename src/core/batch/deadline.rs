@@ -16,7 +16,8 @@ use std::time::Duration;
 /// The deadline of the evacuation service, unless its settings have another.
 pub(crate) const OF_THE_SERVICE: Duration = Duration::from_secs(4 * 60);
 
-/// systemd ends a shutdown after 30 minutes, and other services have to stop as well.
+/// The longest deadline that is advised. systemd ends a shutdown after 30 minutes, and other
+/// services have to stop as well.
 const LONGEST_MINUTES: u64 = 25;
 
 /// How many of the latest migrations to a host count.
@@ -26,7 +27,7 @@ const SAMPLES: usize = 10;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Speeds {
     measured: Vec<Measured>,
-    /// For all migrations together.
+    /// The bandwidth limit, for all migrations together.
     bwlimit: Option<Rate>,
 }
 
@@ -37,6 +38,7 @@ struct Measured {
     samples: Vec<EarlierMigration>,
 }
 
+/// How long one earlier migration took.
 #[derive(Debug, Clone, Copy)]
 struct EarlierMigration {
     copy: MemoryCopy,
@@ -54,7 +56,7 @@ pub(crate) struct Overrun {
 }
 
 impl Speeds {
-    /// `history`: oldest first.
+    /// Takes the speeds from the history, whose oldest record comes first.
     pub(crate) fn new(history: &[HistoryRecord], bwlimit: Option<Rate>) -> Speeds {
         let mut speeds = Speeds {
             measured: Vec::new(),
@@ -91,7 +93,7 @@ impl Speeds {
         copy.saturating_add(Duration::from_secs(others.min().unwrap_or(0)))
     }
 
-    /// How long it takes up all of the bandwidth limit.
+    /// How long a migration of `size` MiB takes when it has the whole bandwidth limit.
     fn time_at_limit(&self, to: &HostName, size: u64) -> Duration {
         let wire_mib = self.scaled(to, size, |copy| copy.wire_mib.unwrap_or(copy.memory_mib));
         let bytes = wire_mib.unwrap_or(size).saturating_mul(1 << 20);
@@ -115,7 +117,8 @@ impl Speeds {
         found.map_or(&[], |measured| &measured.samples)
     }
 
-    /// Plays the migrations through, the smallest first and one at a time to each target.
+    /// Simulates the migrations, the smallest first and one at a time to each target, and returns
+    /// those that end too late.
     pub(crate) fn overrun(&self, moves: &[Move], deadline: Duration) -> Option<Overrun> {
         let mut moves: Vec<&Move> = moves.iter().collect();
         moves.sort_by_key(|planned| planned.size);
@@ -150,7 +153,7 @@ impl Overrun {
         )
     }
 
-    /// For the evacuation service: a deadline with a quarter to spare.
+    /// The advice to give the evacuation service a deadline with a quarter to spare.
     pub(crate) fn longer_deadline(&self) -> Advice {
         let seconds = self.needed.as_secs();
         let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);

@@ -45,7 +45,8 @@ pub struct Choice {
     pub target: usize,
     /// The memory that the domU needs there, in MiB. 0 if its entry ignores that check.
     pub memory: u64,
-    /// Without those about memory: [`Plan::make`] adds it up over all domUs.
+    /// The objections to this host, without those about memory: [`Plan::make`] adds that up over
+    /// all domUs.
     pub objections: Vec<Objection>,
     pub drawbacks: Drawbacks,
     /// What a migration to it would do, for a person.
@@ -63,6 +64,7 @@ pub struct Drawbacks {
     pub may_go_down: bool,
 }
 
+/// A host that domUs may migrate to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub host: HostName,
@@ -70,13 +72,14 @@ pub struct Target {
     pub free: Option<u64>,
 }
 
+/// Which domU migrates to which host, and which domUs cannot migrate.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
-    /// In the order in which they would migrate one at a time.
+    /// The migrations, in the order in which they would run one at a time.
     pub moves: Vec<Move>,
     /// What cannot migrate.
     pub left: Vec<Left>,
-    /// All hosts that were looked at, also those that nothing migrates to.
+    /// All hosts that were inspected, also those that nothing migrates to.
     pub targets: Vec<Target>,
 }
 
@@ -183,7 +186,7 @@ impl Plan {
         plan
     }
 
-    /// `jobs`: how many migrations may run at the same time.
+    /// The queues from which the migrations are begun. At most `jobs` run at the same time.
     pub fn queues(&self, jobs: Option<u16>) -> Queues {
         let sizes: Vec<(usize, u64)> = self.moves.iter().map(|m| (m.target, m.size)).collect();
         Queues::new(self.targets.len(), &sizes, jobs.map(usize::from))
@@ -276,7 +279,7 @@ fn refused(request: &PlacementRequest, memory: &Memory<'_>) -> Left {
     }
 }
 
-/// For a host that gets domUs although `migrate ALL` has emptied it.
+/// The warning for a host that gets domUs although `migrate ALL` has emptied it.
 pub(crate) fn emptied_target_warning(host: &HostName) -> Message {
     msg!(
         "WARNING: {} was emptied, and gets domUs now. Make sure that nobody reboots it.",

@@ -24,7 +24,7 @@ pub(crate) fn is_temporary(
     }
 }
 
-/// DRBD is trying to connect, or resyncs. A resource that is StandAlone stays so.
+/// Whether DRBD is trying to connect, or resyncs. A resource that is StandAlone stays so.
 fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
     let mut recovers = false;
     for resource in source.replicas.iter().chain(&target.replicas) {

@@ -166,7 +166,8 @@ impl Planner {
         self.rules.time_left.is_some_and(|left| time > left)
     }
 
-    /// Returns the index of the host. Of several snapshots of it, the one with the least memory counts.
+    /// Returns the index of the host. Of several snapshots of it, the one with the least memory
+    /// counts.
     fn note_free_memory(&mut self, target: &DomuSnapshot) -> usize {
         let index = self.index_of(&target.host);
         if !self.rules.ignored.contains(&Check::Memory) {

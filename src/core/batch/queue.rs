@@ -5,7 +5,8 @@
 //! The largest domU of a queue goes first, so that the last ones are small and all targets finish
 //! at about the same time (longest processing time first).
 //!
-//! Under a deadline the smallest goes first instead, which ends the most migrations in any given time.
+//! Under a deadline the smallest goes first instead, which ends the most migrations in any given
+//! time.
 //!
 //! By default there is one migration at a time to each target: if autoballoon is on, a receiving
 //! `xl` holds a lock of its host during the whole transfer. `--jobs` allows more.
@@ -15,7 +16,7 @@
 
 use std::cmp::Reverse;
 
-/// Migrations are numbered by their index in the plan.
+/// The migrations that wait and run, for each target. They are numbered by their index in the plan.
 #[derive(Debug, Clone)]
 pub struct Queues {
     /// For each target the (size, number) of the migrations that have not begun, the largest last.
@@ -29,8 +30,8 @@ pub struct Queues {
 }
 
 impl Queues {
-    /// `moves`: the target and the size of each migration. `jobs`: how many may run at the same
-    /// time; by default one for each target.
+    /// Queues the migrations. `moves`: the target and the size of each migration. `jobs`: how many
+    /// may run at the same time; by default one for each target.
     pub fn new(targets: usize, moves: &[(usize, u64)], jobs: Option<usize>) -> Queues {
         let mut waiting = vec![Vec::new(); targets];
         for (number, (target, size)) in moves.iter().enumerate() {
@@ -68,8 +69,8 @@ impl Queues {
         Some(next.1)
     }
 
-    /// Begins the smallest migration that can begin now. One that cannot end in time would only take
-    /// bandwidth, so it waits as long as another one does that can.
+    /// Begins the smallest migration that can begin now. One that cannot end in time would only
+    /// take bandwidth, so it waits as long as another one does that can.
     pub(crate) fn begin_smallest(&mut self, can_end: impl Fn(usize) -> bool) -> Option<usize> {
         let mut candidates = Vec::new();
         for target in self.free_targets() {
@@ -95,8 +96,8 @@ impl Queues {
         })
     }
 
-    /// A migration has ended or has copied its memory, so the next one may begin. Can be called
-    /// twice.
+    /// Notes that a migration has ended or has copied its memory, so that the next one may begin.
+    /// It may be called twice.
     pub fn ended(&mut self, number: usize) {
         self.running
             .iter_mut()

@@ -14,7 +14,7 @@ pub(crate) fn is_recent_probe(ended: SystemTime, now: SystemTime) -> bool {
         .is_ok_and(|age| age <= OLDEST_PROBE)
 }
 
-/// What the processes of one `failover ALL` last saw of a host that is called dead.
+/// What the processes of one `failover ALL` last saw of a host that is declared dead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastProbe {
     pub host: HostName,

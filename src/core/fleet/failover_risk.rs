@@ -1,4 +1,4 @@
-//! Why a domU would stay down after the death of its host: the kinds, and the words for each.
+//! Why a domU would stay down after the death of its host: the kinds, and the message for each.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -19,7 +19,7 @@ pub(crate) struct FailoverRisk {
     pub obstacle: FailoverObstacle,
 }
 
-/// What is in the way of a failover. A host in it is the standby.
+/// What is in the way of a failover. The host in a variant is the standby.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FailoverObstacle {
     // The disks.
@@ -55,7 +55,7 @@ pub(crate) enum FailoverObstacle {
     // The config that would boot.
     NoConfig {
         standby: HostName,
-        /// A host that can send one.
+        /// A host that can send the config.
         sender: Option<HostName>,
     },
     /// The config lacks these resources, which the domU uses.
@@ -75,14 +75,15 @@ pub(crate) enum FailoverObstacle {
 pub(crate) struct MemoryShortage {
     pub dead: HostName,
     pub domus: Vec<DomuName>,
-    /// By these domUs together, in MiB.
+    /// The memory that these domUs need together, in MiB.
     pub needed: u64,
     /// Their standbys, each with the MiB that the other domUs would leave.
     pub left_free: Vec<(HostName, u64)>,
 }
 
 impl FailoverObstacle {
-    /// Whether it comes from a state of DRBD or of the domU that mostly is a problem of its own.
+    /// Whether the risk follows from a state of DRBD or of the domU that is usually reported as a
+    /// problem of its own.
     pub(super) fn is_consequence(&self) -> bool {
         if let FailoverObstacle::NoQuorum { absent, .. } = self {
             return !absent.is_empty();
@@ -155,7 +156,7 @@ impl FailoverObstacle {
 }
 
 impl FailoverRisk {
-    /// For a person on `reader`. The text follows the name of the domU.
+    /// The warning for a person on `reader`. Its text follows the name of the domU.
     pub(crate) fn note(&self, reader: &HostName) -> Note {
         let why = self.obstacle.describe();
         let what = match self.obstacle {
@@ -219,7 +220,7 @@ impl FailoverRisk {
 }
 
 impl MemoryShortage {
-    /// The text follows the name of the host that would die.
+    /// The warning. Its text follows the name of the host that would die.
     pub(crate) fn note(&self) -> Note {
         let left = self.left_free.iter();
         let left = left.map(|(host, free)| msg!("{} MiB on {}", free, host));

@@ -1,4 +1,4 @@
-//! What can be wrong with a domU: the kinds, and the words for each.
+//! What can be wrong with a domU: the kinds, and the message for each.
 
 use super::links::DrbdLink;
 use crate::core::advice::{Advice, Note};
@@ -27,11 +27,12 @@ pub struct DomuProblem {
     pub(super) is_in_maintenance: bool,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,
-    /// The usual advice attaches a disk between two others that are apart. DRBD could pass the data
-    /// of one side on to the other.
+    /// The usual advice attaches a disk between two others that are disconnected from each other.
+    /// DRBD could pass the data of one side on to the other.
     pub(super) would_bridge_a_split: bool,
 }
 
+/// Something that is wrong with a domU on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
     // Where it is.
@@ -64,7 +65,8 @@ pub enum Problem {
     StoppedOrRebootingAway(HostName),
     /// The domU runs on another host than its home, and no migration took it there.
     StartedElsewhere,
-    /// This is its home. It is on a shared resource, whose other hosts have not said whether they run it.
+    /// This is its home. It is on a shared resource, whose other hosts have not said whether they
+    /// run it.
     NotRunningHere,
 
     // The mark of `stop` and `start`. Each has the host that can set it right.
@@ -73,7 +75,7 @@ pub enum Problem {
         teller: HostName,
         is_running: bool,
     },
-    /// With the reason why it cannot be read.
+    /// The stop mark on this host cannot be read, for this reason.
     DamagedMark(String, HostName),
 
     // The state file.
@@ -100,13 +102,14 @@ pub enum Problem {
     LeftCopy(Domain),
     Crashed(u32),
     Paused,
-    /// Unpausing it might make it run twice.
+    /// The domU is paused, and unpausing it might make it run twice.
     PausedAndMayRunElsewhere,
     /// The domU is paused, and unpausing it might make it run twice. There is nothing to recover.
     PausedAndCutOff,
     /// Suspended, without a migration in the state file.
     Frozen,
-    /// Up to Xen 4.19 this follows a migration that failed at its end.
+    /// No `xl` process would restart the domU when it reboots. Up to Xen 4.19 this follows a
+    /// migration that failed at its end.
     Unwatched,
     /// The domU has the cap of a migration that was killed.
     Slowed,
@@ -166,7 +169,7 @@ pub enum Problem {
         peer: PeerName,
         is_replicated: bool,
     },
-    /// With the hosts that are not connected.
+    /// The resource has no quorum, because these hosts are not connected.
     NoQuorum {
         resource: ResourceName,
         missing: Vec<PeerName>,
@@ -174,7 +177,8 @@ pub enum Problem {
     },
     Suspended(ResourceName, Suspension),
     ResyncStalled(ResourceName, Moment),
-    /// drbd.conf(5), `on-congestion pull-ahead`: DRBD copies the rest when the guest writes less.
+    /// The peer lags behind because of `on-congestion pull-ahead` (drbd.conf(5)). DRBD copies the
+    /// rest when the guest writes less.
     Behind(PeerName),
     /// Blocks are marked as out of sync between two disks that are UpToDate.
     OutOfSync(Note),
@@ -191,6 +195,7 @@ pub enum Problem {
     },
 }
 
+/// One of the domains of a domU that runs twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningCopy {
     pub host: HostName,
@@ -219,7 +224,7 @@ impl PeerName {
 pub enum Interruption {
     RunningOnSource,
     FrozenOnSource,
-    /// The source has no copy that runs, and the target is Primary.
+    /// The source has no domain that runs, and the target is Primary.
     HandedOver,
     NotOnSource,
     RunningOnTarget,
@@ -248,6 +253,7 @@ pub enum LinkEffect {
     Other,
 }
 
+/// What helps against a lost connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LinkFix {
     /// The domU may have run on the peer, and the peer may be dead.
@@ -273,7 +279,7 @@ impl Problem {
         )
     }
 
-    /// `recover` solves it, or says how; a migration would be refused before that.
+    /// Whether `recover` solves the problem, or says how. A migration would be refused before that.
     pub(crate) fn is_for_recover(&self) -> bool {
         match self {
             Problem::CleanupPending { .. } | Problem::PeerNotNotified(_) | Problem::Slowed => true,
@@ -301,7 +307,7 @@ impl Problem {
         )
     }
 
-    /// The domU or its resync stands still, and waiting does not help.
+    /// Whether the domU or its resync stands still, and waiting does not help.
     pub(crate) fn is_hang(&self) -> bool {
         matches!(
             self,
@@ -341,7 +347,7 @@ impl Problem {
 }
 
 impl DomuProblem {
-    /// For a person on `reader`.
+    /// The problem with its advice, for a person on `reader`.
     pub fn note(&self, reader: &HostName) -> Note {
         let what = if self.host.same_host(reader) || self.problem.is_general() {
             self.what()
@@ -549,7 +555,7 @@ impl DomuProblem {
 }
 
 impl Interruption {
-    /// `host`: the other host of the migration.
+    /// Describes the interruption. `host` is the other host of the migration.
     fn describe(self, host: &HostName) -> Message {
         match self {
             Interruption::RunningOnSource => msg!("interrupted migration to {}", host),

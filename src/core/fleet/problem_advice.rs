@@ -33,7 +33,7 @@ impl Problem {
 }
 
 impl DomuProblem {
-    /// As it is typed on `self.host`.
+    /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
         if self.would_bridge_a_split {
             return vec![Advice::Do(msg!(
@@ -280,7 +280,7 @@ impl DomuProblem {
         }
     }
 
-    /// The domU is on this host, and may be running on `peer` as well.
+    /// The advice for a domU that is on this host, and may be running on `peer` as well.
     fn pause_if_twice(&self, peer: &PeerName) -> Vec<Advice> {
         let pause = Advice::If(
             msg!("it is running on both hosts"),
@@ -300,8 +300,8 @@ fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
     vec![start.on(host), stop.on(host)]
 }
 
-/// How to bring back the disk of a host, if it is detached. DRBD compares the data of two disks only
-/// when they connect.
+/// How to bring back the disk of a host, if it is detached. DRBD compares the data of two disks
+/// only when they connect.
 pub(super) fn attach_and_compare(on: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
     let disk = on.disk(name).filter(|disk| disk.has_failed())?;
     let all = connect::commands(name, disk.file, &disk.links);

@@ -36,7 +36,7 @@ pub(crate) struct Rehearsal {
 }
 
 impl Rehearsal {
-    /// For those of `domus` that run on a host that has answered.
+    /// Rehearses the failover of those of `domus` that run on a host that has answered.
     pub(crate) fn of_fleet<'a: 'd, 'd>(
         fleet: &'a Fleet,
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
@@ -53,7 +53,8 @@ impl Rehearsal {
         Rehearsal::new(fleet, guests)
     }
 
-    /// For those of `domus` that DRBD here shows on another host, as if this were the only survivor.
+    /// Rehearses the failover of those of `domus` that DRBD here shows on another host, as if this
+    /// were the only survivor.
     pub(crate) fn of_standby<'a: 'd, 'd>(
         fleet: &'a Fleet,
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
@@ -164,8 +165,8 @@ type GuestsByHost<'d, 'a> = BTreeMap<&'d HostName, Vec<&'d Domu<'a>>>;
 /// The hosts that have answered.
 struct RehearsedHosts<'a> {
     fleet: &'a Fleet,
-    /// By name, so that every host comes to the same result. They have no snapshots and no
-    /// refusals of the gate, in which a dead host would still run its domUs.
+    /// Their inventories, sorted by name so that every host comes to the same result. They have no
+    /// snapshots and no refusals of the gate, in which a dead host would still run its domUs.
     inventories: Vec<Inventory>,
     configs: HashMap<(&'a HostName, &'a DomuName), &'a Config>,
 }
@@ -237,7 +238,7 @@ impl<'a> RehearsedHosts<'a> {
         self.inventories.iter().find(|it| it.host == *host)
     }
 
-    /// `None`: the host has a release before 0.4.0.
+    /// What a host has for starting domUs. `None`: it has a release before 0.4.0.
     fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
         self.inventory(host)?.capacity.as_ref()
     }
@@ -258,7 +259,8 @@ fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
     after
 }
 
-/// A disk that does not get the host's writes now becomes Outdated, whatever DRBD would call it.
+/// Cuts a replica's connection to the dead host. A disk that does not get the host's writes now
+/// becomes Outdated, whatever DRBD would call it.
 fn disconnect(replica: &mut Replica, file: Option<&Configured>, dead: &HostName) {
     for peer in &mut replica.peers {
         if !DrbdLink::of(peer, file).may_lead_to(dead) {
@@ -325,7 +327,8 @@ impl RehearsedGuest<'_, '_> {
         Ok(starters)
     }
 
-    /// Plans `failover ALL` on one of the orphan's hosts, and returns that host if it starts the domU.
+    /// Plans `failover ALL` on one of the orphan's hosts, and returns that host if it starts the
+    /// domU.
     fn starter(
         &self,
         orphan: &Domu<'_>,
@@ -469,7 +472,8 @@ impl RehearsedGuest<'_, '_> {
         }
     }
 
-    /// A shared volume that only one of the two configs has, or that is in use and not in the standby's.
+    /// A shared volume that only one of the two configs has, or that is in use and not in the
+    /// standby's.
     fn other_volume(&self, host: &HostName) -> Option<&SharedVolume> {
         let theirs = &self.outlook(host)?.volumes;
         let lists = &self.hosts.inventory(host)?.lists;
@@ -479,7 +483,8 @@ impl RehearsedGuest<'_, '_> {
         })
     }
 
-    /// A list would tell that only a minute later, and with `xm` there is none.
+    /// The resources in use that the standby's config lacks. A list would show that only a minute
+    /// later, and with `xm` there is none.
     fn disks_missing_in_config(&self, host: &HostName) -> Vec<ResourceName> {
         let (Some(runner), Some(config)) = (self.domu.on(self.dead), self.config(host)) else {
             return Vec::new();

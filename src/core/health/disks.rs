@@ -38,8 +38,8 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     third_copies(facts, found);
 }
 
-/// Blocks that differ on a host to which the domU does not migrate. On its partners they prevent a
-/// migration, and are reported with the domU.
+/// Reports blocks that differ on a host to which the domU does not migrate. On its partners they
+/// prevent a migration, and are reported with the domU.
 fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let host = &facts.here.host;
     let Some(health) = facts.here.health.as_deref() else {
@@ -86,7 +86,7 @@ fn those(
     (!names.is_empty()).then_some(names)
 }
 
-/// The options that differ from drbd.conf although no migration is running.
+/// Reports the options that differ from drbd.conf although no migration is running.
 fn in_force(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
@@ -230,7 +230,7 @@ fn fencing_section(health: &Health) -> &'static str {
 
 fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
-    // While the hosts are apart, the advice could reconnect a split brain.
+    // While the hosts are disconnected, the advice could reconnect a split brain.
     let connected = shared.filter(|resource| resource.replica.is_connected());
     let unfenced = connected.filter(|resource| both_go_on_writing(&resource.configured));
     let names = unique(unfenced.map(|resource| &resource.replica.resource));
@@ -253,10 +253,11 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Ve
     ));
 }
 
-/// Our handler switches no host off, so two Primaries that lose each other both wait.
+/// Warns of shared resources with our `fence-peer` handler. Our handler switches no host off, so
+/// two Primaries that lose each other both wait.
 fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
-    // While the hosts are apart, the advice could reconnect a split brain.
+    // While the hosts are disconnected, the advice could reconnect a split brain.
     let connected = shared.filter(|resource| resource.replica.is_connected());
     let waiting =
         connected.filter(|resource| resource.configured.options.fencing == Fencing::Stonith);
@@ -288,8 +289,8 @@ fn both_go_on_writing(file: &Configured) -> bool {
     !file.quorum && file.peers.iter().any(is_unfenced)
 }
 
-/// With `usermode_helper=disabled` DRBD 9 takes the handler for successful, so `primary --force`
-/// never overrules fencing (`drbd_set_role`).
+/// Warns of fencing on a host that calls no handlers. With `usermode_helper=disabled` DRBD 9 takes
+/// the handler for successful, so `primary --force` never overrules fencing (`drbd_set_role`).
 fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     if !health.has_no_helper || health.major_version != Some(DrbdVersion::V9) {
         return;
@@ -312,8 +313,8 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
     }
 }
 
-/// LINSTOR runs `drbdadm adjust` whenever it looks at a resource, and so takes back the options of a
-/// migration.
+/// Warns of resources that LINSTOR manages. It runs `drbdadm adjust` whenever it checks a resource,
+/// and so takes back the options of a migration.
 fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     let used = health.resources.iter().chain(shared);
@@ -352,13 +353,14 @@ fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Findi
     }
 }
 
-/// On any of its connections.
+/// Whether any connection of the resource has fencing.
 fn has_fencing(file: &Configured) -> bool {
     let mut connections = file.peers.iter().filter_map(|peer| peer.options.as_ref());
     file.options.fencing.guards() || connections.any(|options| options.fencing.guards())
 }
 
-/// Nothing keeps a host that is cut off from promoting its copy: neither fencing nor a quorum.
+/// Whether nothing keeps a host that is cut off from promoting its copy: neither fencing nor a
+/// quorum.
 fn can_split(file: &Configured) -> bool {
     if file.quorum && file.peers.len() > 1 {
         return false;
@@ -402,8 +404,8 @@ fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>)
     }
 }
 
-/// DRBD compares these options when it connects, and refuses if they differ (`drbd_receiver.c`,
-/// `receive_protocol`).
+/// Reports the options that differ between the hosts, for which DRBD refuses to connect
+/// (`drbd_receiver.c`, `receive_protocol`).
 fn differences(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let of = |health: &Health, resource: &ResourceSnapshot| -> Vec<AfterSplitBrain> {
         let all = health.after_split_brain.iter();

@@ -1,4 +1,5 @@
-//! Each domU as if it were to migrate now: to every host of its entry, or back from where it is.
+//! Checks each domU as if it were to migrate now: to every host of its entry, or back from where it
+//! is.
 //!
 //! It reports what the migration itself would refuse ([`crate::core::migration::precheck`]). A peer
 //! needs no table entry to send a domU back: its state file says where the domU came from.
@@ -137,7 +138,7 @@ fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -
     ))
 }
 
-/// From here to each host of its entry.
+/// Checks the migration from here to each host of the domU's entry.
 fn to_partners(
     facts: &HostFacts<'_>,
     wanted: &CheckedDomu,
@@ -229,7 +230,7 @@ fn to_partners(
     }
 }
 
-/// Each setting of a bridge is reported once, however many domUs are on it.
+/// Warns of the settings of bridges, each once, however many domUs are on it.
 fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, found: &mut Vec<Finding>) {
     for note in network::warnings(source, target) {
         let finding = Finding::warning(&target.host, "bridges", note);
@@ -239,10 +240,10 @@ fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, found: &mut Vec
     }
 }
 
-/// The migration to one of its hosts.
+/// The check of a domU's migration to one host of its entry.
 struct PartnerCheck<'a> {
     host: &'a HostName,
-    /// `None`: the host did not answer.
+    /// The domU on that host. `None`: the host did not answer.
     there: Option<&'a DomuSnapshot>,
     against: Vec<Objection>,
 }
@@ -286,7 +287,7 @@ impl<'a> PartnerCheck<'a> {
     }
 }
 
-/// The migration from `host` back home.
+/// Checks the migration from `host` back home.
 fn back(
     facts: &HostFacts<'_>,
     wanted: &CheckedDomu,
@@ -324,7 +325,8 @@ fn back(
     }
 }
 
-/// A maintenance is meant, so it is no fault of each domU, but one warning about its host.
+/// The objections to a migration, without the target's maintenance. That is intended, so it gets
+/// one warning about the host, and is no fault of each domU.
 fn objections(
     source: &DomuSnapshot,
     target: Option<&DomuSnapshot>,
@@ -374,7 +376,7 @@ impl HostFacts<'_> {
         self.here.health.as_deref()?.end(&wanted.domu)
     }
 
-    /// `None`: the host did not answer.
+    /// The snapshot of a domU on a host. `None`: the host did not answer.
     pub(super) fn snapshot_on(
         &self,
         host: &HostName,
@@ -383,7 +385,7 @@ impl HostFacts<'_> {
         self.answer(host)?.1.end(&wanted.domu)
     }
 
-    /// No domU can return from that host, which is a finding about the host.
+    /// Whether no domU can return from that host. That is a finding about the host.
     fn lacks_way_back(&self, host: &HostName) -> bool {
         self.answer(host)
             .and_then(|(_, health)| health.way_back.as_ref())

@@ -9,7 +9,7 @@ use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::names::DomuName;
 use crate::msg;
 
-/// A domU that hangs is not ready.
+/// Reports the domUs that hang, and so are not ready to migrate.
 pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let fleet = Fleet::new(facts.here.clone(), facts.asked.to_vec());
     for domu in fleet.named(facts.domus.iter().map(|wanted| &wanted.domu)) {
@@ -21,7 +21,7 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// What the death of a host would leave down. Nothing is refused for it.
+/// Reports what the death of a host would leave down. Nothing is refused for it.
 pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let faults = found.iter().filter(|it| it.level() == Level::Fault);
     let with_fault: HashSet<DomuName> = faults
@@ -50,7 +50,7 @@ impl HostFacts<'_> {
 }
 
 impl Finding {
-    /// `migrate ALL` would fail because of it.
+    /// The fault for a domU that needs this host, and so would make `migrate ALL` fail.
     pub(crate) fn of_dependent(dependent: &Dependent) -> Finding {
         let note = dependent.note();
         Finding::fault(Subject::Named(dependent.name.clone()), "dependent", note)

@@ -1,4 +1,4 @@
-//! The key, the connection to each peer and back, versions, clocks, and what starts at boot.
+//! Checks the key, the connection to each peer and back, versions, clocks, and what starts at boot.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -14,7 +14,8 @@ use crate::core::names::{HostName, join};
 use crate::core::status_file;
 use crate::msg;
 
-/// In seconds. With a larger difference the logs of two hosts are hard to compare.
+/// By how many seconds the clocks of two hosts may differ. With more, their logs are hard to
+/// compare.
 const MAX_CLOCK_SKEW: u64 = 5;
 
 pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
@@ -195,8 +196,8 @@ fn versions(inventory: &Inventory) -> Message {
     )
 }
 
-/// A peer reads its clock between `asked` and `answered`, so a time outside of them is a
-/// difference.
+/// Warns if a peer's clock differs. It was read between `asked` and `answered`, so only a time
+/// outside of them counts.
 fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>) {
     let (asked, answered) = facts.between;
     let ahead = inventory.now.0.saturating_sub(answered);
@@ -220,7 +221,7 @@ fn same(what: &str) -> Advice {
     Advice::Do(msg!("Install the same version of {} on both hosts.", what))
 }
 
-/// What should be the same on both hosts.
+/// Reports what should be the same on both hosts, and is not.
 fn differences(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
@@ -288,7 +289,7 @@ fn major_version(health: &Health) -> &str {
     }
 }
 
-/// What can be wrong with any host by itself.
+/// Reports what is wrong with one host by itself.
 fn one_host(
     facts: &HostFacts<'_>,
     inventory: &Inventory,

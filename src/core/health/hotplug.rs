@@ -45,8 +45,8 @@ fn attached_by_script(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName>
     disks.filter_map(|disk| disk.resource.as_ref())
 }
 
-/// The script of drbd-utils promotes whenever DRBD lets it, and demotes at each reboot. So what
-/// can happen depends on drbd.conf.
+/// What can go wrong with the `block-drbd` of drbd-utils. It promotes whenever DRBD lets it, and
+/// demotes at each reboot, so the risks depend on drbd.conf.
 fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
     let (mut stay_down, mut run_twice) = (Vec::new(), Vec::new());
     for end in users {

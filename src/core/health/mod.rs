@@ -56,6 +56,7 @@ pub(crate) struct Finding {
     pub ready: bool,
 }
 
+/// Everything that `check` has gathered, here and from the peers.
 #[derive(Debug, Clone)]
 pub(crate) struct HostFacts<'a> {
     pub here: &'a Inventory,
@@ -80,6 +81,7 @@ pub(crate) struct HostFacts<'a> {
     pub rehearsal: Rehearsal,
 }
 
+/// A domU that `check` was asked about, with its entry in the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CheckedDomu {
     pub domu: DomuName,
@@ -100,6 +102,7 @@ pub(crate) struct Key {
     pub state: KeyState,
 }
 
+/// What is known of the file of the migration key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyState {
     Missing,
@@ -113,8 +116,8 @@ pub(crate) enum KeyState {
     Mode(u32),
 }
 
-/// In the order in which the problems should be solved: the connections to the peers, DRBD, then
-/// each domU.
+/// Runs all checks. The findings come in the order in which they should be solved: the connections
+/// to the peers, DRBD, then each domU.
 pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     host::key(facts, &mut found);
@@ -133,7 +136,7 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     found
 }
 
-/// A migration would be refused or fail.
+/// Whether a migration would be refused or fail.
 pub(crate) fn has_faults(found: &[Finding]) -> bool {
     found
         .iter()
@@ -183,7 +186,8 @@ impl Finding {
         Finding::new(Level::Ok, about, check, what.into())
     }
 
-    /// A domU may be meant to stay on its host, so this is no warning.
+    /// The finding for a domain that is left out. It is no warning, because a domU may be meant to
+    /// stay on its host.
     pub(crate) fn of_left_out(domain: &LeftOutDomain) -> Finding {
         Finding::ok(
             Subject::Named(domain.name.clone()),

@@ -8,19 +8,20 @@ use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::Toolstack;
 
+/// The hosts to which a domU may migrate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Route<'a> {
-    /// In the order of preference, and never empty.
+    /// The hosts in order of preference; at least one.
     pub hosts: Vec<HostName>,
-    /// `None` for a visitor that can only go back.
+    /// The domU's entry in the table. `None` for a visitor that can only go back.
     pub entry: Option<&'a TableEntry>,
     /// A visitor's home, and the host that it came from.
     way_back: Vec<HostName>,
 }
 
 impl<'a> Route<'a> {
-    /// By the domU's entry in the table; a visitor without one goes back. `None`: it has nowhere to
-    /// go. `refuges`: the hosts for a domU that was taken over.
+    /// The route by the domU's entry in the table; a visitor without one goes back. `None`: it has
+    /// nowhere to go. A domU that was taken over may go to the `fallback_hosts`.
     pub(crate) fn of(
         us: &HostName,
         entry: Option<&'a TableEntry>,
@@ -54,7 +55,7 @@ impl<'a> Route<'a> {
         })
     }
 
-    /// Only to the host that was asked for. `None`: the domU may not go there.
+    /// Restricts the route to one host. `None`: the domU may not go there.
     pub(crate) fn only_to(&self, to: &HostName) -> Option<Route<'a>> {
         let host = self
             .hosts
@@ -94,10 +95,11 @@ impl Migration {
         now: Moment,
     ) -> Migration {
         let visit = source.state_entry.as_ref().filter(|_| source.is_visited());
-        // A host that asks for the domU is its home, even if this host's state file has no row that
-        // says so: the domU may have been started here at boot or by hand.
+        // A host that asks for the domU is its home, even if this host's state file has no entry
+        // that says so: the domU may have been started here at boot or by hand.
         let home = visit.map(|entry| entry.home_for(&source.host));
-        // The state files cannot say that a home is unknown. Such a domU leaves no row, as if it came home.
+        // The state files cannot say that a home is unknown. Such a domU leaves no entry, as if it
+        // came home.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
         let noted = takeover.map(|it| it.home.as_ref().unwrap_or(to));
         Migration {
@@ -113,7 +115,7 @@ impl Migration {
         }
     }
 
-    /// With the options of the domU's entry, which only a live migration follows.
+    /// Adds the options of the domU's entry, which only a live migration follows.
     pub(crate) fn with_options(mut self, options: &Checked) -> Migration {
         if self.transfer == Transfer::Live {
             self.leave_paused = options.leave_paused;

@@ -67,7 +67,8 @@ impl CapRecord {
         !(self.is_lifted && self.id == id) && cap != self.own && self.ours.contains(&cap)
     }
 
-    /// Before this cap is set. A guest that is rebooting may take one of the two before it along.
+    /// Notes a cap before it is set. The two before it are kept, because a guest that is rebooting
+    /// may take one of them along.
     pub(crate) fn announce(&mut self, cap: u32) {
         self.ours.drain(..self.ours.len().saturating_sub(2));
         self.ours.push(cap);

@@ -1,8 +1,9 @@
-//! Decides during a copy when the guest is slowed, when it is let go, and when the copy is given up.
+//! Decides during a copy when the guest is slowed, when it is let go, and when the copy is given
+//! up.
 //!
-//! A guest is slowed only when the rounds prove that it would miss the limit. Its cap changes between
-//! two rounds, while the stream is held back. Before the suspend there is a gate, and after it a
-//! deadline.
+//! A guest is slowed only when the rounds prove that it would miss the limit. Its cap changes
+//! between two rounds, while the stream is held back. Before the suspend there is a gate, and after
+//! it a deadline.
 
 use super::outlook::Outlook;
 use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound, Rounds};
@@ -30,21 +31,23 @@ const LONGEST_SILENCE: Duration = Duration::from_secs(1);
 /// Like [`LONGEST_SILENCE`], in the round that Xen makes its last in any case.
 const LONGEST_LAST_SILENCE: Duration = Duration::from_millis(200);
 
-/// In bytes a second.
+/// The speed below which a link counts as very slow, in bytes a second.
 const VERY_SLOW_LINK: f64 = 512.0 * 1024.0;
 
-/// The target promotes its disks before it confirms the last few bytes.
+/// How many bytes at the end the target confirms only after it has promoted its disks.
 const CONFIRMED_LATE: u64 = 8192;
 
-/// A shorter last copy is not worth a warning, in seconds.
+/// The shortest last round that is worth a warning, in seconds.
 const NOTICEABLE: f64 = 1.0;
 
+/// The limit of the pause, and what the controller may do to keep it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PauseLimit {
     pub time: Duration,
     pub may_cancel: bool,
 }
 
+/// How far the copy of the memory is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CopyPhase {
     Live,
@@ -54,11 +57,12 @@ enum CopyPhase {
     Suspending,
     /// The last copy began then, and ends at this position.
     LastCopy(Duration, Option<u64>),
-    /// Also if the stream does not follow Xen's rule.
+    /// The copy has ended, or the stream does not follow Xen's rule.
     Over,
     Cancelled,
 }
 
+/// Follows the rounds of one live migration, and decides on the guest's cap.
 #[derive(Debug)]
 pub(crate) struct Controller {
     limit: Option<PauseLimit>,
@@ -107,7 +111,8 @@ impl Controller {
         }
     }
 
-    /// The caller gives the guest [`Controller::percent`] of its speed before it obeys.
+    /// Takes one event of the stream, and returns what the transport does next. The caller gives
+    /// the guest [`Controller::percent`] of its speed before it obeys.
     pub(crate) fn on_event(&mut self, now: Duration, event: CopyEvent) -> Steering {
         self.now = now;
         self.rounds.pass_until(now);
@@ -138,13 +143,14 @@ impl Controller {
         }
     }
 
-    /// `None`: full speed. The caller lifts a cap that is left when the stream has ended.
+    /// The percent of its speed that the guest should have. `None`: full speed. The caller lifts a
+    /// cap that is left when the stream has ended.
     pub(crate) fn percent(&self) -> Option<u32> {
         let percent = self.percent.filter(|_| self.has_caps)?;
         Some(percent.max(self.least_percent))
     }
 
-    /// From now on the guest has this share of its speed.
+    /// Notes that the guest has this share of its speed from now on.
     pub(crate) fn cap_is_set(&mut self, now: Duration, share: Option<f64>) {
         let took = now.saturating_sub(self.now);
         if self.cap_takes.is_zero() || took < self.cap_takes {
@@ -164,8 +170,9 @@ impl Controller {
         self.has_caps = false;
     }
 
-    /// Xen sends nothing for a round without pages, and suspends the guest after it. So a round that
-    /// outlasts the limit may be the last copy. If the doubt gets no answer, it comes again later.
+    /// Whether the caller should check if the guest is suspended already. Xen sends nothing for a
+    /// round without pages, and suspends the guest after it. So a round that outlasts the limit may
+    /// be the last copy. If the doubt gets no answer, it comes again later.
     pub(crate) fn take_doubt(&mut self) -> bool {
         let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
         let has_doubt = self.seems_live()
@@ -179,15 +186,15 @@ impl Controller {
         has_doubt
     }
 
-    /// One answer to [`Controller::take_doubt`]. If the round has ended meanwhile, the guest may
-    /// have been suspended only after it.
+    /// Answers [`Controller::take_doubt`]: the guest is suspended. If the round has ended
+    /// meanwhile, that may have happened only after it.
     pub(crate) fn guest_is_suspended(&mut self) {
         if self.seems_live() && self.doubted_round == Some(self.rounds.all.len()) {
             self.cancel(CopyNote::TooLong);
         }
     }
 
-    /// The other.
+    /// Answers [`Controller::take_doubt`]: the guest still runs.
     pub(crate) fn guest_runs(&mut self) {
         self.live_round = self.doubted_round.unwrap_or(self.live_round);
     }
@@ -307,7 +314,8 @@ impl Controller {
         }
     }
 
-    /// The guest is about to be asked to suspend, for which it needs its full speed.
+    /// Lifts the cap before the guest is asked to suspend, for which it needs its full speed, and
+    /// cancels a copy that cannot keep the limit.
     fn gate(&mut self) {
         (self.phase, self.percent) = (CopyPhase::Suspending, None);
         let Some(outlook) = self.outlook(&self.rounds.all) else {
@@ -358,7 +366,7 @@ impl Controller {
         }
     }
 
-    /// In seconds, as soon as the rounds tell it.
+    /// The seconds that the last copy will take, as soon as the rounds show it.
     fn foreseen_last_copy(&self, is_new_round: bool) -> Option<f64> {
         let rounds = &self.rounds.all[..];
         let [_, .., last, current] = rounds else {

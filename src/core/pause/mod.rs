@@ -31,7 +31,7 @@ impl MaxPause {
         Some(self.0).filter(|time| !time.is_zero())
     }
 
-    /// As one word of a command line, or of a request to a peer.
+    /// The option as one word of a command line, or of a request to a peer.
     pub(crate) fn argument(self) -> String {
         format!("--max-pause={self}")
     }
@@ -77,7 +77,8 @@ pub enum CopyEvent {
     },
     /// The format of the stream is unknown, so no rounds will be reported.
     UnknownFormat,
-    /// Only the end of a round is missing. The stream, and with it `xl`, waits for [`Steering::On`].
+    /// Only the end of a round is missing. The stream, and with it `xl`, waits for
+    /// [`Steering::On`].
     RoundEnds { sent: u64 },
     /// The target has everything up to this position.
     Confirmed(u64),
@@ -121,7 +122,7 @@ pub(crate) enum CopyNote {
 const NOTE: &str = "xen-migrate: copy: ";
 
 impl CopyNote {
-    /// The line may begin with a part of another program's line.
+    /// Parses a line of the log. It may begin with a part of another program's line.
     pub(crate) fn of_line(line: &str) -> Option<CopyNote> {
         serde_json::from_str(line.split_once(NOTE)?.1).ok()
     }

@@ -1,11 +1,12 @@
 //! Foresees the last copy, and finds the highest cap that keeps it short.
 //!
-//! Each round carries what the guest has changed during the one before. The plan gives the guest the
-//! same share of its speed in all rounds that are left, because that is the least that it must bear.
+//! Each round carries what the guest has changed during the one before. The plan gives the guest
+//! the same share of its speed in all rounds that are left, because that is the least that it must
+//! bear.
 //!
-//! Two things are hidden. The stream tells the size of a round only with its last batch. And a guest
-//! that rewrites its whole working set in a round does not show how fast it is. So the plan follows
-//! the guest that is likely, and keeps enough in hand for the worst that the rounds allow.
+//! Two things are hidden. The stream tells the size of a round only with its last batch. And a
+//! guest that rewrites its whole working set in a round does not show how fast it is. So the plan
+//! follows the guest that is likely, and keeps enough in hand for the worst that the rounds allow.
 //!
 //! Sizes are given here as the seconds that the link needs for them, rates as multiples of the
 //! link's, and work as seconds at full speed.
@@ -51,7 +52,7 @@ pub(super) struct Outlook<'a> {
     before: &'a MeasuredRound,
     last: &'a MeasuredRound,
     current: &'a MeasuredRound,
-    /// Of the link, in bytes a second.
+    /// The speed of the link, in bytes a second.
     speed: f64,
     /// The percent of its speed that the guest keeps at the lowest cap.
     least_percent: u32,
@@ -136,7 +137,7 @@ impl<'a> Outlook<'a> {
         })
     }
 
-    /// Without a cap, the last copy takes at least this long.
+    /// The least time that the last copy takes without a cap.
     pub(super) fn unslowed(&self) -> f64 {
         let guest = Guest {
             rate: self.least_rate(),
@@ -165,20 +166,21 @@ impl<'a> Outlook<'a> {
         highest.unwrap_or(self.least_percent)
     }
 
-    /// The guest has probably changed its whole working set in this round already, so a lower cap is
-    /// of no use before the next.
+    /// Whether the guest has probably changed its whole working set in this round already, so a
+    /// lower cap is of no use before the next.
     pub(super) fn is_round_lost(&self) -> bool {
         self.rounds.len() < LIVE_ROUNDS
             && self.hides_its_rate()
             && LIKELY_RATE * self.current.work() >= self.working_set()
     }
 
-    /// A round that has shrunk tells its size with its first batch.
+    /// Whether the working set fits into so few batches that a round that has shrunk shows its size
+    /// with the first.
     pub(super) fn has_few_batches(&self) -> bool {
         self.working_set() <= self.time(3 * FULL_BATCH)
     }
 
-    /// At the end of the last live round: the last copy takes at least this long.
+    /// The least time that the last copy takes, at the end of the last live round.
     pub(super) fn least_last_copy(&self) -> f64 {
         let ratio = |busy| self.current.work_with(busy) / self.last.work_with(busy).max(0.001);
         self.time(self.current.bytes) * ratio(1.0).min(ratio(64.0)).min(1.0)
@@ -199,7 +201,7 @@ impl<'a> Outlook<'a> {
         at_rate(self.least_rate().max(LIKELY_RATE.min(worst.rate)))
     }
 
-    /// The last live round is planned for the worst guest that is possible by then.
+    /// The guest for which the last live round is planned: the worst that is possible by then.
     fn guest_at_the_end(&self, likely: Guest, worst: Guest) -> Guest {
         if !self.hides_its_rate() {
             // The first sample says nothing of the curve.
@@ -287,8 +289,8 @@ impl<'a> Outlook<'a> {
         of_last.max(self.current.rate_during(self.last)) / self.speed
     }
 
-    /// A guest that writes the same pages again and again has rounds that do not shrink, or seems
-    /// the faster, the shorter a round is.
+    /// Whether the rounds do not show how fast the guest is. A guest that writes the same pages
+    /// again and again has rounds that do not shrink, or seems the faster, the shorter a round is.
     fn hides_its_rate(&self) -> bool {
         let has_shrunk = |round: &MeasuredRound, before: &MeasuredRound| {
             (round.bytes as f64) < NOT_SHRUNK * before.bytes as f64

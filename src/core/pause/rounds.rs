@@ -3,18 +3,19 @@
 use crate::core::wire::receipts::PER_RECEIPT;
 use std::time::Duration;
 
-/// `SPP_MAX_ITERATIONS`.
+/// The most rounds that Xen copies while the guest runs (`SPP_MAX_ITERATIONS`).
 pub(super) const LIVE_ROUNDS: usize = 5;
 
-/// `MAX_BATCH_SIZE` pages.
+/// The bytes of a full batch (`MAX_BATCH_SIZE` pages).
 pub(super) const FULL_BATCH: u64 = 1024 * 4096;
 
 /// `SPP_TARGET_DIRTY_COUNT`: after a round of fewer pages, the guest is suspended.
 const FEW_PAGES: u64 = 50 * 4096;
 
-/// Receipts come in bursts, so a shorter time does not tell the speed.
+/// The shortest time over which the speed is measured. Receipts come in bursts.
 const SHORTEST_MEASUREMENT: Duration = Duration::from_millis(100);
 
+/// The size and duration of one round.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct MeasuredRound {
     pub bytes: u64,
@@ -24,12 +25,12 @@ pub(super) struct MeasuredRound {
     pub elapsed: f64,
     /// The seconds in which the guest had no cap.
     free: f64,
-    /// What the others amount to at full speed.
+    /// What the seconds with a cap amount to at full speed.
     capped: f64,
 }
 
 impl MeasuredRound {
-    /// One that has just begun.
+    /// A round that has just begun.
     pub(super) fn of(bytes: u64) -> MeasuredRound {
         MeasuredRound {
             bytes,
@@ -58,15 +59,17 @@ impl MeasuredRound {
     }
 }
 
+/// A position that the target has confirmed, and when.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Receipt {
     pub time: Duration,
     pub position: u64,
 }
 
+/// All rounds of one copy so far.
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
-    /// The last one is under way.
+    /// The rounds in order. The last one is under way.
     pub all: Vec<MeasuredRound>,
     /// Where the last batch ends.
     pub announced: u64,
@@ -81,7 +84,8 @@ pub(super) struct Rounds {
 }
 
 impl Rounds {
-    /// The first round is full of empty pages, and a bandwidth limit also holds for the second.
+    /// Begins a copy. The speed is measured from the second round, because the first is full of
+    /// empty pages, and from the third with a bandwidth limit, which also holds for the second.
     pub(super) fn new(has_bwlimit: bool) -> Rounds {
         Rounds {
             measured_round: if has_bwlimit { 3 } else { 2 },
@@ -120,7 +124,7 @@ impl Rounds {
         }
     }
 
-    /// In bytes of memory a second.
+    /// The speed of the link, in bytes of memory a second.
     pub(super) fn speed(&self) -> Option<f64> {
         let first = self.first_receipt?;
         let bytes = self.receipt.position.saturating_sub(first.position);
@@ -129,7 +133,7 @@ impl Rounds {
             .then(|| bytes as f64 / time.as_secs_f64())
     }
 
-    /// No more receipts are due for the stream up to there.
+    /// Whether no more receipts are due for the stream up to there.
     pub(super) fn is_confirmed(&self, position: u64) -> bool {
         position < self.receipt.position + PER_RECEIPT
     }

@@ -30,7 +30,8 @@ pub struct Placement {
     pub has_accepted_local_disks: bool,
     /// Its entry has `--ignore disks`: all its hosts see the same data on its disks outside DRBD.
     pub ignores_disks: bool,
-    /// By its list, another host keeps the domU or has kept it, other than for a visit that is over.
+    /// By its list, another host keeps the domU or has kept it, other than for a visit that is
+    /// over.
     pub is_known_elsewhere: bool,
     /// The name of its config file at its home.
     pub file: Option<String>,

@@ -37,6 +37,7 @@ pub(crate) struct Backlog {
     pub has_waited: bool,
 }
 
+/// Chooses the packing of each piece of one stream.
 #[derive(Debug)]
 pub(crate) struct Chooser {
     mode: Compression,
@@ -84,7 +85,7 @@ impl Chooser {
         }
     }
 
-    /// What the link leaves time for.
+    /// The packing that the link leaves time for.
     fn by_link(&mut self, backlog: Backlog) -> Packing {
         self.unconfirmed.keep_last(backlog.in_flight);
         self.pieces_since_wait = if backlog.has_waited {
@@ -156,7 +157,8 @@ impl Backoff {
     }
 }
 
-/// Empty pages take less time to compress than to encrypt. A sample tells.
+/// Whether a sample of the piece is mostly zeros. Empty pages take less time to compress than to
+/// encrypt.
 fn is_mostly_empty(piece: &[u8]) -> bool {
     // A prime, so that it does not always meet the same field of a table.
     let sample = piece.iter().step_by(509);

@@ -25,10 +25,11 @@ pub const LARGEST: usize = 128 * 1024;
 
 const HEADER: usize = 16;
 
-/// In the second word. A version that does not know it refuses the frame as too large.
+/// The bit of the header's second word that marks zstd. A version that does not know it refuses the
+/// frame as too large.
 const IS_ZSTD: u32 = 1 << 31;
 
-/// Higher levels save a few percent, and no longer fill a link of 1 Gbit/s.
+/// The level of zstd. Higher levels save a few percent, and no longer fill a link of 1 Gbit/s.
 const ZSTD_LEVEL: i32 = 1;
 
 /// How the content of a frame is compressed.
@@ -41,6 +42,7 @@ pub enum Packing {
     Strong,
 }
 
+/// Why a frame cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadFrame {
     #[error("the memory stream ends in the middle of a frame")]
@@ -51,6 +53,7 @@ pub enum BadFrame {
     Damaged,
 }
 
+/// The header of a frame, without its own checksum.
 struct FrameHeader {
     payload: usize,
     content: usize,
@@ -119,6 +122,7 @@ impl Piece {
     }
 }
 
+/// Makes the frames of one stream.
 pub struct FrameEncoder {
     checksum: Hasher,
     /// Has room for a header first.

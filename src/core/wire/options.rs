@@ -22,7 +22,7 @@ impl WireOptions {
         }
     }
 
-    /// `None` also for `--bwlimit 0`.
+    /// The bandwidth limit. `None` if there is none, also for `--bwlimit 0`.
     pub fn limit(self) -> Option<Rate> {
         self.bwlimit.filter(|rate| *rate != Rate::UNLIMITED)
     }
@@ -37,14 +37,14 @@ impl WireOptions {
         }
     }
 
-    /// Each as `name=value`.
+    /// Each option as `name=value`.
     pub fn words(self) -> impl Iterator<Item = String> {
         let compress = self.compress.map(|mode| format!("compress={mode}"));
         let bwlimit = self.bwlimit.map(|rate| format!("bwlimit={rate}"));
         compress.into_iter().chain(bwlimit)
     }
 
-    /// Each as an option of a command line.
+    /// Each option as it stands on a command line.
     pub fn arguments(self) -> impl Iterator<Item = String> {
         self.words().map(|word| format!("--{word}"))
     }
@@ -63,9 +63,10 @@ impl WireOptions {
     }
 }
 
+/// When the memory stream is compressed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// While that is faster.
+    /// The stream is compressed while that is faster.
     #[default]
     Auto,
     Always,
@@ -103,10 +104,11 @@ pub struct Rate(u32);
 impl Rate {
     const UNLIMITED: Rate = Rate(0);
 
-    /// Below this, the last of 64 parallel migrations would wait so long that it counts as stalled.
+    /// The lowest limit. Below this, the last of 64 parallel migrations would wait so long that it
+    /// counts as stalled.
     const LOWEST: Rate = Rate(100);
 
-    /// An equal share for each of so many.
+    /// An equal share of this rate for each of `count` migrations.
     pub(crate) fn shared_by(self, count: usize) -> Rate {
         if self == Rate::UNLIMITED {
             return self;
@@ -124,8 +126,8 @@ impl Rate {
 impl FromStr for Rate {
     type Err = Message;
 
-    /// `50M` is 50 MiB/s, as for DRBD's rates. A number needs its unit, because tools disagree on
-    /// what it means without one.
+    /// Parses a rate. `50M` is 50 MiB/s, as for DRBD's rates. A number needs its unit, because
+    /// tools disagree on what it means without one.
     fn from_str(text: &str) -> Result<Rate, Self::Err> {
         let expected = || msg!("e.g. 50M or 400Mbit");
         let at = text.find(char::is_alphabetic).unwrap_or(text.len());

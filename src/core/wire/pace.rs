@@ -7,9 +7,9 @@ use std::time::Duration;
 
 const MIB: u64 = 1024 * 1024;
 
-/// The source waits while so many bytes of the stream have no receipt. With the pipe to the
-/// target's `xl` that is less than [`limit_of_silence`](crate::system::limit_of_silence) takes for
-/// the size of all buffers.
+/// How many bytes of the stream may be without a receipt before the source waits. With the pipe to
+/// the target's `xl` that is less than [`limit_of_silence`](crate::system::limit_of_silence) takes
+/// for the size of all buffers.
 pub(crate) const MOST_IN_FLIGHT: u64 = 6 * MIB;
 
 /// Like [`MOST_IN_FLIGHT`], during the first copy of the memory. A run of empty pages takes no time
@@ -63,10 +63,11 @@ pub(crate) fn is_limited(round: CopyRound) -> bool {
     }
 }
 
-/// Unused time counts for this long, which makes up for sleeps that end late.
+/// How long unused time on the link is saved up, which makes up for sleeps that end late.
 const BURST: Duration = Duration::from_millis(20);
 
-/// More than all migrations of a host can have booked. A later time is from before a reboot.
+/// How far ahead the link can be booked by all migrations of a host. A later time is from before a
+/// reboot.
 const LONGEST_BOOKING: Duration = Duration::from_secs(100);
 
 /// Books the link for so many bytes. `booked` is the time until which all migrations of this host

@@ -3,8 +3,8 @@
 //! ssh's window holds 2 MiB, which can be half a gigabyte of empty pages. Without receipts the
 //! source would suspend the domU while the target is that far behind.
 //!
-//! They travel with the answers of `xl`, which is silent between its banner, one line, and the word
-//! that it is ready.
+//! They travel with the answers of `xl`, which is silent between its banner, one line, and the
+//! message that it is ready.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(crate) const PER_RECEIPT: u64 = 256 * 1024;
 /// How long the link may have to work on what is on its way. That adds to the guest's pause.
 const TIME_IN_FLIGHT: Duration = Duration::from_millis(250);
 
-/// Enough to keep the link busy until the next receipt.
+/// The smallest window, which keeps the link busy until the next receipt.
 const LEAST_IN_FLIGHT: u64 = PER_RECEIPT * 3 / 2;
 
 /// The receipts of the last [`TIME_IN_FLIGHT`], each with its time and its bytes.

@@ -325,8 +325,8 @@ fn batch(first_page: u64, pages: usize) -> Vec<u8> {
     body
 }
 
-/// Writes to a pipe that is not read at its far end. Returns how much it takes: `least` however long
-/// that needs, and then what follows without a wait.
+/// Writes to a pipe that is not read at its far end. Returns how much it takes: `least` however
+/// long that needs, and then what follows without a wait.
 fn taken_by(real: &RealSystem, pipe: &mut File, bytes: &[u8], least: usize) -> usize {
     rustix::io::ioctl_fionbio(&*pipe, true).unwrap();
     let (mut taken, mut refusals) = (0, 0);

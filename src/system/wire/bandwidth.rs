@@ -21,9 +21,11 @@ fn path(rate: Rate) -> String {
     format!("/run/xen-migrate/bandwidth-{rate}")
 }
 
+/// One migration's part in a bandwidth limit.
 pub(super) struct Bandwidth {
     rate: Rate,
-    /// `None`: it cannot be opened, and this migration keeps the limit on its own.
+    /// The file with the bookings. `None`: it cannot be opened, and this migration keeps the limit
+    /// on its own.
     shared: Option<File>,
     booked: Duration,
 }
@@ -47,7 +49,7 @@ impl Bandwidth {
         !wait.is_zero()
     }
 
-    /// Returns how long to wait.
+    /// Books the link for these bytes, and returns how long to wait.
     fn book(&mut self, bytes: usize, now: Duration) -> Duration {
         // Never waits for the lock: its holder may be a stopped process.
         let shared = self.shared.as_ref();

@@ -71,8 +71,8 @@ impl Reporter {
         &mut buffer[..length as usize]
     }
 
-    /// xl has written so many bytes, which were fed to the stream. Waits if they are the last ones, and
-    /// the follower guards the end.
+    /// Notes that xl has written `sent` bytes, which were fed to the stream. Waits if they are the
+    /// last ones, and the follower guards the end.
     pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, mark: Option<Mark>) -> Flow {
         if stream.round() != self.round
             && let CopyRound::Pages { number, bytes } = stream.round()
@@ -126,7 +126,7 @@ impl Reporter {
 pub(super) struct Listener<'a> {
     follower: StreamFollower<'a>,
     events: Receiver<CopyEvent>,
-    /// `None`: the stream has ended.
+    /// The pipe by which the reporter wakes this thread. `None`: the stream has ended.
     bell: Option<PipeReader>,
     release: Sender<()>,
     is_held: bool,

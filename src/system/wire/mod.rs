@@ -13,11 +13,12 @@ use rustix::pipe::fcntl_setpipe_size;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
 
-/// For a pipe whose content no receipt accounts for. What waits there when the domU is suspended
-/// adds to its pause.
+/// How many frames fit into a pipe whose content no receipt accounts for. What waits there when the
+/// domU is suspended adds to its pause.
 const FEW_FRAMES: usize = 2;
 
-/// For the others. The link then has work for a moment in which this program gets no processor.
+/// How many frames fit into any other pipe. The link then has work for a moment in which this
+/// program gets no processor.
 const MORE_FRAMES: usize = 4;
 
 /// Makes room for so many frames. It also works with a smaller pipe.
@@ -25,7 +26,7 @@ fn widen(pipe: impl AsFd, frames: usize) {
     let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::LARGEST);
 }
 
-/// `None` at the end of the input.
+/// Reads what is there, and waits if nothing is. `None` at the end of the input.
 fn read_some<'a>(from: &mut impl Read, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     loop {
         match from.read(buffer) {

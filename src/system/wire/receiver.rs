@@ -12,7 +12,8 @@ use std::os::fd::OwnedFd;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
-/// Only headers go through the buffer. A payload is read straight to its place.
+/// The size of the read buffer. Only headers go through the buffer. A payload is read straight to
+/// its place.
 const BUFFER: usize = 64;
 
 /// With the relay's pipe to xl, which holds 1 MiB, a whole batch is ready when xl reads again.

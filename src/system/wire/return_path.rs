@@ -1,8 +1,8 @@
 //! The answers of the target, from ssh to xl, and the receipts among them.
 //!
-//! The thread that watches ssh copies them. It also runs the programs of the follower, and meanwhile the
-//! sending thread fetches its receipts itself. A stream that stood still would make the round longer,
-//! and the guest seem busier than it is.
+//! The thread that watches ssh copies them. It also runs the programs of the follower, and
+//! meanwhile the sending thread fetches its receipts itself. A stream that stood still would make
+//! the round longer, and the guest seem busier than it is.
 
 use crate::core::wire::receipts::ReceiptFilter;
 use crate::system::signals::is_readable;
@@ -15,10 +15,12 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// `None` inside: it is closed, and xl has seen its end.
+/// The way from ssh back to xl, which both threads use. It holds `None` once it is closed, and xl
+/// has seen its end.
 #[derive(Clone)]
 pub(super) struct ReturnPath(Arc<Mutex<Option<OpenPath>>>);
 
+/// The two ends of a [`ReturnPath`] that is still open.
 struct OpenPath {
     from: File,
     to: File,
@@ -46,8 +48,8 @@ impl ReturnPath {
         Some(path.as_ref()?.confirmed)
     }
 
-    /// Closes it and returns true, unless xl may have heard that the target is ready. Then it is too late
-    /// to end the stream.
+    /// Closes it and returns true, unless xl may have heard that the target is ready. Then it is
+    /// too late to end the stream.
     pub(super) fn give_up(&self) -> bool {
         let given_up = self.lock().take_if(|it| it.filter != ReceiptFilter::Over);
         given_up.is_some()

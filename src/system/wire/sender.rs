@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// After so long the sending thread looks for receipts itself.
+/// How long the sending thread waits before it fetches receipts itself.
 const RECEIPTS_ARE_LATE: Duration = Duration::from_millis(2);
 
 /// What connects this process with `xl migrate`.
@@ -141,8 +141,8 @@ pub(crate) fn send_between(
     Ok(process::output(status, Vec::new(), Vec::new()))
 }
 
-/// Copies the answers until ssh has ended. SIGTERM ends it, and so does the listener. `from_ssh` is only
-/// waited for.
+/// Copies the answers until ssh has ended. SIGTERM ends it, and so does the listener. `from_ssh` is
+/// only waited for.
 fn supervise(
     real: &RealSystem,
     ssh: &Call,
@@ -245,7 +245,7 @@ impl Pump {
         }
     }
 
-    /// `None`: no more will come.
+    /// Waits for the next receipt. `None`: no more will come.
     fn next_receipt(&self) -> Option<u64> {
         loop {
             match self.receipts.recv_timeout(RECEIPTS_ARE_LATE) {

@@ -198,7 +198,7 @@ impl Checks<'_> {
             home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
         let has_copy = |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
         let is_harmless = match self.migration.transfer {
-            // A copy that xen-migrate has made may be old, and is only for an emergency. But a
+            // A domain that xen-migrate has made may be old, and is only for an emergency. But a
             // domU that was started from one may have other disks than its home knows of.
             Transfer::Live => has_copy(there) || has_copy(here) && !comes_home,
             Transfer::Cold => self.migration.copies_config(here, there),
