@@ -79,11 +79,13 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
                 .iter()
                 .map(|state_entry| &state_entry.host),
         );
-        let refuges = match others {
-            [DomuArgument::Domu(domu)] => placement::refuges(context, domu).unwrap_or_default(),
+        let fallback_hosts = match others {
+            [DomuArgument::Domu(domu)] => {
+                placement::fallback_hosts(context, domu).unwrap_or_default()
+            }
             _ => Vec::new(),
         };
-        hosts.extend(&refuges);
+        hosts.extend(&fallback_hosts);
         let listed = hosts.iter().any(|listed| listed.same_host(&host));
         let is_drbd_peer = |us: &HostName| {
             let drbd = inspect::drbd_files(context.system, us);

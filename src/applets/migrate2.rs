@@ -141,7 +141,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Survey(scope), Some(peer)) => {
             Answer::Survey(Box::new(fleet::survey(context, &scope, Some(peer))?))
         }
-        (RequestKind::Hear { hosts }, Some(_)) => Answer::Probed(peers::reachability(
+        (RequestKind::Probe { hosts }, Some(_)) => Answer::Probed(peers::reachability(
             system,
             &hostname::host(system)?,
             &hosts,

@@ -12,7 +12,7 @@ use crate::core::status_file::{MigrationState, Moment, StatusFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
-use crate::host::store::last_migration::{self, Took};
+use crate::host::store::last_migration::{self, LastMigration};
 use crate::host::store::{autostart_files, status_file};
 use crate::system::{Holder, HolderState, To};
 use std::fmt::Display;
@@ -90,7 +90,7 @@ struct MetricsInput {
     daemon: Option<Holder>,
     /// `None` if the file is damaged.
     status_file: Option<StatusFile>,
-    took: Option<Took>,
+    took: Option<LastMigration>,
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
     rehearsal: Rehearsal,
@@ -156,10 +156,10 @@ impl MetricsInput {
         output.metric(
             "xen_drbd_domu_critical",
             "1 if the domU is or may be down, runs twice, or has lost its disk.",
-            self.domus.iter().flatten().map(|it| {
+            self.domus.iter().flatten().map(|domu| {
                 (
-                    labels(&[("domu", it.domu.as_str())]),
-                    u8::from(it.is_critical),
+                    labels(&[("domu", domu.domu.as_str())]),
+                    u8::from(domu.is_critical),
                 )
             }),
         );
@@ -331,7 +331,7 @@ mod tests {
             state_entry("ftp", MigrationState::Away, &["r0", "r1"]),
             state_entry("x", MigrationState::Visiting, &[]),
         ];
-        let took = Took {
+        let took = LastMigration {
             domu: "db".parse().unwrap(),
             host: "dom0-beta".parse().unwrap(),
             seconds: 42,

@@ -342,7 +342,7 @@ impl Round {
             let has_shared = planned
                 .disks
                 .iter()
-                .any(|it| it.is_missing() || it.stack.is_some());
+                .any(|disk| disk.is_missing() || disk.stack.is_some());
             self.waits_without_event |= has_shared;
         }
         let was_claimed = !matches!(result, StartOutcome::Decided(_));

@@ -44,7 +44,10 @@ impl Holds {
     fn can_replace(&self, before: &Holds) -> bool {
         let was_needed = |doubt: &Dependent| {
             doubt.certainty == Certainty::IfSilentHostIsUp
-                && before.dependents.iter().any(|it| it.name == doubt.name)
+                && before
+                    .dependents
+                    .iter()
+                    .any(|dependent| dependent.name == doubt.name)
         };
         self.read_errors.is_empty() && !self.doubts.iter().any(was_needed)
     }
@@ -64,9 +67,9 @@ impl Run<'_> {
         for (resource, domu) in self.here.owners(self.context.system) {
             // A disk that was added to the config is used only after the next start.
             let replica = self.here.drbd.shown(&resource);
-            let is_in_use = replica.is_some_and(|it| it.role == Role::Primary);
+            let is_in_use = replica.is_some_and(|replica| replica.role == Role::Primary);
             if (is_in_use || self.request.flags().cold)
-                && let Some(planned_move) = plan.moves.iter().find(|it| it.domu == domu)
+                && let Some(planned_move) = plan.moves.iter().find(|planned| planned.domu == domu)
             {
                 planned.push((resource, planned_move.to.clone()));
             }
@@ -192,7 +195,7 @@ impl Run<'_> {
         let will_end = holds
             .dependents
             .iter()
-            .any(|it| it.need == Dependency::Resync);
+            .any(|dependent| dependent.need == Dependency::Resync);
         if will_end && self.request.wait().is_none() && !self.request.is_shutdown() {
             context.err(msg!("To wait for that, add: --wait TIME"));
         }

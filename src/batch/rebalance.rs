@@ -129,12 +129,12 @@ fn unsettled(
         if args.except.contains(&domu.name)
             || cluster.refusal(&domu.name).is_some()
             || domu.disconnected_standby().is_some()
-            || problems.iter().any(|it| needs_a_person(&it.problem))
-            || problems.iter().any(|it| may_run_twice(&it.problem))
+            || problems.iter().any(|found| needs_a_person(&found.problem))
+            || problems.iter().any(|found| may_run_twice(&found.problem))
         {
             continue;
         }
-        let Some(found) = problems.iter().find(|it| it.problem.is_for_recover()) else {
+        let Some(found) = problems.iter().find(|found| found.problem.is_for_recover()) else {
             continue;
         };
         // All domUs of a shared resource have its split brain, and it is reported once.
@@ -307,10 +307,10 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
             standby
         );
         let recover = OwnCommand::Recover(&domu.name).when(msg!("you do not keep it as a backup"));
-        let found = problems.iter().find(|it| it.problem.is_for_recover());
+        let found = problems.iter().find(|found| found.problem.is_for_recover());
         let recover = recover.on(found.map_or(standby, |it| &it.host)).read_on(us);
         session::print_note(context, &domu.name, &Note::new(what, [recover]));
-        problems.retain(|it| it.problem != Problem::StandAlone);
+        problems.retain(|found| found.problem != Problem::StandAlone);
         let is_down = domu.location == Location::Stopped && !domu.is_kept_off();
         if is_down {
             let what = msg!("stopped, and cannot start until then");
@@ -346,8 +346,8 @@ fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Optio
     let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
     let mut problems = domu.problems();
     // That was reported with the standby.
-    problems.retain(|it| it.problem != Problem::StandAlone);
-    problems.retain(|it| !is_up || it.problem.is_hang());
+    problems.retain(|found| found.problem != Problem::StandAlone);
+    problems.retain(|found| !is_up || found.problem.is_hang());
     let mut exit = None;
     for found in problems {
         session::print_note(context, &domu.name, &found.note(us));

@@ -52,7 +52,10 @@ impl Run<'_> {
             context.console.say(detail, &format!("{domu} {why}."));
         }
         self.warn_of_unreachable_hosts(candidates, plan);
-        let to_emptied = plan.moves.iter().filter(|it| it.drawbacks.may_go_down);
+        let to_emptied = plan
+            .moves
+            .iter()
+            .filter(|planned| planned.drawbacks.may_go_down);
         for host in unique(to_emptied.map(|it| &it.to)) {
             context.warn(emptied_target_warning(host));
         }
@@ -105,7 +108,7 @@ impl Run<'_> {
         let refused = plan.left.iter().flat_map(|left| &left.objections);
         let mut reported: Vec<&HostName> = refused.map(|(host, _)| host).collect();
         let requests = &candidates.planner.requests;
-        for choice in requests.iter().flat_map(|it| &it.hosts) {
+        for choice in requests.iter().flat_map(|request| &request.hosts) {
             if let Some(o) = choice.objections.iter().find(|o| o.unreachable)
                 && !reported.contains(&&choice.host)
             {

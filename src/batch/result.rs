@@ -84,7 +84,11 @@ impl BatchResult {
     /// Notes why these domUs cannot migrate now, unless a failed migration has said it.
     pub(crate) fn update_reasons(&mut self, refused: &[Left]) {
         for left in refused {
-            if let Some(older) = self.not_tried.iter_mut().find(|it| it.domu == left.domu) {
+            if let Some(older) = self
+                .not_tried
+                .iter_mut()
+                .find(|earlier| earlier.domu == left.domu)
+            {
                 *older = left.clone();
             } else if self.exit_of(&left.domu).is_none() {
                 self.not_tried.push(left.clone());
@@ -142,7 +146,10 @@ impl BatchResult {
             failed: names(failed),
             not_begun: self.not_begun.clone(),
             still_here: still_here.iter().map(|here| here.name.clone()).collect(),
-            dependents: dependents.iter().map(|it| it.name.clone()).collect(),
+            dependents: dependents
+                .iter()
+                .map(|dependent| dependent.name.clone())
+                .collect(),
         })
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn is_worth_waiting(
 ) -> bool {
     if let Some(target) = peers.snapshot(&choice.host, &source.domu) {
         let mut objections = choice.objections.iter();
-        return objections.all(|it| obstacle::is_temporary(it, source, target));
+        return objections.all(|objection| obstacle::is_temporary(objection, source, target));
     }
     match peers.state(&choice.host) {
         PeerState::Silent(_) if has_host(dead, &choice.host) => false,

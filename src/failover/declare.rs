@@ -99,7 +99,11 @@ fn not_yet_declared<'a>(
     host: &HostName,
 ) -> Vec<&'a ResourceName> {
     let mut names: Vec<&ResourceName> = names.iter().collect();
-    names.retain(|name| drbd.absent_disks(name).iter().any(|it| it.leads_to(host)));
+    names.retain(|name| {
+        drbd.absent_disks(name)
+            .iter()
+            .any(|link| link.leads_to(host))
+    });
     for dead in drbd.dead_peers(system, &dead_hosts::read(system), &names) {
         if dead.host.same_host(host) && dead.check().is_ok() {
             names.retain(|name| **name != dead.resource);
@@ -178,6 +182,7 @@ fn begin_generations(
 /// Whether the disk is UpToDate, and only the dead hosts are absent.
 fn is_current(drbd: &DrbdState, name: &ResourceName, dead: &[HostName]) -> bool {
     let mut absent = drbd.absent_disks(name).into_iter();
-    drbd.shown(name).is_some_and(|it| it.is_up_to_date())
+    drbd.shown(name)
+        .is_some_and(|replica| replica.is_up_to_date())
         && absent.all(|link| dead.iter().any(|host| link.leads_only_to(host)))
 }

@@ -210,7 +210,7 @@ fn attempt(
         return Err(failure.advise(Advice::recover(domu)));
     };
     recording.end(Exit::Done);
-    call_thirds_again(&session, &snapshot, &left);
+    reconnect_thirds(&session, &snapshot, &left);
     if old_data.iter().any(DiskDoubt::is_old_data) {
         abandoned::accept(context, &whole);
     }
@@ -258,7 +258,7 @@ fn attempt(
 
 /// Reconnects the third hosts that an interrupted migration has disconnected. Nothing would do that
 /// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
-fn call_thirds_again(session: &Session<'_>, before: &DomuSnapshot, left: &[ResourceName]) {
+fn reconnect_thirds(session: &Session<'_>, before: &DomuSnapshot, left: &[ResourceName]) {
     let Some(entry) = &before.state_entry else {
         return;
     };

@@ -46,7 +46,9 @@ pub(super) fn print(
         for config in &host.configs {
             let domu = &config.domu;
             let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
-            let mut own = config.all_resources().filter(|it| resources.contains(it));
+            let mut own = config
+                .all_resources()
+                .filter(|resource| resources.contains(resource));
             if let Some(name) = own.find(is_down).filter(|_| !reported.contains(&domu)) {
                 reported.push(domu);
                 may_be_down |= report_down(context, fleet, domu, name, &host.host);
@@ -64,7 +66,7 @@ pub(super) fn print(
 /// the dead host, or one that still runs the domU.
 fn report_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
     let mut is_any = false;
-    for domu in domus.iter().filter(|it| it.may_be_orphan_of(dead)) {
+    for domu in domus.iter().filter(|domu| domu.may_be_orphan_of(dead)) {
         let text = msg!(
             "{} may be down, and is not started: drbd.conf does not name the other host of its disk",
             domu.name
@@ -109,7 +111,8 @@ fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -
 /// any host.
 fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
     let files = host.configured.iter();
-    let files = files.filter(|file| file.is_floating() || dead.iter().any(|it| file.has_host(it)));
+    let files =
+        files.filter(|file| file.is_floating() || dead.iter().any(|host| file.has_host(host)));
     files.map(|file| &file.resource).collect()
 }
 
@@ -172,10 +175,10 @@ fn warn_of_hangs(context: Context<'_>, us: &HostName, domus: &[Domu<'_>]) {
 fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
     let (here, inventories) = (&fleet.here, fleet.inventories());
     let has_config = |name: &ResourceName| {
-        let mut configs = inventories.iter().flat_map(|it| &it.configs);
-        configs.any(|config| config.all_resources().any(|it| it == name))
+        let mut configs = inventories.iter().flat_map(|inventory| &inventory.configs);
+        configs.any(|config| config.all_resources().any(|resource| resource == name))
     };
-    let is_in_use = |it: &Replica| it.role == Role::Primary || it.peer_is_primary();
+    let is_in_use = |replica: &Replica| replica.role == Role::Primary || replica.peer_is_primary();
     let is_diskless = |name: &ResourceName| {
         let mut files = here.configured.iter();
         files.any(|file| file.resource == *name && file.is_diskless())

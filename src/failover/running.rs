@@ -69,7 +69,11 @@ fn awaits_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
 fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) -> Vec<HostName> {
     let declarations = dead_hosts::read(context.system);
     let mut dead = dead.to_vec();
-    dead.retain(|host| declarations.iter().any(|word| word.host.same_host(host)));
+    dead.retain(|host| {
+        declarations
+            .iter()
+            .any(|declaration| declaration.host.same_host(host))
+    });
     if dead.is_empty() || context.stopping() {
         return Vec::new();
     }

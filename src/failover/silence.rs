@@ -73,13 +73,13 @@ impl Silence {
         if self
             .hosts
             .iter()
-            .all(|it| self.has_recent_probe(system, it))
+            .all(|host| self.has_recent_probe(system, host))
         {
             return Ok(());
         }
         let mut peers = Peers::new(system, &self.us);
         peers.probe(system, &self.hosts, &self.witnesses);
-        if let Some(host) = self.hosts.iter().find(|it| peers.has_responded(it)) {
+        if let Some(host) = self.hosts.iter().find(|host| peers.has_responded(host)) {
             return Err(has_responded(host));
         }
         self.note_probe(system);
@@ -110,12 +110,15 @@ impl Silence {
     /// A host that was only cut off is Primary too, so DRBD finds a split brain and stops calling
     /// it.
     fn has_failed_handshake(&self, now: &DrbdState, host: &HostName) -> bool {
-        let is_parted = |drbd: &DrbdState, name| {
+        let is_cut = |drbd: &DrbdState, name| {
             let mut links = drbd.absent_disks(name).into_iter();
             links.any(|link| link.is_standalone() && link.may_lead_to(host))
         };
-        let mut primaries = now.replicas.iter().filter(|it| it.role == Role::Primary);
-        primaries.any(|it| is_parted(now, &it.resource) && !is_parted(&self.drbd, &it.resource))
+        let mut primaries = now
+            .replicas
+            .iter()
+            .filter(|replica| replica.role == Role::Primary);
+        primaries.any(|it| is_cut(now, &it.resource) && !is_cut(&self.drbd, &it.resource))
     }
 
     fn check_no_response(&self, system: &dyn System) -> Result<(), Message> {

@@ -82,7 +82,8 @@ fn start_orphans(
     })?;
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
-    let (clustered, ours): (Vec<_>, Vec<_>) = domus.iter().partition(|it| cluster.has(&it.name));
+    let (clustered, ours): (Vec<_>, Vec<_>) =
+        domus.iter().partition(|domu| cluster.has(&domu.name));
     let clustered = Orphans::of(clustered, &all_dead);
     let orphans = Orphans::of(ours.iter().copied(), &all_dead);
     let mut silent = Vec::new();
@@ -135,7 +136,10 @@ fn start_orphans(
         return Ok(if exit == Exit::Done { at_best } else { exit });
     }
 
-    let uncertain = orphans.to_start.iter().filter(|it| it.is_uncertain_on(us));
+    let uncertain = orphans
+        .to_start
+        .iter()
+        .filter(|orphan| orphan.is_uncertain_on(us));
     let uncertain: Vec<DomuName> = uncertain.map(|orphan| orphan.domu.clone()).collect();
     // At a terminal, the one question is about these as well.
     let takes_uncertain = args.accept_old_data || console.is_attended() && !args.yes;
@@ -464,7 +468,7 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
         }
         let advice: Vec<_> = advice
             .into_iter()
-            .map(|it| it.on(host).read_on(us))
+            .map(|advice| advice.on(host).read_on(us))
             .collect();
         context.console.advise(To::Out, &text, &advice, 2);
     }

@@ -24,7 +24,7 @@ pub(super) enum MarkOf {
 
 /// Warns of each host that has not got the mark: it did not answer, has not saved it, or knows no
 /// marks.
-pub(super) fn warn_of_untold(
+pub(super) fn warn_of_unnotified(
     context: Context<'_>,
     domu: &Domu<'_>,
     verb: MarkOf,

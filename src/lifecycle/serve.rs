@@ -104,8 +104,8 @@ fn act(
         }
         LifecycleRequest::AcceptOldData => domu_notes::accept_old_data(system, &here.domu),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
-        LifecycleRequest::Halt(timeout, held) => {
-            cold_steps::halt(context, here, peer, *timeout, held)
+        LifecycleRequest::Halt(timeout, with_absent_thirds) => {
+            cold_steps::halt(context, here, peer, *timeout, with_absent_thirds)
         }
         LifecycleRequest::Boot(used) => {
             let recording = if here

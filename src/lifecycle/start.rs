@@ -62,7 +62,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let change = changes(&domu, PlacementEvent::Started(&order));
     let unsaved = placement::save(context.system, &change)?;
     if domu.mark().is_some() {
-        marks::warn_of_untold(context, &domu, MarkOf::Start, &unsaved);
+        marks::warn_of_unnotified(context, &domu, MarkOf::Start, &unsaved);
     }
     Ok(Exit::Done)
 }

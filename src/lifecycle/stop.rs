@@ -58,7 +58,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         }
         Err(unsaved) => return Err(unsaved.into()),
     };
-    marks::warn_of_untold(context, &domu, MarkOf::Stop, &unsaved);
+    marks::warn_of_unnotified(context, &domu, MarkOf::Stop, &unsaved);
 
     if domu.runner().is_some() {
         context.warn(msg!("Shutting down {} on {} ...", name, runner.host));

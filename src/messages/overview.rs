@@ -19,7 +19,10 @@ pub(crate) fn full(command: Command, groups: &[VerbGroup], language: &Language) 
     let mut template = HEAD.to_string();
     for (heading, verbs) in groups {
         template += &format!("{}\n", translated(heading, language));
-        for verb in verbs.iter().filter_map(|it| command.find_subcommand(it)) {
+        for verb in verbs
+            .iter()
+            .filter_map(|verb| command.find_subcommand(verb))
+        {
             let description = layout::fit_cell(&description(verb), width + 4);
             template += &format!("  {:width$}  {description}\n", verb.get_name());
         }

@@ -56,8 +56,8 @@ pub(super) fn send(
     if source.copies_config_to(target) {
         copy_config(session, source, target, migration, how)?;
     }
-    let held = thirds::to_disconnect(source, target);
-    announce(session, source, migration, &held)?;
+    let with_absent_thirds = thirds::to_disconnect(source, target);
+    announce(session, source, migration, &with_absent_thirds)?;
     shutdown_list::went_for_another_reason(context, domu);
     events::begin(context, source, to);
     let recording = Recording::begin(context, Operation::MigrateCold, domu)
@@ -76,7 +76,7 @@ pub(super) fn send(
         answer => answer.map_err(|error| error.message()),
     };
     let moved = session
-        .execute(to, &plan::holding_off(&held))
+        .execute(to, &plan::disconnecting_thirds(&with_absent_thirds))
         .map_err(ColdFailure::Preparation)
         .and_then(|()| transfer(context, source, migration, &halt, &boot));
     let arrived = now_running(context, migration, source, began);
@@ -100,9 +100,9 @@ pub(super) fn fetch(
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
     move_not_cancelled(context, &session.domu)?;
-    let held = thirds::to_disconnect(source, target);
+    let with_absent_thirds = thirds::to_disconnect(source, target);
     let returning = StateEntry {
-        open: held.clone(),
+        open: with_absent_thirds.clone(),
         ..StateEntry::new(domu, MigrationState::Returning, &peer.host, migration.now)
     };
     cold_steps::write_state_entry(context, domu, Some(returning)).map_err(failed)?;
@@ -112,10 +112,10 @@ pub(super) fn fetch(
         .target(us);
 
     let began = context.system.clock();
-    let request = LifecycleRequest::Halt(timeout(how), held.clone());
+    let request = LifecycleRequest::Halt(timeout(how), with_absent_thirds.clone());
     let halt = || ask(peer, source, &request).map_err(ColdFailure::Shutdown);
     let boot = || cold_steps::boot(context, domu, &migration.opened);
-    let moved = cold_steps::disconnect_for_move(context, domu, &peer.host, &held)
+    let moved = cold_steps::disconnect_for_move(context, domu, &peer.host, &with_absent_thirds)
         .map_err(ColdFailure::Preparation)
         .and_then(|()| transfer(context, source, migration, &halt, &boot));
     if let Err(failure) = moved {
@@ -205,15 +205,15 @@ fn announce(
     session: &Session<'_>,
     source: &DomuSnapshot,
     migration: &Migration,
-    held: &[ResourceName],
+    with_absent_thirds: &[ResourceName],
 ) -> CommandResult<()> {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
     let leaving = Step::here(Action::WriteStatus(
-        migration.entry_when_leaving(domu, held),
+        migration.entry_when_leaving(domu, with_absent_thirds),
     ));
     session.execute(to, &[leaving]).map_err(failed)?;
     let expect = Action::ExpectIncoming {
-        open: held.to_vec(),
+        open: with_absent_thirds.to_vec(),
         home: Some(migration.home.as_ref().unwrap_or(&source.host).clone()),
     };
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
@@ -268,8 +268,8 @@ fn roll_back_on_peer(
         return Failure::new(Exit::Undecided, text).advise(Advice::recover(domu));
     }
     let mut failure = failed(stayed(domu, &source.host, Some(cause)));
-    let held = thirds::to_disconnect(source, target);
-    let cleaned = cold_steps::call_again(context, domu, &peer.host, &held)
+    let with_absent_thirds = thirds::to_disconnect(source, target);
+    let cleaned = cold_steps::reconnect_after_move(context, domu, &peer.host, &with_absent_thirds)
         .and_then(|()| cold_steps::write_state_entry(context, domu, target.state_entry.clone()));
     if let Err(why) = cleaned {
         failure.append(msg!("\n{}", cleanup_pending(source, why).text()));

@@ -27,13 +27,13 @@ use crate::system::LockGuard;
 use std::time::Duration;
 
 /// Saves that the domU leaves, and shuts it down. It runs on the source, for a peer that asks for
-/// the domU. The third hosts of the `held` resources are disconnected first.
+/// the domU. The third hosts of these resources are disconnected first.
 pub(crate) fn halt(
     context: Context<'_>,
     here: &DomuSnapshot,
     to: &HostName,
     timeout: Duration,
-    held: &[ResourceName],
+    with_absent_thirds: &[ResourceName],
 ) -> Result<(), Message> {
     let domu = &here.domu;
     if here.running().is_none() {
@@ -45,9 +45,9 @@ pub(crate) fn halt(
     write_state_entry(
         context,
         domu,
-        Some(migration.entry_when_leaving(domu, held)),
+        Some(migration.entry_when_leaving(domu, with_absent_thirds)),
     )?;
-    disconnect_for_move(context, domu, to, held)?;
+    disconnect_for_move(context, domu, to, with_absent_thirds)?;
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
@@ -56,22 +56,22 @@ pub(super) fn disconnect_for_move(
     context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
-    held: &[ResourceName],
+    with_absent_thirds: &[ResourceName],
 ) -> Result<(), Message> {
-    for name in held {
+    for name in with_absent_thirds {
         act(context, domu, peer, &Action::DisconnectThirds(name.clone()))?;
     }
     Ok(())
 }
 
 /// Reconnects the third hosts, once the domU runs.
-pub(super) fn call_again(
+pub(super) fn reconnect_after_move(
     context: Context<'_>,
     domu: &DomuName,
     peer: &HostName,
-    held: &[ResourceName],
+    with_absent_thirds: &[ResourceName],
 ) -> Result<(), Message> {
-    for name in held {
+    for name in with_absent_thirds {
         act(context, domu, peer, &Action::RestoreOptions(name.clone()))?;
     }
     Ok(())
@@ -87,7 +87,7 @@ pub(crate) fn boot(
     let _receiving = lock_start(context, domu)?;
     let entry = start(context, domu, used)?;
     // The domU runs, so this is no failure of the start. `status` reports what stays StandAlone.
-    if let Err(why) = call_again(context, domu, &entry.host, &entry.open) {
+    if let Err(why) = reconnect_after_move(context, domu, &entry.host, &entry.open) {
         system.log(&why.english());
     }
     if entry.state == MigrationState::Leaving {
@@ -122,7 +122,7 @@ pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message>
     let Some(entry) = file.state_entry(domu) else {
         return Ok(());
     };
-    call_again(context, domu, &entry.host, &entry.open)?;
+    reconnect_after_move(context, domu, &entry.host, &entry.open)?;
     let migration = Migration::of_entry(entry, Moment::from(system.now()));
     write_state_entry(context, domu, migration.entry_when_arrived(domu))
 }
@@ -186,7 +186,8 @@ fn start(
     };
     // So far the entry has the resources that are disconnected for the move. The gate reads the
     // disks in use from it.
-    let inquiry = &mut StartInquiry::new(system, &host_state).holding_off(&host_state, &entry.open);
+    let inquiry =
+        &mut StartInquiry::new(system, &host_state).disconnecting_thirds(&host_state, &entry.open);
     let mut claiming = StateEntry {
         open: used.to_vec(),
         ..entry.clone()

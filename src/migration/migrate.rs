@@ -43,14 +43,15 @@ pub(crate) fn run(
     print_faults(context, &table, domu);
     let us = hostname::host(system)?;
     let status_file = status_file::read(system, &us)?;
-    let refuges = placement::refuges(context, domu)?;
+    let fallback_hosts = placement::fallback_hosts(context, domu)?;
     // The same live `migrate` on both hosts must not send a domU there and back.
-    let is_meant = table.entry(domu).is_some() || to.is_some() || how.cold || !refuges.is_empty();
+    let is_meant =
+        table.entry(domu).is_some() || to.is_some() || how.cold || !fallback_hosts.is_empty();
     let route = Route::of(
         &us,
         table.entry(domu),
         status_file.state_entry(domu),
-        &refuges,
+        &fallback_hosts,
     );
     let Some(mut route) = route.filter(|_| is_meant || has_failed_disk(context, domu)) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
@@ -148,7 +149,7 @@ fn choose(
             None => planner.ruled_out(&here, to, precheck::no_key(to)),
         });
         let planned = planner.plan_for_one(&source, &choices).moves.pop();
-        if let Some(planned) = planned.filter(|it| it.drawbacks == Drawbacks::default()) {
+        if let Some(planned) = planned.filter(|start| start.drawbacks == Drawbacks::default()) {
             return Ok((planned, (here, there)));
         }
     }
@@ -202,11 +203,17 @@ pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
 
 /// Whether a disk of the domU has failed here. Such a visitor cannot be sent back either.
 fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
-    let snapshot = session::host_state(context).ok().and_then(|it| {
-        it.snapshot(context.system, domu, &[], Purpose::General)
+    let snapshot = session::host_state(context).ok().and_then(|host_state| {
+        host_state
+            .snapshot(context.system, domu, &[], Purpose::General)
             .ok()
     });
-    snapshot.is_some_and(|it| DomuOnHost::of(&it).disks.iter().any(DiskOnHost::has_failed))
+    snapshot.is_some_and(|snapshot| {
+        DomuOnHost::of(&snapshot)
+            .disks
+            .iter()
+            .any(DiskOnHost::has_failed)
+    })
 }
 
 fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &DomuName) -> Failure {

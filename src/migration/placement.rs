@@ -14,11 +14,14 @@ use crate::msg;
 
 /// The hosts to which a domU may migrate because it was taken over. For any other domU there are
 /// none, and no program is run.
-pub(crate) fn refuges(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<HostName>> {
+pub(crate) fn fallback_hosts(
+    context: Context<'_>,
+    domu: &DomuName,
+) -> CommandResult<Vec<HostName>> {
     if !placement::has_takeover(context.system, domu) {
         return Ok(Vec::new());
     }
-    Ok(session::host_state(context)?.refuges(context.system, domu))
+    Ok(session::host_state(context)?.fallback_hosts(context.system, domu))
 }
 
 /// Records where the domU runs, before the state files are cleaned up, so that `recover` repeats it

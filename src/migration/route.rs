@@ -27,7 +27,7 @@ pub(crate) fn find<'a>(
         &here.host,
         here.table.entry(domu),
         here.status_file.state_entry(domu),
-        &here.refuges(system, domu),
+        &here.fallback_hosts(system, domu),
     )
 }
 

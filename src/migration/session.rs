@@ -485,7 +485,7 @@ impl<'a> Session<'a> {
         for step in steps {
             match &step.action {
                 Action::Connect(resource) => migration.reconnected.push(resource.clone()),
-                Action::ConnectTo(..) => migration.has_called_thirds = true,
+                Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
                 Action::Resume { .. } => migration.resumed = true,
                 _ => {}
             }

@@ -30,7 +30,7 @@ enum Seen {
 pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResult<bool> {
     let system = context.system;
     let until = system.clock() + resource.timeout * 2 / 3;
-    let mut looks_left = if resource.is_recurring {
+    let mut checks_left = if resource.is_recurring {
         REBOOT_CHECKS
     } else {
         0
@@ -39,13 +39,13 @@ pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResul
         let ended = match inspect(context, &resource.domu)? {
             Seen::Running => return Ok(true),
             Seen::Broken(why) => return Err(failed(why)),
-            Seen::NotRunning if looks_left == 0 => return Ok(false),
+            Seen::NotRunning if checks_left == 0 => return Ok(false),
             Seen::NotRunning => {
-                looks_left -= 1;
+                checks_left -= 1;
                 Ok(false)
             }
             Seen::Changing(why) => {
-                looks_left = REBOOT_CHECKS;
+                checks_left = REBOOT_CHECKS;
                 Err(failed(why))
             }
         };

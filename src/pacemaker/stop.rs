@@ -49,7 +49,7 @@ pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<(
 /// reboot.
 fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
     let system = context.system;
-    let mut looks_left = monitor::REBOOT_CHECKS;
+    let mut checks_left = monitor::REBOOT_CHECKS;
     loop {
         // Asked first: once the restart is over, its domain is in the list.
         let is_restarting = xen::is_restarting(system, domu.as_str());
@@ -60,16 +60,16 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
             if is_late && destroyed.map_err(failed)?.is_some() {
                 return Err(failed(domain.describe()));
             }
-            looks_left = monitor::REBOOT_CHECKS;
+            checks_left = monitor::REBOOT_CHECKS;
         } else if is_restarting {
             if is_late {
                 return Err(failed(format!("{domu} is still rebooting")));
             }
-        } else if looks_left == 0 || is_late {
+        } else if checks_left == 0 || is_late {
             return Ok(());
         } else {
             // xend has no log that announces a restart.
-            looks_left -= 1;
+            checks_left -= 1;
         }
         system.sleep_uninterrupted(SECOND);
     }

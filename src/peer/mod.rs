@@ -311,9 +311,9 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// The call that asks which of these hosts the peer can reach.
-    pub(crate) fn hear_call(&self, hosts: &[HostName]) -> Call {
+    pub(crate) fn probe_call(&self, hosts: &[HostName]) -> Call {
         let hosts = hosts.to_vec();
-        self.call(RequestKind::Hear { hosts }, 60)
+        self.call(RequestKind::Probe { hosts }, 60)
     }
 
     pub fn parse_probe_results(

@@ -17,7 +17,7 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
     loop {
         let mut ours = replicas
             .iter()
-            .filter(|it| resources.contains(&&it.resource));
+            .filter(|replica| resources.contains(&&replica.resource));
         if !ours.any(|replica| !replica.has_connected_peer())
             || system.clock() >= until
             || system.sleep(Duration::from_secs(1)) == SleepEnd::Stopped

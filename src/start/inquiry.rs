@@ -58,7 +58,7 @@ impl StartInquiry {
 
     /// Leaves out the hosts that a cold move has disconnected. Its guest is down, so it does not
     /// wait for them.
-    pub(crate) fn holding_off(
+    pub(crate) fn disconnecting_thirds(
         mut self,
         host_state: &HostState,
         resources: &[ResourceName],
@@ -272,7 +272,7 @@ impl StartInquiry {
         host_state: &HostState,
         planned: &[&PlannedStart],
     ) {
-        let is_planned = |domu: &DomuName| planned.iter().any(|it| it.domu == *domu);
+        let is_planned = |domu: &DomuName| planned.iter().any(|start| start.domu == *domu);
         let is_unused = |name: &ResourceName| {
             let resource = host_state.drbd.replica_without_options(name);
             resource
@@ -282,9 +282,13 @@ impl StartInquiry {
         // Mostly there is none, and then no config has to be read.
         let taken: Vec<_> = planned
             .iter()
-            .flat_map(|it| resources_of(&it.disks))
+            .flat_map(|start| resources_of(&start.disks))
             .collect();
-        let mut resources = host_state.drbd.replicas.iter().map(|it| &it.resource);
+        let mut resources = host_state
+            .drbd
+            .replicas
+            .iter()
+            .map(|replica| &replica.resource);
         let marks = placement::marks(system);
         if !resources.any(|name| !taken.contains(&name) && is_unused(name))
             && !marks
@@ -374,7 +378,8 @@ fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName>
 fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
     let drbd = &host_state.drbd;
     all_resources_of(&planned.disks).into_iter().any(|name| {
-        drbd.shown(name).is_some_and(|it| it.has_connected_peer())
+        drbd.shown(name)
+            .is_some_and(|replica| replica.has_connected_peer())
             && !drbd.absent_disks(name).is_empty()
     })
 }

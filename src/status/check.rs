@@ -173,8 +173,8 @@ fn stray_replicas(
         found.push(Finding::of_stray(Subject::Drbd, split.what));
     }
     for domu in status.domus() {
-        let is_apart = domu.here().links().any(DrbdLink::is_standalone);
-        if is_apart && !checked.contains(&domu.name) {
+        let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
+        if is_disconnected && !checked.contains(&domu.name) {
             let what = msg!("DRBD is StandAlone, probably a split brain");
             found.push(Finding::of_stray(&domu.name, what));
         }
@@ -198,7 +198,7 @@ fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> V
         }
     }
     let mut foreseen = keeping_it_up(&planned);
-    foreseen.retain(|it| present.iter().all(|other| other.name != it.name));
+    foreseen.retain(|dependent| present.iter().all(|other| other.name != dependent.name));
     let mut found: Vec<Finding> = present.iter().map(Finding::of_dependent).collect();
     found.extend(foreseen.iter().map(Finding::of_foreseen_dependent));
     found
@@ -242,7 +242,9 @@ fn add_disks_of_peers(
     asked: &[HostAnswer],
 ) -> CommandResult<()> {
     let answers = asked.iter().flat_map(|peer| &peer.answer);
-    let theirs = answers.flat_map(|it| &it.health).flat_map(|it| &it.ends);
+    let theirs = answers
+        .flat_map(|answer| &answer.health)
+        .flat_map(|it| &it.ends);
     for there in theirs.filter(|there| there.running().is_some()) {
         let mut ours = here.health.iter_mut().flat_map(|health| &mut health.ends);
         if let Some(ours) = ours.find(|it| it.domu == there.domu)
@@ -307,7 +309,10 @@ fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
     for HostAnswer { host, answer } in asked {
         let theirs = answer.iter_mut().flat_map(|it| &mut it.health);
         for there in theirs.flat_map(|health| &mut health.ends) {
-            if let Some(here) = ours.ends.iter_mut().find(|it| it.domu == there.domu)
+            if let Some(here) = ours
+                .ends
+                .iter_mut()
+                .find(|snapshot| snapshot.domu == there.domu)
                 && let Err(why) = standby::configs::sync(context.system, here, there, host)
             {
                 context
@@ -400,12 +405,17 @@ fn ask_peers(
     }
     let mut hosts = Vec::new();
     let partners = domus.iter().flat_map(|domu| &domu.partners);
-    let present = domus.iter().filter_map(|it| at(host_state, &it.domu));
+    let present = domus.iter().filter_map(|domu| at(host_state, &domu.domu));
     for host in partners.chain(present) {
         add_host(&mut hosts, host);
     }
     if everything {
-        for host in host_state.table.entries.iter().flat_map(|it| &it.hosts) {
+        for host in host_state
+            .table
+            .entries
+            .iter()
+            .flat_map(|entry| &entry.hosts)
+        {
             add_host(&mut hosts, host);
         }
         // A domU that was taken over has no entry, and can go to the hosts that DRBD reaches.

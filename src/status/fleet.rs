@@ -61,7 +61,7 @@ pub(super) fn run(
         Exit::Unreachable
     } else if !named
         .iter()
-        .all(|name| domus.iter().any(|it| it.name == *name))
+        .all(|name| domus.iter().any(|domu| domu.name == *name))
     {
         Exit::Usage
     } else {
@@ -75,7 +75,7 @@ pub(super) fn run(
 fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
     fleet.domus_with(named).iter().any(|domu| {
         let is_critical =
-            |it: &DomuProblem| it.problem.severity(&domu.state()) == Severity::Critical;
+            |found: &DomuProblem| found.problem.severity(&domu.state()) == Severity::Critical;
         matches!(domu.location, Location::Twice(_))
             || (fleet.is_complete() && domu.problems().iter().any(is_critical))
     })

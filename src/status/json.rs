@@ -151,7 +151,11 @@ fn local_domu<'a>(
         host,
         state,
         partners: here.listed.unwrap_or_default(),
-        resources: here.disks.iter().map(|it| resource(it.replica)).collect(),
+        resources: here
+            .disks
+            .iter()
+            .map(|disk| resource(disk.replica))
+            .collect(),
         since: here.state_entry.map(|entry| entry.since.to_string()),
         record: here.state_entry.map(|entry| entry.state),
         notes,
@@ -162,7 +166,10 @@ fn local_domu<'a>(
 
 fn notes(domu: &Domu<'_>) -> Vec<Note> {
     let reader = domu.here().host;
-    domu.problems().iter().map(|it| it.note(reader)).collect()
+    domu.problems()
+        .iter()
+        .map(|found| found.note(reader))
+        .collect()
 }
 
 /// Notes that are no problem.
@@ -170,7 +177,7 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
     let (here, table) = (domu.here(), &status.host_state.table);
     let mut facts = Vec::new();
     if let Some(snapshot) = here.snapshot {
-        facts.extend(snapshot.worker().map(|it| msg!("locked by {}", it)));
+        facts.extend(snapshot.worker().map(|holder| msg!("locked by {}", holder)));
         for disk in snapshot.disks.iter().filter(|disk| disk.is_local()) {
             let (vdev, target) = (&disk.vdev, &disk.target);
             facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
@@ -199,7 +206,11 @@ fn resource(replica: &Replica) -> ResourceJson<'_> {
         name: &peer.name,
         role: &peer.role,
         connection: peer.connection.to_string(),
-        disks: peer.volumes.iter().map(|it| it.disk.to_string()).collect(),
+        disks: peer
+            .volumes
+            .iter()
+            .map(|volume| volume.disk.to_string())
+            .collect(),
     });
     ResourceJson {
         name: &replica.resource,
@@ -208,7 +219,7 @@ fn resource(replica: &Replica) -> ResourceJson<'_> {
         disks: replica
             .volumes
             .iter()
-            .map(|it| it.disk.to_string())
+            .map(|volume| volume.disk.to_string())
             .collect(),
     }
 }
@@ -315,7 +326,10 @@ fn answered(inventory: &Inventory) -> HostJson<'_> {
         answered: true,
         why: None,
         version: Some(&inventory.version),
-        running: domains.iter().filter(|it| it.state.executes()).count(),
+        running: domains
+            .iter()
+            .filter(|domain| domain.state.executes())
+            .count(),
         read_errors: &inventory.read_errors,
         problems: &inventory.problems,
         domus: Vec::new(),

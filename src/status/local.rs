@@ -31,7 +31,7 @@ pub(super) fn run(
     let status = LocalStatus::inspect(context, &named)?;
     let (host_state, here) = (&status.host_state, &status.fleet.here);
     let domus = status.domus();
-    let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|it| status.knows(it));
+    let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|domu| status.knows(domu));
     let faults = table_faults(system, host_state, (!named.is_empty()).then_some(&named));
 
     report.add_domus(known.iter().copied());

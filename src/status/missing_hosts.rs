@@ -65,7 +65,10 @@ impl<'a> MissingHosts<'a> {
     }
 
     fn all_orphans(&self, dead: &HostName) -> Orphans {
-        let domus = self.domus.iter().filter(|it| !self.cluster.has(&it.name));
+        let domus = self
+            .domus
+            .iter()
+            .filter(|domu| !self.cluster.has(&domu.name));
         Orphans::of(domus, std::slice::from_ref(dead))
     }
 
@@ -117,11 +120,16 @@ impl<'a> MissingHosts<'a> {
     /// typed. Otherwise the domUs that run there stay down after its next boot.
     fn for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
         let is_told = |on: &DomuOnHost<'_>| {
-            let is_typed_there = |it: &Advice| matches!(it, Advice::On(host, _) if host == on.host);
+            let is_typed_there =
+                |advice: &Advice| matches!(advice, Advice::On(host, _) if host == on.host);
             on.disks.iter().any(|disk| !disk.is_diskless()) && failovers.iter().any(is_typed_there)
         };
         let (mut domus, mut commands) = (Vec::new(), Vec::new());
-        for domu in self.domus.iter().filter(|it| !self.cluster.has(&it.name)) {
+        for domu in self
+            .domus
+            .iter()
+            .filter(|domu| !self.cluster.has(&domu.name))
+        {
             if let Some(runner) = domu.runner()
                 && would_wait_for(runner, dead)
                 && !domu.hosts.iter().any(is_told)
@@ -184,7 +192,9 @@ impl<'a> MissingHosts<'a> {
             for (orphan, host) in startable {
                 // After a power failure, these are all domUs.
                 let together = orphans.to_start.iter();
-                let together: Vec<_> = together.filter(|it| it.is_uncertain_on(host)).collect();
+                let together: Vec<_> = together
+                    .filter(|orphan| orphan.is_uncertain_on(host))
+                    .collect();
                 let command = if together.len() > 1 && together.contains(&orphan) {
                     format!("{failover_all} --accept-old-data")
                 } else {
@@ -211,11 +221,11 @@ impl<'a> MissingHosts<'a> {
 /// Whether a running domU would start without that host only once it counts as dead. No host does
 /// with DRBD 8.3, nor for a disk that is only in the config so far.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
-    let version = runner.snapshot.and_then(|it| it.major_version);
+    let version = runner.snapshot.and_then(|snapshot| snapshot.major_version);
     let mut in_use = runner.clone();
     in_use
         .disks
-        .retain(|it| it.is_primary() && !it.is_diskless());
+        .retain(|disk| disk.is_primary() && !disk.is_diskless());
     version != Some(DrbdVersion::V83) && has_host(&in_use.absent_and_not_dead(), dead)
 }
 
@@ -230,8 +240,8 @@ fn failover_all(dead: &HostName) -> OwnCommand<'_> {
 
 fn may_be_on(domu: &Domu<'_>, host: &HostName) -> bool {
     match &domu.location {
-        Location::Unknown(hosts) => hosts.iter().any(|it| it.same_host(host)),
-        location => location.host().is_some_and(|it| it.same_host(host)),
+        Location::Unknown(hosts) => hosts.iter().any(|other| other.same_host(host)),
+        location => location.host().is_some_and(|other| other.same_host(host)),
     }
 }
 

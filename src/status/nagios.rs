@@ -122,7 +122,7 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
     let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
         all_well: format!("{} checked, no problems", count_of_domus(checked)),
-        alerts: problems.map(|it| it.diagnostic.clone()).collect(),
+        alerts: problems.map(|found| found.diagnostic.clone()).collect(),
         counts: vec![
             ("domus", checked),
             ("ready", ready.len()),

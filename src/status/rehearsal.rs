@@ -22,12 +22,15 @@ pub(super) struct FailoverRiskJson<'a> {
 /// Leaves out the domUs of Pacemaker, as `failover ALL` does.
 pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
     let cluster = ClusterDomus::started_after_fencing(system);
-    Rehearsal::of_fleet(fleet, domus.iter().filter(|it| !cluster.has(&it.name)))
+    Rehearsal::of_fleet(fleet, domus.iter().filter(|domu| !cluster.has(&domu.name)))
 }
 
 /// Adds what does not follow from a problem that the report has already.
 pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, fleet: &Fleet) {
-    let subjects = report.entries.iter().filter_map(|it| it.subject.domu());
+    let subjects = report
+        .entries
+        .iter()
+        .filter_map(|entry| entry.subject.domu());
     let mut troubled: HashSet<DomuName> = subjects.cloned().collect();
     let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
     troubled.extend(with_silent_host.map(|domu| domu.name.clone()));

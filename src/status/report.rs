@@ -65,7 +65,8 @@ impl ProblemReport {
         for found in problems {
             let state = self.state_of(found.domu.as_str());
             let entry = found.diagnostic(state.unwrap_or(&DomuState::Unknown), reader);
-            if entry.subject == Subject::Drbd && self.entries.iter().any(|it| it.note == entry.note)
+            if entry.subject == Subject::Drbd
+                && self.entries.iter().any(|other| other.note == entry.note)
             {
                 continue;
             }

@@ -83,7 +83,9 @@ fn relay(
     let mut is_cancelled = false;
     let status = loop {
         // While xl takes nothing, as when it receives another domU first, the sender has to wait.
-        let is_senders_turn = memory.as_ref().is_some_and(|it| it.room != Room::Wanted);
+        let is_senders_turn = memory
+            .as_ref()
+            .is_some_and(|stream| stream.room != Room::Wanted);
         let patience = real.timeouts.sender.saturating_sub(now() - last_heard);
         let fds = [
             memory.as_ref().map(MemoryStream::waits_for),
@@ -98,7 +100,11 @@ fn relay(
         if has_answer && answers.copy(gate) == Flow::Stop {
             memory = None;
         }
-        if has_memory && memory.as_mut().is_some_and(|it| it.copy(gate).is_none()) {
+        if has_memory
+            && memory
+                .as_mut()
+                .is_some_and(|stream| stream.copy(gate).is_none())
+        {
             // This closes xl's standard input.
             memory = None;
         }
@@ -112,7 +118,7 @@ fn relay(
         // Until the memory is complete, the source goes on with the domU if the stream ends.
         let is_copying = memory
             .as_ref()
-            .is_some_and(|it| it.progress == StreamProgress::Copying);
+            .is_some_and(|stream| stream.progress == StreamProgress::Copying);
         if real.stopping() && is_copying && answers.next != ReceiverAnswer::Report {
             answers.next = ReceiverAnswer::Discarded;
             memory = None;

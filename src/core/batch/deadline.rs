@@ -75,7 +75,11 @@ impl Speeds {
             copy,
             other_seconds: seconds.saturating_sub(copy.seconds),
         };
-        match self.measured.iter_mut().find(|it| it.to.same_host(to)) {
+        match self
+            .measured
+            .iter_mut()
+            .find(|measured| measured.to.same_host(to))
+        {
             Some(known) if known.samples.len() < SAMPLES => known.samples.push(sample),
             Some(_) => {}
             None => self.measured.push(Measured {
@@ -89,7 +93,7 @@ impl Speeds {
     pub(crate) fn time_for(&self, to: &HostName, size: u64) -> Duration {
         let copy = self.scaled(to, size, |copy| copy.seconds).unwrap_or(0);
         let copy = Duration::from_secs(copy).max(self.time_at_limit(to, size));
-        let others = self.samples(to).iter().map(|it| it.other_seconds);
+        let others = self.samples(to).iter().map(|sample| sample.other_seconds);
         copy.saturating_add(Duration::from_secs(others.min().unwrap_or(0)))
     }
 
@@ -113,7 +117,10 @@ impl Speeds {
     }
 
     fn samples(&self, to: &HostName) -> &[EarlierMigration] {
-        let found = self.measured.iter().find(|it| it.to.same_host(to));
+        let found = self
+            .measured
+            .iter()
+            .find(|measured| measured.to.same_host(to));
         found.map_or(&[], |measured| &measured.samples)
     }
 
@@ -186,7 +193,7 @@ mod tests {
 
     fn late(speeds: &Speeds, moves: &[Move], seconds: u64) -> String {
         let overrun = speeds.overrun(moves, Duration::from_secs(seconds));
-        join(overrun.iter().flat_map(|it| &it.late), " ")
+        join(overrun.iter().flat_map(|overrun| &overrun.late), " ")
     }
 
     /// A copy of 1000 MiB, which was all that its migration took.

@@ -57,9 +57,12 @@ impl Planner {
         // That is better than being stopped: a running domU takes its config along, and an uplink
         // may come back.
         if self.rules.is_shutdown {
-            drawbacks.lacks_uplink = objections.iter().any(|it| it.is_for_uplink);
-            drawbacks.has_other_config = objections.iter().any(|it| it.check == Check::Config);
-            objections.retain(|it| !it.is_for_uplink && it.check != Check::Config);
+            drawbacks.lacks_uplink = objections.iter().any(|objection| objection.is_for_uplink);
+            drawbacks.has_other_config = objections
+                .iter()
+                .any(|objection| objection.check == Check::Config);
+            objections
+                .retain(|objection| !objection.is_for_uplink && objection.check != Check::Config);
         }
         let mut steps = Vec::new();
         if objections.is_empty() && migration.transfer == Transfer::Live {
@@ -179,7 +182,11 @@ impl Planner {
 
     /// The index of a host among the targets, to which it is added if it is new.
     fn index_of(&mut self, host: &HostName) -> usize {
-        if let Some(index) = self.targets.iter().position(|it| it.host.same_host(host)) {
+        if let Some(index) = self
+            .targets
+            .iter()
+            .position(|known| known.host.same_host(host))
+        {
             return index;
         }
         self.targets.push(Target {

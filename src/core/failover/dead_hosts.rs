@@ -165,7 +165,7 @@ impl<'a> DeadHosts<'a> {
     /// Refuses if another host can reach a dead one. If another host is up but cannot tell, the
     /// failover continues, with the warnings that are returned, only if `--dead` has named them
     /// all.
-    pub(crate) fn hear_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
+    pub(crate) fn check_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
         if self.forced.is_empty() {
             return Ok(Vec::new());
         }

@@ -88,10 +88,10 @@ impl Declaration {
                 };
                 // The declaration does not cover a disk that is StandAlone, so nothing could be
                 // ended.
-                let is_parted = runner.links().any(|link| {
+                let is_cut = runner.links().any(|link| {
                     link.is_standalone() && hosts.iter().any(|host| link.leads_to(host))
                 });
-                if !is_parted
+                if !is_cut
                     && runner
                         .state_entry
                         .is_some_and(|entry| entry.is_unfinished() && waits(entry))
@@ -165,10 +165,11 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
         // Asking again does not help a domU that is down, for which the declaration may be unable
         // to count.
         let is_news = |host: &HostName| {
-            let mut words = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
-            let word = words.find(|word| word.host.same_host(host));
+            let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
+            let declaration = declarations.find(|declaration| declaration.host.same_host(host));
             has_host(dead, host)
-                && word.is_none_or(|it| on.running().is_some() && !it.domus.contains(&domu.name))
+                && declaration
+                    .is_none_or(|it| on.running().is_some() && !it.domus.contains(&domu.name))
         };
         if has_other_disk && on.absent_and_not_dead().iter().any(is_news) {
             survivors.push(on.host);

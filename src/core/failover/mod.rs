@@ -103,7 +103,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     if dead.lacks_probe_results() {
         return Ok(FailoverDecision::AskWitnesses(dead.hosts));
     }
-    let mut warnings = dead.hear_witnesses()?;
+    let mut warnings = dead.check_witnesses()?;
     let dead = dead.hosts;
     for (host, no_answer) in facts.fleet.missing() {
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));

@@ -156,11 +156,11 @@ impl<'a> DomuOnHost<'a> {
             return;
         };
         for disk in &mut self.disks {
-            let mut parted = disk.links.iter().filter(|link| link.is_standalone());
+            let mut standalone = disk.links.iter().filter(|link| link.is_standalone());
             disk.is_disconnected_for_move = entry.open.contains(disk.name())
                 && disk.replica.is_standalone()
                 && disk.link_to(&entry.host).is_some()
-                && parted.all(|link| !link.may_lead_to(&entry.host));
+                && standalone.all(|link| !link.may_lead_to(&entry.host));
         }
     }
 
@@ -296,10 +296,12 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// Whether these declarations call the host dead for every disk that it has.
-    pub(crate) fn is_called_dead(&self, host: &HostName, words: &[DeadHost]) -> bool {
+    pub(crate) fn is_called_dead(&self, host: &HostName, declarations: &[DeadHost]) -> bool {
         let is_said = |disk: &DiskOnHost<'_>| {
-            let mut words = words.iter();
-            words.any(|word| word.host.same_host(host) && word.disks.contains_key(disk.name()))
+            let mut declarations = declarations.iter();
+            declarations.any(|declaration| {
+                declaration.host.same_host(host) && declaration.disks.contains_key(disk.name())
+            })
         };
         let mut disks = self
             .disks

@@ -366,7 +366,7 @@ impl DomuProblem {
             Problem::RunningTwice(copies) | Problem::SeenTwiceWhileMigrating(copies) => {
                 let hosts = copies
                     .iter()
-                    .map(|it| format!("{} (id {})", it.host, it.id));
+                    .map(|copy| format!("{} (id {})", copy.host, copy.id));
                 msg!("RUNNING TWICE on {}", join(hosts, " and "))
             }
             Problem::ProbablyRunningTwice(peer) => msg!(

@@ -66,7 +66,7 @@ impl DomuProblem {
         let inspect_command = OwnCommand::Where(domu).see();
         match &self.problem {
             Problem::RunningTwice(copies) => {
-                pause_all(domu, copies.iter().map(|it| (&it.host, it.toolstack)))
+                pause_all(domu, copies.iter().map(|copy| (&copy.host, copy.toolstack)))
             }
             Problem::SeenTwiceWhileMigrating(_) => vec![inspect_command],
             Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {

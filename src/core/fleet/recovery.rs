@@ -70,8 +70,9 @@ impl Domu<'_> {
         let here = self.here();
         let has_company = |on: &DomuOnHost<'_>| on.own_links().any(DrbdLink::is_connected);
         let other = self.hosts[1..].iter().find(|on| {
-            let are_apart = is_standalone_towards(here, on) || is_standalone_towards(on, here);
-            are_apart && has_company(here) && has_company(on)
+            let are_disconnected =
+                is_standalone_towards(here, on) || is_standalone_towards(on, here);
+            are_disconnected && has_company(here) && has_company(on)
         })?;
         Some(other.host)
     }

@@ -76,9 +76,12 @@ impl Rehearsal {
 
     fn new(fleet: &Fleet, guests: GuestsByHost<'_, '_>) -> Rehearsal {
         let hosts = RehearsedHosts::new(fleet);
-        let mut capacities = hosts.inventories.iter().flat_map(|it| &it.capacity);
+        let mut capacities = hosts
+            .inventories
+            .iter()
+            .flat_map(|inventory| &inventory.capacity);
         let mut rehearsal = Rehearsal {
-            accepts_low_memory: capacities.any(|it| it.accepts_low_memory),
+            accepts_low_memory: capacities.any(|capacity| capacity.accepts_low_memory),
             ..Rehearsal::default()
         };
         for (host, mut guests) in guests {
@@ -155,7 +158,10 @@ impl Rehearsal {
 
     /// Whether the domU would run again after the death of its host, or may stay down.
     pub(crate) fn is_covered(&self, domu: &DomuName) -> bool {
-        let is_short = self.shortages.iter().any(|it| it.domus.contains(domu));
+        let is_short = self
+            .shortages
+            .iter()
+            .any(|shortage| shortage.domus.contains(domu));
         self.risks.iter().all(|risk| risk.domu != *domu) && (!is_short || self.accepts_low_memory)
     }
 }
@@ -228,14 +234,17 @@ impl<'a> RehearsedHosts<'a> {
     fn is_left_out(&self, domu: &Domu<'_>, host: &HostName) -> bool {
         let outlook = self
             .capacity(host)
-            .and_then(|it| it.configs.get(&domu.name));
+            .and_then(|capacity| capacity.configs.get(&domu.name));
         let has_primary = |on: &DomuOnHost<'_>| on.own_disks().any(DiskOnHost::is_primary);
         domu.disks().next().is_none()
-            || outlook.is_some_and(|it| it.is_left_out) && !domu.on(host).is_some_and(has_primary)
+            || outlook.is_some_and(|outlook| outlook.is_left_out)
+                && !domu.on(host).is_some_and(has_primary)
     }
 
     fn inventory(&self, host: &HostName) -> Option<&Inventory> {
-        self.inventories.iter().find(|it| it.host == *host)
+        self.inventories
+            .iter()
+            .find(|inventory| inventory.host == *host)
     }
 
     /// What a host has for starting domUs. `None`: it has a release before 0.4.0.
@@ -270,7 +279,7 @@ fn disconnect(replica: &mut Replica, file: Option<&Configured>, dead: &HostName)
             && peer
                 .volumes
                 .iter()
-                .all(|it| it.replication != Replication::Behind);
+                .all(|volume| volume.replication != Replication::Behind);
         for volume in &mut replica.volumes {
             if !gets_writes && volume.disk.may_be_newest() {
                 volume.disk = Disk::Outdated;
@@ -343,7 +352,7 @@ impl RehearsedGuest<'_, '_> {
         let is_advised = orphan.may_be_orphan_of(dead)
             && here.can_start()
             && here.disks.iter().all(|disk| disk.replica.is_up_to_date());
-        if is_advised || plan.to_start.iter().any(|it| it.is_ready_on(host)) {
+        if is_advised || plan.to_start.iter().any(|orphan| orphan.is_ready_on(host)) {
             // A failover overrules the quorum of a domU's own resources, and of no shared one.
             let shared = here.disks.iter().filter(|disk| disk.is_shared);
             return lost_quorum(host, shared, self.dead)
@@ -351,7 +360,7 @@ impl RehearsedGuest<'_, '_> {
                 .map_or(Ok(Some(host.clone())), Err);
         }
         for (skipped, reason) in plan.skipped {
-            if skipped.start_on.as_ref().is_none_or(|it| it == host) && here.has_config {
+            if skipped.start_on.as_ref().is_none_or(|other| other == host) && here.has_config {
                 let skip = FailoverObstacle::Skipped(host.clone(), reason);
                 return Err(self.config_obstacle(host).unwrap_or(skip));
             }
@@ -359,7 +368,11 @@ impl RehearsedGuest<'_, '_> {
         if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
             return Err(FailoverObstacle::MarkedAsStopped);
         }
-        if plan.stopped_at_home.iter().any(|it| it.is_ready_on(host)) {
+        if plan
+            .stopped_at_home
+            .iter()
+            .any(|orphan| orphan.is_ready_on(host))
+        {
             return Err(FailoverObstacle::UnknownAtHome(host.clone()));
         }
         Ok(None)
@@ -436,14 +449,14 @@ impl RehearsedGuest<'_, '_> {
     /// Why the domU would not come up from the config on that host, or not with its data.
     fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
         let outlook = self.outlook(host);
-        if let Some(why) = outlook.and_then(|it| it.obstacle.clone()) {
+        if let Some(why) = outlook.and_then(|outlook| outlook.obstacle.clone()) {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
         }
-        if let Some(why) = outlook.and_then(|it| it.local_disk.clone()) {
+        if let Some(why) = outlook.and_then(|outlook| outlook.local_disk.clone()) {
             return Some(self.local_disk_obstacle(host, why));
         }
         // If qemu is not found where the domU runs either, it is in a place that we do not know.
-        let has_qemu = |host| self.outlook(host).and_then(|it| it.has_qemu);
+        let has_qemu = |host| self.outlook(host).and_then(|outlook| outlook.has_qemu);
         if has_qemu(host) == Some(false) && has_qemu(self.dead) == Some(true) {
             return Some(FailoverObstacle::NoQemu(host.clone()));
         }
@@ -461,8 +474,10 @@ impl RehearsedGuest<'_, '_> {
     }
 
     fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
-        let ignores_disks =
-            |on: &&DomuOnHost<'_>| self.outlook(on.host).is_some_and(|it| it.ignores_disks);
+        let ignores_disks = |on: &&DomuOnHost<'_>| {
+            self.outlook(on.host)
+                .is_some_and(|outlook| outlook.ignores_disks)
+        };
         match self.domu.hosts.iter().find(ignores_disks) {
             Some(home) => FailoverObstacle::EntryUnknown {
                 standby: standby.clone(),
@@ -502,7 +517,7 @@ impl RehearsedGuest<'_, '_> {
     fn network_obstacle(&self, host: &HostName, bridges: &[String]) -> Option<FailoverObstacle> {
         let has = |host: &HostName, bridge: &String| {
             let capacity = self.hosts.capacity(host);
-            capacity.is_some_and(|it| it.interfaces.contains(bridge))
+            capacity.is_some_and(|capacity| capacity.interfaces.contains(bridge))
         };
         for bridge in bridges {
             // A card without `bridge=` that works without the default bridge has another.
@@ -532,7 +547,7 @@ impl RehearsedGuest<'_, '_> {
     /// The memory that the domU needs on that host, in MiB.
     fn memory_on(&self, host: &HostName) -> u64 {
         let now = self.domu.on(self.dead).and_then(DomuOnHost::domain);
-        let configured = self.outlook(host).and_then(|it| it.memory);
+        let configured = self.outlook(host).and_then(|outlook| outlook.memory);
         configured.or(now.map(|it| it.memory)).unwrap_or(0)
     }
 }
@@ -555,7 +570,10 @@ fn memory_shortage(
             .partition(|(_, starters)| starters.contains(host));
         waiting = others;
         // Of a host that does not tell its memory, no shortage is known.
-        let Some(mut free) = hosts.capacity(host).and_then(|it| it.free_memory) else {
+        let Some(mut free) = hosts
+            .capacity(host)
+            .and_then(|capacity| capacity.free_memory)
+        else {
             continue;
         };
         tried.sort_by_cached_key(|(guest, _)| {

@@ -91,14 +91,14 @@ impl Domu<'_> {
     pub(crate) fn outage(&self) -> Option<Diagnostic> {
         let what = match self.state() {
             DomuState::Unreachable => "host unreachable",
-            DomuState::Stopped if self.is_stop_untold() => "stopped",
+            DomuState::Stopped if self.is_stop_unreported() => "stopped",
             _ => return None,
         };
         let note = Note::from(Message::plain(what));
         Some(Diagnostic::new(&self.name, Severity::Critical, note))
     }
 
-    fn is_stop_untold(&self) -> bool {
+    fn is_stop_unreported(&self) -> bool {
         let mut problems = self.problems();
         problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
         let misses_a_host = self.has_silent_host()

@@ -175,7 +175,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
     for config in inventory
         .configs
         .iter()
-        .filter(|it| it.missing_disk.is_none())
+        .filter(|config| config.missing_disk.is_none())
     {
         for name in &config.shared {
             own.retain(|resource| resource.replica.resource != *name);

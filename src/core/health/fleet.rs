@@ -13,7 +13,11 @@ use crate::msg;
 pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let fleet = Fleet::new(facts.here.clone(), facts.asked.to_vec());
     for domu in fleet.named(facts.domus.iter().map(|wanted| &wanted.domu)) {
-        for hang in domu.problems().iter().filter(|it| it.problem.is_hang()) {
+        for hang in domu
+            .problems()
+            .iter()
+            .filter(|found| found.problem.is_hang())
+        {
             let note = hang.note(&facts.here.host);
             found.retain(|it| it.ready_domu() != Some(&domu.name));
             found.push(Finding::fault(&domu.name, "drbd", note));
@@ -25,7 +29,7 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let faults = found.iter().filter(|it| it.level() == Level::Fault);
     let with_fault: HashSet<DomuName> = faults
-        .filter_map(|it| it.subject().domu())
+        .filter_map(|finding| finding.subject().domu())
         .cloned()
         .collect();
     for risk in facts.rehearsal.risks_beyond(&with_fault, facts.asked) {

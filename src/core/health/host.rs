@@ -81,7 +81,11 @@ pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 }
 
 pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let mut damaged = facts.here.health.iter().flat_map(|it| &it.damaged_files);
+    let mut damaged = facts
+        .here
+        .health
+        .iter()
+        .flat_map(|health| &health.damaged_files);
     if !facts.is_copied && !damaged.any(|file| file.path == status_file::COPY) {
         let what = msg!(
             "{} is outdated, a duplicate of {}",

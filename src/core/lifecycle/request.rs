@@ -51,11 +51,15 @@ impl LifecycleRequest {
             LifecycleRequest::Stop(time) => format!("stop {}", seconds(time)),
             LifecycleRequest::Forget => "forget".to_string(),
             LifecycleRequest::HideConfig => "hide-config".to_string(),
-            LifecycleRequest::Halt(time, held) if held.is_empty() => {
+            LifecycleRequest::Halt(time, with_absent_thirds) if with_absent_thirds.is_empty() => {
                 format!("halt {}", seconds(time))
             }
-            LifecycleRequest::Halt(time, held) => {
-                format!("halt-holding-off {} {}", seconds(time), join(held, " "))
+            LifecycleRequest::Halt(time, with_absent_thirds) => {
+                format!(
+                    "halt-holding-off {} {}",
+                    seconds(time),
+                    join(with_absent_thirds, " ")
+                )
             }
             LifecycleRequest::Boot(used) if used.is_empty() => "boot".to_string(),
             LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
@@ -85,8 +89,8 @@ impl LifecycleRequest {
             ["forget"] => LifecycleRequest::Forget,
             ["hide-config"] => LifecycleRequest::HideConfig,
             ["halt", seconds] => LifecycleRequest::Halt(time(seconds)?, Vec::new()),
-            ["halt-holding-off", seconds, held @ ..] => {
-                LifecycleRequest::Halt(time(seconds)?, resources(held)?)
+            ["halt-holding-off", seconds, with_absent_thirds @ ..] => {
+                LifecycleRequest::Halt(time(seconds)?, resources(with_absent_thirds)?)
             }
             ["boot"] => LifecycleRequest::Boot(Vec::new()),
             ["boot-with", used @ ..] => LifecycleRequest::Boot(resources(used)?),

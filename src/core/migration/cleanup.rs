@@ -46,7 +46,7 @@ pub(crate) fn clean_up(
         Outcome::Nowhere(_) => cleanup.while_stopped(),
         Outcome::Moving(_) | Outcome::Undecided(_) => {}
     }
-    cleanup.call_thirds();
+    cleanup.reconnect_thirds();
     cleanup.report_shared();
     cleanup.settlement.commands.extend(commands);
     cleanup.settlement
@@ -209,13 +209,13 @@ impl Cleanup<'_> {
 
     /// Reconnects the third hosts while the peer is away, because this host may need them for its
     /// quorum. The options stay as they are.
-    fn call_thirds(&mut self) {
+    fn reconnect_thirds(&mut self) {
         let Some(entry) = &self.here.state_entry else {
             return;
         };
         if !matches!(self.peer, PeerView::Hidden(_))
             || matches!(self.settlement.ending, Outcome::Moving(_))
-            || self.migration.has_called_thirds
+            || self.migration.has_reconnected_thirds
         {
             return;
         }

@@ -75,7 +75,7 @@ pub struct Migration {
     pub reconnected: Vec<ResourceName>,
     /// The third hosts were reconnected while the peer could not be inspected, which is tried only
     /// once.
-    pub has_called_thirds: bool,
+    pub has_reconnected_thirds: bool,
     /// The suspended domain was resumed, which is tried only once.
     pub resumed: bool,
     /// The source still had its suspended domain when recovery began. So the domU has written
@@ -100,7 +100,7 @@ impl Migration {
             now,
             opened: vec![],
             reconnected: vec![],
-            has_called_thirds: false,
+            has_reconnected_thirds: false,
             resumed: false,
             was_suspended: false,
             waited: false,

@@ -140,10 +140,10 @@ pub(crate) fn settle(
             t: Copies::of(there),
         }
         .decide(),
-        PeerView::Hidden(why) => one_seen(here, why, migration, reported),
+        PeerView::Hidden(why) => by_source_alone(here, why, migration, reported),
         PeerView::Blind => {
             let has_arrived = reported || xend_has_handed_over(here, migration);
-            one_seen(here, &msg!("no migration key"), migration, has_arrived)
+            by_source_alone(here, &msg!("no migration key"), migration, has_arrived)
         }
     };
     let mut found = cleanup::clean_up(found, here, there, migration);
@@ -157,7 +157,7 @@ pub(crate) fn settle(
 
 /// The state of a domain, as far as it matters for the outcome.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Is {
+enum Liveness {
     Executing,
     Paused,
     Suspended,
@@ -167,9 +167,9 @@ enum Is {
 
 /// The domains on one host. Those that are being destroyed are only in `dying`.
 struct Copies<'a> {
-    plain: Option<(&'a DomainSnapshot, Is)>,
-    incoming: Option<(&'a DomainSnapshot, Is)>,
-    sent: Option<(&'a DomainSnapshot, Is)>,
+    plain: Option<(&'a DomainSnapshot, Liveness)>,
+    incoming: Option<(&'a DomainSnapshot, Liveness)>,
+    sent: Option<(&'a DomainSnapshot, Liveness)>,
     dying: Option<&'a DomainSnapshot>,
 }
 
@@ -181,13 +181,13 @@ impl<'a> Copies<'a> {
             let copy = copies.find(|c| names.contains(&c.called) && !c.domain.state.dying)?;
             let state = &copy.domain.state;
             let is = if state.is_suspended() {
-                Is::Suspended
+                Liveness::Suspended
             } else if state.shutdown.is_some() {
-                Is::Ended
+                Liveness::Ended
             } else if state.paused {
-                Is::Paused
+                Liveness::Paused
             } else {
-                Is::Executing
+                Liveness::Executing
             };
             Some((copy, is))
         };
@@ -240,21 +240,23 @@ impl BothHosts<'_> {
         let (is_expected, leave_paused) = (self.is_expected(), self.migration.leave_paused);
         match (h.plain, h.sent, t.plain, t.incoming) {
             // One domain executes.
-            (None, _, Some((_, Is::Executing)), _) => self.arrived(),
-            (Some((copy, Is::Executing)), None, None, _) => {
+            (None, _, Some((_, Liveness::Executing)), _) => self.arrived(),
+            (Some((copy, Liveness::Executing)), None, None, _) => {
                 let elsewhere = may_be_elsewhere(here).then(|| self.passed_on(None));
-                let stayed = || stayed(here, copy, Is::Executing);
+                let stayed = || stayed(here, copy, Liveness::Executing);
                 elsewhere.flatten().unwrap_or_else(stayed)
             }
-            (Some((_, Is::Executing)), ..) | (_, _, Some((_, Is::Executing)), _) => self.unclear(),
-            (_, Some((copy, Is::Executing)), ..) if here.toolstack == Toolstack::Xm => {
+            (Some((_, Liveness::Executing)), ..) | (_, _, Some((_, Liveness::Executing)), _) => {
+                self.unclear()
+            }
+            (_, Some((copy, Liveness::Executing)), ..) if here.toolstack == Toolstack::Xm => {
                 still_sending(here, copy)
             }
 
             // The target has a domain that does not execute, but is complete. xend gives it its
             // final name at once, so a paused one may lack its last pages. Only xend may unpause
             // it.
-            (None, _, Some((copy, Is::Paused)), _)
+            (None, _, Some((copy, Liveness::Paused)), _)
                 if there.toolstack == Toolstack::Xm && !leave_paused =>
             {
                 let what = msg!("xend on {} is still building {}", there.host, domu);
@@ -264,35 +266,37 @@ impl BothHosts<'_> {
             }
             // The target has acknowledged everything, so its domain is complete, and it has never
             // run.
-            (None, Some((_, Is::Suspended)), None, Some((copy, Is::Paused)))
+            (None, Some((_, Liveness::Suspended)), None, Some((copy, Liveness::Paused)))
                 if here.toolstack == Toolstack::Xl && is_expected =>
             {
                 first(here, Step::there(Action::Adopt { id: copy.domain.id }))
             }
-            (None, _, Some((_, Is::Paused)), None) if leave_paused => self.arrived(),
+            (None, _, Some((_, Liveness::Paused)), None) if leave_paused => self.arrived(),
             // It has its final name, so it was given permission to run, but it was not unpaused.
-            (None, None | Some((_, Is::Suspended)), Some((copy, Is::Paused)), None)
+            (None, None | Some((_, Liveness::Suspended)), Some((copy, Liveness::Paused)), None)
                 if is_expected =>
             {
                 first(here, Step::there(Action::Unpause { id: copy.domain.id }))
             }
             (
                 None,
-                None | Some((_, Is::Suspended | Is::Ended)),
-                Some((copy, Is::Ended | Is::Suspended)),
+                None | Some((_, Liveness::Suspended | Liveness::Ended)),
+                Some((copy, Liveness::Ended | Liveness::Suspended)),
                 None,
             ) => Settlement::new(Outcome::Arrived(Some(state_of(there, copy))), vec![]),
 
-            (Some((copy, Is::Suspended)), None, None, incoming) => {
+            (Some((copy, Liveness::Suspended)), None, None, incoming) => {
                 self.suspended_here(copy, incoming)
             }
-            (None, Some((copy, Is::Suspended)), None, None) => self.suspended_here(copy, None),
+            (None, Some((copy, Liveness::Suspended)), None, None) => {
+                self.suspended_here(copy, None)
+            }
 
             // No domain can go on.
             (Some((copy, is)), None, None, _) => stayed(here, copy, is),
             // The incoming domain has never run, but that on the source may have run on after it
             // was made: its memory may be older than the disk. So it is of no use.
-            (None, None, None, Some((copy, Is::Paused))) if is_expected => {
+            (None, None, None, Some((copy, Liveness::Paused))) if is_expected => {
                 let (called, id) = (CopyName::Incoming, copy.domain.id);
                 first(here, Step::there(Action::Destroy { called, id }))
             }
@@ -323,12 +327,13 @@ impl BothHosts<'_> {
         let commands = match (self.h.plain, self.t.plain, self.t.incoming) {
             (Some(_), Some(_), _) => choose_copy(here, there),
             // The domU was started again here while a migrated domain was waiting on the target.
-            (Some(_), None, Some((copy, Is::Paused))) => {
+            (Some(_), None, Some((copy, Liveness::Paused))) => {
                 vec![destroy(there, copy), recover(&here.domu)]
             }
             // Each host has an unfinished migration to the other.
             (None, None, None)
-                if here.copies.is_empty() && matches!(self.t.sent, Some((_, Is::Suspended))) =>
+                if here.copies.is_empty()
+                    && matches!(self.t.sent, Some((_, Liveness::Suspended))) =>
             {
                 let copies = there.copies.iter();
                 copies
@@ -365,7 +370,7 @@ impl BothHosts<'_> {
             resource.replica.role == Role::Primary
                 || !arrival::may_use(there, &resource.replica.resource)
         });
-        if !is_last || !has_disks || !matches!(self.t.plain, Some((_, Is::Paused))) {
+        if !is_last || !has_disks || !matches!(self.t.plain, Some((_, Liveness::Paused))) {
             return None;
         }
         let keep = msg!("{} has the data to keep", there.host);
@@ -401,7 +406,8 @@ impl BothHosts<'_> {
         // A source has no incoming domain, and a target has no sent one.
         let is_other_way = t.sent.is_some() || h.incoming.is_some() && !self.is_rolled_back();
         // `xl` never runs a domain under these names.
-        let executes = |copy: Option<(_, Is)>| copy.is_some_and(|(_, is)| is == Is::Executing);
+        let executes =
+            |copy: Option<(_, Liveness)>| copy.is_some_and(|(_, is)| is == Liveness::Executing);
         let was_started =
             executes(t.incoming) || self.here.toolstack == Toolstack::Xl && executes(h.sent);
         is_other_domu || is_other_way || was_started
@@ -415,7 +421,7 @@ impl BothHosts<'_> {
             .state_entry
             .as_ref()
             .is_some_and(|entry| entry.state.comes());
-        comes && matches!(self.t.plain, Some((_, Is::Executing)))
+        comes && matches!(self.t.plain, Some((_, Liveness::Executing)))
     }
 
     /// Whether the target's state file still expects the domU from this host. If it does not, the
@@ -432,7 +438,7 @@ impl BothHosts<'_> {
     fn suspended_here(
         &self,
         copy: &DomainSnapshot,
-        incoming: Option<(&DomainSnapshot, Is)>,
+        incoming: Option<(&DomainSnapshot, Liveness)>,
     ) -> Settlement {
         let (here, there) = (self.here, self.there);
         let may_resume = here.toolstack == Toolstack::Xl
@@ -449,7 +455,7 @@ impl BothHosts<'_> {
         let (called, id) = (copy.called, copy.domain.id);
         match incoming {
             // The target's domain goes first, so that there is only one when this one is resumed.
-            Some((incoming, Is::Paused)) if may_resume => {
+            Some((incoming, Liveness::Paused)) if may_resume => {
                 let (called, id) = (CopyName::Incoming, incoming.domain.id);
                 first(here, Step::there(Action::Destroy { called, id }))
             }
@@ -562,8 +568,8 @@ fn state_of(end: &DomuSnapshot, copy: &DomainSnapshot) -> Message {
 }
 
 /// The outcome when the only domain is on the source, and is not suspended.
-fn stayed(here: &DomuSnapshot, copy: &DomainSnapshot, is: Is) -> Settlement {
-    let state = (is != Is::Executing).then(|| state_of(here, copy));
+fn stayed(here: &DomuSnapshot, copy: &DomainSnapshot, is: Liveness) -> Settlement {
+    let state = (is != Liveness::Executing).then(|| state_of(here, copy));
     Settlement::new(Outcome::Stayed(state), vec![])
 }
 
@@ -624,7 +630,7 @@ fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
 }
 
 /// Decides where the domU is when only this host could be inspected.
-fn one_seen(
+fn by_source_alone(
     here: &DomuSnapshot,
     why: &Message,
     migration: &Migration,
@@ -635,7 +641,7 @@ fn one_seen(
         return moving(msg!("{} is locked by {}", domu, holder));
     }
     match (h.plain, h.sent) {
-        (Some((_, Is::Executing)), None) if may_be_elsewhere(here) => {
+        (Some((_, Liveness::Executing)), None) if may_be_elsewhere(here) => {
             let what = msg!(
                 "{} is running here; it is unknown whether it is running on {}, too",
                 domu,
@@ -644,9 +650,9 @@ fn one_seen(
             let list = Advice::See(format!("{} list", here.toolstack)).on(to);
             return Settlement::new(Outcome::Undecided(what), vec![list, recover(domu)]);
         }
-        (Some((copy, is)), None) if is != Is::Suspended => return stayed(here, copy, is),
+        (Some((copy, is)), None) if is != Liveness::Suspended => return stayed(here, copy, is),
         (None, None) if reported => return Settlement::new(Outcome::Arrived(None), vec![]),
-        (_, Some((copy, Is::Executing))) if here.toolstack == Toolstack::Xm => {
+        (_, Some((copy, Liveness::Executing))) if here.toolstack == Toolstack::Xm => {
             return still_sending(here, copy);
         }
         _ => {}
@@ -666,7 +672,7 @@ fn one_seen(
     commands.push(Advice::Do(inspect_command));
     // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
     // the name `--incoming` it has never run there.
-    if let Some((copy, Is::Suspended)) = h.sent
+    if let Some((copy, Liveness::Suspended)) = h.sent
         && here.toolstack == Toolstack::Xl
     {
         let incoming = domu.incoming();

@@ -81,10 +81,13 @@ pub(crate) fn plan(
     steps
 }
 
-/// The steps that disconnect the absent third hosts before the shutdown of a cold move. `held`
+/// The steps that disconnect the absent third hosts before the shutdown of a cold move. They
 /// comes from [`to_disconnect`](crate::core::migration::thirds::to_disconnect).
-pub(crate) fn holding_off(held: &[ResourceName]) -> Vec<Step> {
-    let actions = held.iter().cloned().map(Action::DisconnectThirds);
+pub(crate) fn disconnecting_thirds(with_absent_thirds: &[ResourceName]) -> Vec<Step> {
+    let actions = with_absent_thirds
+        .iter()
+        .cloned()
+        .map(Action::DisconnectThirds);
     let there = actions.clone().map(Step::there);
     there.chain(actions.map(Step::here)).collect()
 }

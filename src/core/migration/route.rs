@@ -26,7 +26,7 @@ impl<'a> Route<'a> {
         us: &HostName,
         entry: Option<&'a TableEntry>,
         state_entry: Option<&StateEntry>,
-        refuges: &[HostName],
+        fallback_hosts: &[HostName],
     ) -> Option<Route<'a>> {
         let mut way_back = Vec::new();
         if let Some(visit) =
@@ -35,7 +35,7 @@ impl<'a> Route<'a> {
             way_back.push(visit.home_for(us).clone());
             add_host(&mut way_back, &visit.host);
         }
-        for host in refuges {
+        for host in fallback_hosts {
             add_host(&mut way_back, host);
         }
         // A visitor can have an entry that was copied from its home, and that names this host.
@@ -101,7 +101,7 @@ impl Migration {
         // The state files cannot say that a home is unknown. Such a domU leaves no entry, as if it
         // came home.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
-        let noted = takeover.map(|it| it.home.as_ref().unwrap_or(to));
+        let noted = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {
             transfer,
             is_fetched,

@@ -300,7 +300,7 @@ impl Controller {
         }
         self.phase = CopyPhase::Live;
         let outlook = self.outlook(&self.rounds.all);
-        if self.percent.is_some() && outlook.is_some_and(|it| it.has_few_batches()) {
+        if self.percent.is_some() && outlook.is_some_and(|outlook| outlook.has_few_batches()) {
             // The next batch comes at once, and tells more.
             return;
         }

@@ -94,7 +94,9 @@ impl Curve {
     fn through(samples: &[Sample]) -> Option<Curve> {
         let by_work = |a: &&Sample, b: &&Sample| a.work.total_cmp(&b.work);
         let least = *samples.iter().min_by(by_work)?;
-        let larger = samples.iter().filter(|it| it.work > SAME * least.work);
+        let larger = samples
+            .iter()
+            .filter(|sample| sample.work > SAME * least.work);
         let next = larger.min_by(by_work).copied();
         (least.size > 0.0).then_some(Curve { least, next })
     }

@@ -56,7 +56,7 @@ pub enum RequestKind {
     /// Reply with the inventory of this host.
     Survey(Scope),
     /// Reply whether this host can reach these hosts, which do not answer the peer.
-    Hear {
+    Probe {
         hosts: Vec<HostName>,
     },
     /// This host no longer counts as dead: it has responded to the peer, or an operator there says
@@ -204,7 +204,7 @@ impl fmt::Display for Request {
                 format!("survey{health}{}", all(&words.collect::<Vec<_>>()))
             }
             RequestKind::Details(inquiry) => format!("details{}", all(&inquiry_words(inquiry))),
-            RequestKind::Hear { hosts } => format!("hear{}", all(hosts)),
+            RequestKind::Probe { hosts } => format!("hear{}", all(hosts)),
             RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
                 let words: Vec<String> = absences.iter().map(PeerAbsence::word).collect();
@@ -366,7 +366,7 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("survey", _) => scope(words, false),
         ("details", [_, ..]) => inquiry(words).map(RequestKind::Details),
         ("hear", [_, ..]) if words.len() <= 16 => {
-            parsed(words).map(|hosts| RequestKind::Hear { hosts })
+            parsed(words).map(|hosts| RequestKind::Probe { hosts })
         }
         ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
         ("absences", [_, ..]) => {

@@ -414,8 +414,8 @@ mod tests {
         assert!(holds(&outdated, &file, Proof::EveryPeer).is_err());
         let unknown = missing(Connection::Connecting, Disk::Unknown);
         assert_eq!(proof(&unknown, &file), None);
-        let parted = missing(Connection::StandAlone, Disk::Outdated);
-        assert_eq!(proof(&parted, &file), None);
+        let standalone = missing(Connection::StandAlone, Disk::Outdated);
+        assert_eq!(proof(&standalone, &file), None);
     }
 
     #[test]

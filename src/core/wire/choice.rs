@@ -235,7 +235,7 @@ mod tests {
 
         fn share_of(self, packing: Packing, strongest: Packing) -> f64 {
             let (_, chosen) = self.copy(strongest);
-            chosen.iter().filter(|it| **it == packing).count() as f64 / PIECES as f64
+            chosen.iter().filter(|choice| **choice == packing).count() as f64 / PIECES as f64
         }
     }
 

@@ -62,7 +62,7 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
         }
         Action::RestoreOptions(resource) => {
             change_options(system, Some(cause), resource, WantedOptions::DrbdConf)?;
-            connections::call_thirds(system, cause, resource)?;
+            connections::reconnect_thirds(system, cause, resource)?;
             status_file::update(system, |entries| {
                 if let Some(mut entry) = entries.state_entry(domu).cloned() {
                     entry.open.retain(|r| r != resource);

@@ -54,7 +54,7 @@ pub(super) fn disconnect_all_absent_thirds(
 
 /// Reconnects to the third hosts. No migration begins beside a third host that a person has
 /// disconnected.
-pub(super) fn call_thirds(
+pub(super) fn reconnect_thirds(
     system: &dyn System,
     cause: &Cause,
     resource: &ResourceName,

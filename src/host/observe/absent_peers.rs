@@ -42,11 +42,11 @@ impl DrbdState {
         system: &dyn System,
         dead: &'a DeadHost,
     ) -> Option<&'a ResourceName> {
-        let is_parted = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
+        let is_cut = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
         let name = dead.disks.keys().find(|name| {
             self.shown(name)
                 .is_some_and(|replica| replica.role == Role::Primary)
-                && self.absent_disks(name).iter().any(is_parted)
+                && self.absent_disks(name).iter().any(is_cut)
         })?;
         let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
         let is_migrating =

@@ -23,8 +23,9 @@ impl HostState {
     pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         snapshot.differing_replicas = self.differing_replicas();
         let is_dual = |replica: &Replica| {
-            let is_apart = !replica.is_connected() && self.allows_two_primaries(&replica.resource);
-            replica.role == Role::Primary && (replica.peer_is_primary() || is_apart)
+            let is_disconnected =
+                !replica.is_connected() && self.allows_two_primaries(&replica.resource);
+            replica.role == Role::Primary && (replica.peer_is_primary() || is_disconnected)
         };
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
             return;

@@ -98,7 +98,7 @@ impl HostState {
 
     /// Where a domU that was taken over may migrate to: its home, and then the other hosts with its
     /// disks. Its entry is in the table of its home, which cannot be read.
-    pub(crate) fn refuges(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
+    pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
         let Some(takeover) = domu_notes::takeover(system, domu) else {
             return Vec::new();
         };

@@ -74,9 +74,10 @@ impl HostState {
     /// Whether some domU has a volume or an image on this resource.
     pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
         // One Primary can have guests on it too, and the advice for a split brain must spare them.
-        let is_apart = |replica: &Replica| replica.role == Role::Primary && !replica.is_connected();
-        let is_apart = self.drbd.shown(name).is_some_and(is_apart);
-        if !self.may_share_a_resource() && !is_apart {
+        let is_disconnected =
+            |replica: &Replica| replica.role == Role::Primary && !replica.is_connected();
+        let is_disconnected = self.drbd.shown(name).is_some_and(is_disconnected);
+        if !self.may_share_a_resource() && !is_disconnected {
             return false;
         }
         let lies_on_it = |config: &Config| {

@@ -33,19 +33,19 @@ pub(crate) fn reachability(
     let answers = system.run_all(&calls, AT_ONCE);
     let mut probed = Vec::new();
     for ((peer, answer), knocks) in peers.iter().zip(answers).zip(knocks) {
-        let hearing = match connection(&peer.host) {
+        let result = match connection(&peer.host) {
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
             None => by_ssh(system, &peer.host, peer.pinged(answer), knocks),
         };
-        let hearing = if hearing == Reachability::Silent && !drbd.read_errors.is_empty() {
+        let result = if result == Reachability::Silent && !drbd.read_errors.is_empty() {
             Reachability::Unknown(drbd.read_errors.join("; "))
         } else {
-            hearing
+            result
         };
-        if matches!(hearing, Reachability::Alive(_)) {
+        if matches!(result, Reachability::Alive(_)) {
             signs_of_life::note(system, &peer.host, "it responds");
         }
-        probed.push((peer.host.clone(), hearing));
+        probed.push((peer.host.clone(), result));
     }
     probed
 }
@@ -61,7 +61,7 @@ pub(crate) fn ask_witnesses(
     let witnesses: Vec<RemoteHost<'_>> = witnesses.iter().map(remote).collect();
     let calls: Vec<_> = witnesses
         .iter()
-        .map(|witness| witness.hear_call(silent))
+        .map(|witness| witness.probe_call(silent))
         .collect();
     let outputs = retry::run_all(system, &calls, AT_ONCE);
     let mut probe_results = Vec::new();

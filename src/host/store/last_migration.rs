@@ -13,7 +13,7 @@ const PATH: &str = "/run/xen-migrate/last-migration.json";
 
 /// A successful migration from this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Took {
+pub(crate) struct LastMigration {
     pub domu: DomuName,
     /// The target.
     pub host: HostName,
@@ -35,7 +35,7 @@ pub(crate) fn note(
     pause: Option<Duration>,
 ) {
     let seconds = system.clock().saturating_sub(began).as_secs();
-    let took = Took {
+    let took = LastMigration {
         domu: domu.clone(),
         host: host.clone(),
         seconds,
@@ -63,7 +63,7 @@ fn percent_path(domu: &DomuName) -> PathBuf {
 }
 
 /// The last migration since the boot.
-pub(crate) fn last(system: &dyn System) -> Option<Took> {
+pub(crate) fn last(system: &dyn System) -> Option<LastMigration> {
     serde_json::from_str(&String::from_utf8_lossy(
         &system.read(Path::new(PATH)).ok()?,
     ))

@@ -72,11 +72,12 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     {
         return false;
     }
-    let mut words = signs_of_life::note_from_drbd(system, &inspect::drbd_state(system, &here.host));
-    if !on.is_called_dead(peer, &words) {
+    let mut declarations =
+        signs_of_life::note_from_drbd(system, &inspect::drbd_state(system, &here.host));
+    if !on.is_called_dead(peer, &declarations) {
         for third in hosts::inspect_third_hosts(context, here, peer) {
-            words.extend(third.dead_hosts);
+            declarations.extend(third.dead_hosts);
         }
     }
-    on.is_called_dead(peer, &words)
+    on.is_called_dead(peer, &declarations)
 }

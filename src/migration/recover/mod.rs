@@ -252,8 +252,9 @@ fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> C
     }
     let Some(peer) = whole.recovery_peer() else {
         if is_in_order(&here, None) {
-            let is_apart = !split_brain::disconnected(&here, None).is_empty();
-            if is_apart && extent == Extent::Everything && reconnect::attempt(&mut session)? {
+            let is_disconnected = !split_brain::disconnected(&here, None).is_empty();
+            if is_disconnected && extent == Extent::Everything && reconnect::attempt(&mut session)?
+            {
                 let here = session.inspect_here()?;
                 return nothing_to_recover(&session, &here, None);
             }
@@ -532,11 +533,11 @@ fn settle(
         outcome = session.settle(&migration, false)?;
     }
     // A replacement of the peer knows nothing of the migration, so nothing is pending for it.
-    let is_apart = extent == Extent::Everything
+    let is_disconnected = extent == Extent::Everything
         && session.last_there.as_ref().is_some_and(|there| {
             there.state_entry.is_none() && !split_brain::disconnected(here, Some(there)).is_empty()
         });
-    let is_left = is_apart || !outcome.0.pending.is_empty();
+    let is_left = is_disconnected || !outcome.0.pending.is_empty();
     if is_left && is_cleaned_up(&outcome) && reconnect::attempt(&mut session)? {
         outcome = session.settle(&migration, false)?;
     }

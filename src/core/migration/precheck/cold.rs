@@ -68,7 +68,7 @@ pub(super) fn objections(
     checks.configs_can_boot(source, target);
     checks.no_shared_disk_is_new(source, target);
     if checks.found.iter().all(|it| it.check != Check::Drbd) {
-        checks.absent_disks_can_be_held_off(source, target);
+        checks.absent_disks_can_be_disconnected(source, target);
     }
     // What is wrong with the disks in use would be said a second time.
     if checks.found.iter().all(Objection::can_be_ignored) {
@@ -286,14 +286,16 @@ impl Checks<'_> {
     /// Checks that each absent host with a disk can be disconnected for the move. Any other start
     /// without a host that has a disk depends on answers over ssh, which may fail or change once
     /// the guest is down.
-    fn absent_disks_can_be_held_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let held = thirds::to_disconnect(source, target);
+    fn absent_disks_can_be_disconnected(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let with_absent_thirds = thirds::to_disconnect(source, target);
         for resource in &source.replicas {
             let links = resource.links();
             let absent = links
                 .iter()
                 .find(|link| !link.is_connected() && !link.is_diskless);
-            if let Some(link) = absent.filter(|_| !held.contains(&resource.replica.resource)) {
+            if let Some(link) =
+                absent.filter(|_| !with_absent_thirds.contains(&resource.replica.resource))
+            {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
                     resource.replica.resource,
@@ -333,9 +335,16 @@ impl Checks<'_> {
         });
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
-        let held = thirds::to_disconnect(source, target);
+        let with_absent_thirds = thirds::to_disconnect(source, target);
         let arrival = StartCause::ColdArrival;
-        if self.is_permitted(&released, source, disks, &arriving, arrival, &held) {
+        if self.is_permitted(
+            &released,
+            source,
+            disks,
+            &arriving,
+            arrival,
+            &with_absent_thirds,
+        ) {
             let disks = config_disks(source).unwrap_or(in_use);
             self.is_permitted(
                 source,
@@ -343,7 +352,7 @@ impl Checks<'_> {
                 disks,
                 &leaving,
                 StartCause::ColdRollback,
-                &held,
+                &with_absent_thirds,
             );
         }
     }
@@ -357,11 +366,11 @@ impl Checks<'_> {
         disks: &[DiskSnapshot],
         entry: &StateEntry,
         cause: StartCause,
-        held: &[ResourceName],
+        with_absent_thirds: &[ResourceName],
     ) -> bool {
         let mut own = host.replicas.clone();
         for resource in &mut own {
-            if held.contains(&resource.replica.resource) {
+            if with_absent_thirds.contains(&resource.replica.resource) {
                 resource.disconnect_absent_thirds(&entry.host);
             }
         }
@@ -406,7 +415,7 @@ impl Checks<'_> {
                 were_asked: true,
                 snapshots: without_it.clone(),
                 earlier: without_it,
-                disconnected_for_move: held.to_vec(),
+                disconnected_for_move: with_absent_thirds.to_vec(),
                 ..PeerAnswers::default()
             },
         });

@@ -67,19 +67,19 @@ impl Checks<'_> {
     }
 
     /// Checks one resource on the source, and on the target if that has shown it.
-    fn replica(&mut self, resource: &ResourceSnapshot, seen_there: Option<&ResourceSnapshot>) {
+    fn replica(&mut self, resource: &ResourceSnapshot, on_target: Option<&ResourceSnapshot>) {
         let (here, r, to) = (self.here, &resource.replica, &self.migration.to);
         let name = &r.resource;
         let partner = resource.configured.peer_towards(to);
         if partner.is_some_and(|partner| partner.diskless)
-            || seen_there.is_some_and(|resource| resource.configured.is_diskless())
+            || on_target.is_some_and(|resource| resource.configured.is_diskless())
         {
             return self.problem(Check::Drbd, Some(no_disk(name, to)));
         }
         if let Some(problem) = failed_disk(resource, to) {
             return self.problem(Check::Drbd, Some(problem));
         }
-        let mut ends = [Some(resource), seen_there].into_iter().flatten();
+        let mut ends = [Some(resource), on_target].into_iter().flatten();
         let link = if ends.any(|end| end.replica.is_standalone()) {
             Advice::recover(&here.domu)
         } else {
@@ -93,7 +93,7 @@ impl Checks<'_> {
         let Some(there) = self.there.filter(|there| there.read_errors.is_empty()) else {
             return;
         };
-        let Some(seen_there) = seen_there else {
+        let Some(on_target) = on_target else {
             let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
             let file = &resource.configured;
             let advice = if file.hosts().next().is_some() && !file.has_host(to) {
@@ -111,10 +111,10 @@ impl Checks<'_> {
         // reported for this host.
         let is_well = r.is_connected() && r.is_up_to_date() && !is_resyncing(r);
         let link = (is_well || !r.is_up()).then(restore_link);
-        let theirs = condition(there, seen_there, Some(Role::Secondary), link.as_ref());
+        let theirs = condition(there, on_target, Some(Role::Secondary), link.as_ref());
         self.problem(Check::Drbd, theirs);
-        self.problem(Check::Drbd, device(here, &there.host, seen_there));
-        if always_allows_two(resource, to) != always_allows_two(seen_there, &here.host) {
+        self.problem(Check::Drbd, device(here, &there.host, on_target));
+        if always_allows_two(resource, to) != always_allows_two(on_target, &here.host) {
             let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
             let advice = Advice::Do(msg!(
                 "Define {} the same way on both hosts, then run drbdadm adjust {}.",
@@ -323,18 +323,14 @@ pub(super) fn differences(
 /// The problem of a device that is another one on the target. If the config names a disk as
 /// `/dev/drbd7`, that must be the same resource on the target: drbd.conf can set another `device`
 /// for each host.
-fn device(
-    here: &DomuSnapshot,
-    to: &HostName,
-    seen_there: &ResourceSnapshot,
-) -> Option<DiskProblem> {
-    let name = &seen_there.replica.resource;
+fn device(here: &DomuSnapshot, to: &HostName, on_target: &ResourceSnapshot) -> Option<DiskProblem> {
+    let name = &on_target.replica.resource;
     let disks = here.disks.iter();
     let disks = disks.filter(|disk| disk.resource.as_ref() == Some(name));
     let mut devices = disks.map(|disk| disk.target.strip_prefix("phy:").unwrap_or(&disk.target));
     let device = devices.find(|device| {
         let number = device.strip_prefix("/dev/drbd").map(str::parse::<u32>);
-        let mut volumes = seen_there.configured.volumes.iter();
+        let mut volumes = on_target.configured.volumes.iter();
         matches!(number, Some(Ok(minor))
             if !volumes.any(|v| v.device == *device || v.minor == minor))
     })?;
