@@ -20,10 +20,10 @@ const LONGEST_WAIT: Duration = Duration::from_secs(120);
 /// How long a new process may take to join the queue.
 const JOINING_TIME: Duration = Duration::from_secs(2);
 
-/// How often a failover looks whether it may go on, if every delay keeps a domU down.
+/// How often a failover checks whether it may go on, if every delay keeps a domU down.
 const POLL: Duration = Duration::from_millis(20);
 
-/// The same further back in the queue.
+/// How often a failover checks whether it may go on, while it is further back in the queue.
 const SLOW_POLL: Duration = Duration::from_millis(200);
 
 /// Held until the creation of the domU begins.

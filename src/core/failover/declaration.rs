@@ -41,7 +41,7 @@ pub(crate) struct Declaration {
     /// Each host without a disk, with a shared resource. No metadata shows whether it has been back
     /// and runs a domU there, so the declaration cannot count.
     pub without_metadata: Vec<(HostName, ResourceName)>,
-    /// The same command has declared the hosts dead for another domU, and has said so.
+    /// This run has already declared the hosts dead for another domU, and has said so.
     pub is_addition: bool,
 }
 

@@ -23,7 +23,7 @@ pub struct DomuProblem {
     pub problem: Problem,
     /// How the domU gets started on that host.
     pub(super) how_to_start: Advice,
-    /// That host takes no domU.
+    /// The host is in maintenance, and so takes no domU.
     pub(super) is_in_maintenance: bool,
     /// Why the usual advice, which connects DRBD, must not be followed.
     pub(super) connect_refusal: Option<ConnectRefusal>,

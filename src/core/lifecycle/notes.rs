@@ -69,7 +69,7 @@ pub struct Takeover {
 pub struct ReceivedConfig {
     pub from: HostName,
     pub since: Moment,
-    /// Its checksum, as in [`crate::core::snapshot::ConfigSnapshot`].
+    /// The config's checksum, as in [`crate::core::snapshot::ConfigSnapshot`].
     pub digest: String,
 }
 

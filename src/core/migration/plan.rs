@@ -81,8 +81,8 @@ pub(crate) fn plan(
     steps
 }
 
-/// The steps that disconnect the absent third hosts before the shutdown of a cold move. They
-/// comes from [`to_disconnect`](crate::core::migration::thirds::to_disconnect).
+/// The steps that disconnect the absent third hosts before the shutdown of a cold move, for the
+/// resources of [`to_disconnect`](crate::core::migration::thirds::to_disconnect).
 pub(crate) fn disconnecting_thirds(with_absent_thirds: &[ResourceName]) -> Vec<Step> {
     let actions = with_absent_thirds
         .iter()

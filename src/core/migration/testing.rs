@@ -92,7 +92,7 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
     }
 }
 
-/// The same with DRBD 9 and a third replica on dom0-c.
+/// Like [`pair`], with DRBD 9 and a third replica on dom0-c.
 pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();
     for (end, other) in [(&mut here, "dom0-b"), (&mut there, "dom0-a")] {

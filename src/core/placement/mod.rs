@@ -28,7 +28,7 @@ pub struct Placement {
     pub at_boot: AtBoot,
     /// A failover has started the domU on the disks that this host has outside DRBD.
     pub has_accepted_local_disks: bool,
-    /// Its entry has `--ignore disks`: all its hosts see the same data on its disks outside DRBD.
+    /// The domU's entry has `--ignore disks`: its hosts see the same data on its disks outside DRBD.
     pub ignores_disks: bool,
     /// By its list, another host keeps the domU or has kept it, other than for a visit that is
     /// over.
