@@ -4,6 +4,7 @@
 use crate::cli::xen_migrate::InitArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
+use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::NoAnswer;
 use crate::core::inventory::Scope;
@@ -116,6 +117,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         }
     }
     let exit = restore_configs(context, args, &restoration)?;
+    warn_of_starts_at_boot(context, &restoration);
     if lines.is_empty() {
         console.print_message(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
         return Ok(exit);
@@ -173,6 +175,25 @@ fn restore_configs(
             .advise(To::Err, &text, &[OwnCommand::Init.fix()], 2);
     }
     Ok(Exit::Done)
+}
+
+/// Names the domUs whose start at boot only the operator can restore.
+fn warn_of_starts_at_boot(context: Context<'_>, restoration: &Restoration) {
+    for (domu, path) in &restoration.outside_boot_folder {
+        context.err(msg!(
+            "{} used to start at boot. For that, move {} into {}.",
+            domu,
+            path,
+            BOOT_FOLDER
+        ));
+    }
+    for domu in &restoration.without_list {
+        context.err(msg!(
+            "No standby knows whether {} started at boot. For that, put its config into {}.",
+            domu,
+            BOOT_FOLDER
+        ));
+    }
 }
 
 fn entry(domu: &DomuName, hosts: &[HostName], options: &str) -> String {

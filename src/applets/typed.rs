@@ -1,10 +1,10 @@
 //! Recognises the commands that name domUs, so that they can be advised for another host.
 
 use crate::applets::arguments::{Applet, applet_name};
-use crate::cli::migrate::DomuArgument;
+use crate::cli::migrate::{DomuArgument, Migrate};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
-use crate::core::names::{DomuName, HostName, join};
+use crate::core::names::{DomuName, join};
 use crate::core::right_host::{CommandIntent, TypedCommand};
 use crate::system::quoted;
 
@@ -18,21 +18,24 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
     };
     let (program, args) = argv.split_first()?;
     let args = join(args.iter().map(|word| quoted(word)), " ");
+    let migrate = migrate_args(applet);
     Some(TypedCommand {
         line: format!("{} {args}", applet_name(program)),
         intent,
         domus,
-        to: target(applet),
+        to: migrate.and_then(|args| args.to.clone()),
+        is_dry_run: migrate.is_some_and(|args| args.how.dry_run),
+        is_cold: migrate.is_some_and(|args| args.how.cold),
     })
 }
 
-/// The host after `--to`, if the command is `migrate`.
-fn target(applet: &Applet) -> Option<HostName> {
+/// The arguments, if the command is `migrate`.
+fn migrate_args(applet: &Applet) -> Option<&Migrate> {
     let Applet::XenMigrate(cli) = applet else {
         return None;
     };
     match &cli.verb {
-        XenMigrateVerb::Migrate(args) => args.to.clone(),
+        XenMigrateVerb::Migrate(args) => Some(args),
         _ => None,
     }
 }

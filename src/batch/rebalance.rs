@@ -188,7 +188,11 @@ fn may_run_twice(problem: &Problem) -> bool {
 }
 
 fn needs_a_person(problem: &Problem) -> bool {
-    problem.is_running_twice() || matches!(problem, Problem::TwoHomes(..))
+    problem.is_running_twice()
+        || matches!(
+            problem,
+            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_)
+        )
 }
 
 /// Waits until no domU that is to migrate has a resync any more, or that takes too long, and
@@ -249,6 +253,14 @@ fn migrate_all(
         }
         let obstacles = obstacles(context, &domu, us);
         if obstacles.is_empty() && !args.except.contains(&domu.name) {
+            if let Some((_, home)) = away_from_home(&domu)
+                && domu.on(home).is_some_and(|on| on.listed.is_none())
+                && let Some(note) = fleet.lost_entry(home, &domu.name, None)
+            {
+                context.console.advise(To::Err, &note.what, &note.advice, 2);
+                exits.push(Exit::Usage);
+                continue;
+            }
             visitors.extend(visitor(context, &cluster, &domu));
             if cluster.refusal(&domu.name).is_none() {
                 exits.extend(report_if_down(context, &domu, us));
@@ -262,7 +274,7 @@ fn migrate_all(
     }
     print_mismatches(context, fleet, &repairs);
     if visitors.is_empty() && repairs.is_empty() {
-        let is_open = |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused);
+        let is_open = |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused | Exit::Usage);
         if !exits.iter().any(is_open) {
             context.out(msg!("Nothing to migrate."));
         }

@@ -4,7 +4,9 @@ use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
 use crate::batch::remaining::Here;
 use crate::batch::request::BatchRequest;
+use crate::batch::result::BatchResult;
 use crate::batch::run::Run;
+use crate::core::advice::Advice;
 use crate::core::batch::{Left, Plan, emptied_target_warning};
 use crate::core::command::OwnCommand;
 use crate::core::event::{Event, PlannedMove, SkippedDomu, Stays};
@@ -136,7 +138,7 @@ impl Run<'_> {
         let time = progress::time(context.system.clock().saturating_sub(progress.began));
         context.out(match self.request {
             _ if all == 0 => msg!("Nothing to migrate."),
-            _ if migrated == 0 && result.may_have_moved_any() => {
+            _ if migrated == 0 && result.may_have_moved_any(still_here) => {
                 msg!("No migration ended without an error.")
             }
             _ if migrated == 0 => msg!("No domU was migrated."),
@@ -149,6 +151,7 @@ impl Run<'_> {
             let names = join(&result.not_begun, ", ");
             context.err(msg!("Not started: {}", names));
         }
+        self.print_if_out_of_time(result, still_here);
         self.not_migrated(&result.not_tried);
         let (arriving, staying): (Vec<&Here>, Vec<&Here>) =
             still_here.iter().partition(|here| here.is_arriving);
@@ -168,6 +171,21 @@ impl Run<'_> {
                 let see = OwnCommand::Check.see();
                 context.err(msg!("  {}", see));
             }
+        }
+    }
+
+    /// Names the domUs that are left when `--deadline` is over. A shutdown is not repeated.
+    fn print_if_out_of_time(&self, result: &BatchResult, still_here: &[Here]) {
+        let context = self.context;
+        let is_over = context
+            .until
+            .is_some_and(|until| context.system.clock() >= until);
+        let mut late = result.failed_in_place(still_here);
+        late.extend(&result.not_begun);
+        if is_over && !late.is_empty() && !self.request.is_shutdown() {
+            let text = msg!("Not migrated within the deadline: {}", join(late, ", "));
+            let repeat = Advice::Do(msg!("Repeat the command with a longer --deadline."));
+            context.console.advise(To::Err, &text, &[repeat], 2);
         }
     }
 

@@ -116,9 +116,27 @@ impl BatchResult {
 
     /// Whether any domU may have moved. One can arrive although its migration has failed, as when
     /// the cleanup is pending.
-    pub(super) fn may_have_moved_any(&self) -> bool {
-        let mut exits = self.ends.iter().map(|(_, exit)| exit);
-        exits.any(|exit| matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided))
+    pub(super) fn may_have_moved_any(&self, still_here: &[Here]) -> bool {
+        let unmoved = self.failed_in_place(still_here);
+        self.ends.iter().any(|(domu, exit)| {
+            matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided) && !unmoved.contains(&domu)
+        })
+    }
+
+    /// The domUs whose migration has failed, and that are known to run where they were.
+    pub(super) fn failed_in_place(&self, still_here: &[Here]) -> Vec<&DomuName> {
+        let mut domus = Vec::new();
+        for (domu, exit) in &self.ends {
+            let is_it = |here: &Here| {
+                here.name == domu.as_str() && here.state.is_none() && !here.is_arriving
+            };
+            if *exit == Exit::Failed
+                && (self.cancelled.contains(domu) || still_here.iter().any(is_it))
+            {
+                domus.push(domu);
+            }
+        }
+        domus
     }
 
     /// The exit code of the run.

@@ -2,7 +2,7 @@
 
 use crate::core::command::OwnCommand;
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::xen::Toolstack;
 use crate::msg;
 use serde::{Serialize, Serializer};
@@ -54,6 +54,17 @@ impl Advice {
     pub(crate) fn replace_disk(name: &ResourceName) -> Advice {
         let command = format!("drbdadm create-md {name} && drbdadm attach {name}");
         Advice::If(msg!("the disk has been replaced"), command)
+    }
+
+    /// For resources that are down, and may have no metadata yet.
+    pub(crate) fn up_on_new_disks(resources: &[&ResourceName]) -> Advice {
+        let names = join(resources, " ");
+        let command = format!("drbdadm create-md {names} && drbdadm up {names}");
+        let condition = match resources {
+            [_] => msg!("the disk has been replaced"),
+            _ => msg!("all these disks have been replaced"),
+        };
+        Advice::If(condition, command)
     }
 
     pub fn command(&self) -> Option<&str> {

@@ -331,6 +331,11 @@ impl HostProblem {
         HostProblem::new(what, Some(OwnCommand::Start(domu).fix()))
     }
 
+    /// Whether the host lacks files that `init` gets back from the others.
+    pub(crate) fn is_for_init(&self) -> bool {
+        self.fix == Some(OwnCommand::Init.to_string())
+    }
+
     /// The advice, as it is typed on the host that has the problem.
     pub(crate) fn advice(&self) -> Option<Advice> {
         let command = self.fix.clone()?;

@@ -5,6 +5,7 @@ use crate::core::command::OwnCommand;
 use crate::core::fleet::{Domu, DomuOnHost};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, has_host};
+use crate::core::similar::did_you_mean;
 use crate::core::status_file::MigrationState;
 use crate::msg;
 
@@ -18,6 +19,8 @@ pub struct TypedCommand {
     pub(crate) domus: Vec<DomuName>,
     /// The host after `--to`.
     pub(crate) to: Option<HostName>,
+    pub(crate) is_dry_run: bool,
+    pub(crate) is_cold: bool,
 }
 
 /// What a command wants with a domU, as far as that decides where it is typed.
@@ -82,7 +85,13 @@ impl TypedCommand {
                     .runner()
                     .is_some_and(|on| must_go_home(on, to.as_ref()))
                 {
-                    home.how_to_receive(by_way_of_home(&domu.name, to.as_ref()))
+                    let way = WayThroughHome {
+                        domu: &domu.name,
+                        to: to.as_ref(),
+                        is_dry_run: self.is_dry_run,
+                        is_cold: self.is_cold,
+                    };
+                    way.advice(home)
                 } else {
                     self.again().fix().on(host)
                 }
@@ -131,12 +140,41 @@ fn must_go_home(on: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
     !is_way_back && !to.same_host(on.host) && !has_host(on.listed.unwrap_or_default(), to)
 }
 
-/// What to type at the home of a visitor, to bring it there and then to `to`.
-pub(crate) fn by_way_of_home(domu: &DomuName, to: Option<&HostName>) -> Advice {
-    let reverse = OwnCommand::Reverse(domu);
-    match to {
-        Some(to) => Advice::Fix(format!("{reverse} && {}", OwnCommand::Migrate { domu, to })),
-        None => reverse.fix(),
+/// The migration of a visitor to its home, and from there to `to`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WayThroughHome<'a> {
+    pub domu: &'a DomuName,
+    pub to: Option<&'a HostName>,
+    pub is_dry_run: bool,
+    pub is_cold: bool,
+}
+
+impl WayThroughHome<'_> {
+    /// The commands, or why the home would not send the domU on.
+    pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
+        let targets = home.listed.unwrap_or_default();
+        let Some(to) = self.to.filter(|to| !has_host(targets, to)) else {
+            return home.how_to_receive(self.commands());
+        };
+        if home.disks.iter().all(|disk| disk.may_be_on(to)) {
+            return Advice::Do(msg!("Add {} to its entry on {}.", to, home.host));
+        }
+        let no_disk = msg!("By drbd.conf, {} has no disk of {}.", to, self.domu);
+        did_you_mean(to.as_str(), targets).unwrap_or(Advice::Do(no_disk))
+    }
+
+    /// What to type at the home. A dry run can only show the first of the two migrations.
+    pub(crate) fn commands(&self) -> Advice {
+        let cold = if self.is_cold { " --cold" } else { "" };
+        let (domu, reverse) = (self.domu, OwnCommand::Reverse(self.domu));
+        match self.to {
+            _ if self.is_dry_run => Advice::See(format!("{reverse}{cold} --dry-run")),
+            Some(to) => {
+                let migrate = OwnCommand::Migrate { domu, to };
+                Advice::Fix(format!("{reverse}{cold} && {migrate}{cold}"))
+            }
+            None => Advice::Fix(format!("{reverse}{cold}")),
+        }
     }
 }
 

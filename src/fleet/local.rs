@@ -230,6 +230,10 @@ impl LocalStatus {
     pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.names);
         problems.extend(domu_lists::problems(system));
+        if !problems.iter().any(HostProblem::is_for_init) {
+            let own = self.host_state.own_list(system);
+            problems.extend(self.fleet.lost_entries(&self.fleet.here, Some(own)));
+        }
         for damaged in self.host_state.damaged_files(system) {
             if !damaged.is_problem_of_domu() {
                 problems.push(damaged.problem);

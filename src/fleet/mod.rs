@@ -17,5 +17,6 @@ pub(crate) use dependents::{dependents, dependents_in};
 pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{
-    KnownNames, advice_at_home, check_except, check_host, elsewhere, not_found, redirection,
+    KnownNames, advice_at_home, advice_through_home, check_except, check_host, elsewhere,
+    not_found, redirection,
 };

@@ -5,10 +5,10 @@ use super::local::known_domus;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, has_host, join, unique};
-use crate::core::right_host::{CommandIntent, runs_elsewhere};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::right_host::{CommandIntent, WayThroughHome, runs_elsewhere};
 use crate::core::similar::nearest;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, Purpose};
@@ -79,6 +79,12 @@ pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &Dom
 pub(crate) fn redirection(context: Context<'_>, domu: &DomuName) -> Option<Note> {
     let typed = context.typed.filter(|typed| typed.domus.contains(domu))?;
     let fleet = ask_all(context, &typed.domus).ok()?;
+    let own = domu_lists::own(context.system).list;
+    if typed.intent != CommandIntent::Failover
+        && let Some(note) = fleet.lost_entry(&fleet.here.host, domu, Some(&own))
+    {
+        return Some(note);
+    }
     let named = fleet.domus_with(&typed.domus);
     typed.redirection(named.iter().find(|it| it.name == *domu)?, &named)
 }
@@ -91,13 +97,32 @@ pub(crate) fn advice_at_home(
     home: &HostName,
     command: Advice,
 ) -> Advice {
-    if context.typed.is_some()
-        && let Ok(fleet) = ask_all(context, std::slice::from_ref(domu))
-        && let Some(on) = fleet.domu(domu).on(home)
-    {
-        return on.how_to_receive(command);
-    }
-    command.on(home)
+    let advice = ask_home(context, domu, home, |on| on.how_to_receive(command.clone()));
+    advice.unwrap_or_else(|| command.on(home))
+}
+
+/// The advice to take a visitor to a third host by way of its home. For a person, the home is asked
+/// whether it would send the domU there.
+pub(crate) fn advice_through_home(
+    context: Context<'_>,
+    home: &HostName,
+    way: WayThroughHome<'_>,
+) -> Advice {
+    let advice = ask_home(context, way.domu, home, |on| way.advice(on));
+    advice.unwrap_or_else(|| way.commands().on(home))
+}
+
+/// `None`: no person has typed the command, or the home does not answer.
+fn ask_home(
+    context: Context<'_>,
+    domu: &DomuName,
+    home: &HostName,
+    advise: impl FnOnce(&DomuOnHost<'_>) -> Advice,
+) -> Option<Advice> {
+    context.typed?;
+    let fleet = ask_all(context, std::slice::from_ref(domu)).ok()?;
+    let domu = fleet.domu(domu);
+    domu.on(home).map(advise)
 }
 
 /// The new name of a domU, by the list of its home.
@@ -106,9 +131,10 @@ fn renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Opt
         return None;
     }
     let lists = domu_lists::all_received(context.system);
+    let is_shared = |name: &ResourceName| host_state.is_below_a_guest(context.system, name);
     let (home, new) = lists
         .iter()
-        .find_map(|(host, list)| Some((host, list.successor_of(domu)?)))?;
+        .find_map(|(host, list)| Some((host, list.successor_of(domu, is_shared)?)))?;
     let what = msg!(
         "{} was removed on {}. Its disks now belong to {}.",
         domu,

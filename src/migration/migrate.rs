@@ -59,7 +59,7 @@ pub(crate) fn run(
     if let Some(to) = to {
         let Some(only) = route.only_to(to) else {
             let here = session::host_state(context)?;
-            let objection = route::not_in_entry(context, &here, domu, &route.hosts, to);
+            let objection = route::not_in_entry(context, &here, domu, &route.hosts, to, how);
             let text = msg!("{}.", objection.what);
             return Err(Failure::new(Exit::Usage, text).advise(objection.advice));
         };

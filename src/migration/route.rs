@@ -1,6 +1,7 @@
 //! The [`Route`] of a domU of this host, and what to do if it has none.
 
 use crate::cli::migrate::Migrate;
+use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::migrate_options::Checked;
@@ -8,7 +9,7 @@ use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::migration::route::Route;
 use crate::core::names::{DomuName, HostName, join};
-use crate::core::right_host::by_way_of_home;
+use crate::core::right_host::WayThroughHome;
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::fleet;
@@ -48,7 +49,8 @@ pub(crate) fn of(
         })?;
     if let Some(to) = &args.to {
         let only = route.only_to(to);
-        route = only.ok_or_else(|| not_in_entry(context, here, domu, &route.hosts, to))?;
+        route =
+            only.ok_or_else(|| not_in_entry(context, here, domu, &route.hosts, to, &args.how))?;
     }
     Ok((route.hosts, options))
 }
@@ -82,6 +84,7 @@ pub(super) fn not_in_entry(
     domu: &DomuName,
     hosts: &[HostName],
     to: &HostName,
+    how: &MigrateFlags,
 ) -> Objection {
     let advice = here.table.meant_host(to).unwrap_or_else(|| {
         if to.same_host(&here.host) {
@@ -103,7 +106,13 @@ pub(super) fn not_in_entry(
             && here.table.entry(domu).is_none()
         {
             let home = state_entry.home_for(&here.host);
-            return fleet::advice_at_home(context, domu, home, by_way_of_home(domu, Some(to)));
+            let way = WayThroughHome {
+                domu,
+                to: Some(to),
+                is_dry_run: how.dry_run,
+                is_cold: how.cold,
+            };
+            return fleet::advice_through_home(context, home, way);
         }
         Advice::Do(msg!("Add {} to its entry in {}.", to, migrate_tab::PATH))
     });

@@ -3,7 +3,8 @@
 use crate::core::domu_config::COPIES;
 use crate::core::inventory::{Config, domu_of};
 use crate::core::message::Message;
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
+use crate::core::placement::{Home, Placement, Stay};
 use crate::core::protocol::hex;
 use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::describe::{
@@ -62,11 +63,25 @@ pub(super) fn build(
             volumes: disks_of_domain(system, host_state, &domu).map(volumes::of_disks),
             other_lists: InOtherLists::of(others, &domu),
         };
-        if let Some(listed) = describe(before, &facts) {
+        if let Some(mut listed) = describe(before, &facts) {
+            listed.home = other_home(system, host_state, &domu, &facts.placement);
             list.domus.insert(domu, listed);
         }
     }
     Ok((list, texts))
+}
+
+/// The host from which the domU has migrated here, or was taken over.
+fn other_home(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+    placement: &Placement,
+) -> Option<HostName> {
+    match (&placement.home, placement.stay) {
+        (Home::On(home), Stay::Visitor) => Some(home.clone()),
+        _ => host_state.taken_over(system).get(domu)?.home.clone(),
+    }
 }
 
 fn entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {

@@ -12,7 +12,7 @@ use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::placement::AtBoot;
 use crate::core::protocol;
-use crate::core::standby::list::{ListTransfer, ListedDomu, ListedEntry};
+use crate::core::standby::list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -34,6 +34,10 @@ pub(crate) struct Restoration {
     pub configs: BTreeMap<DomuName, RestoredConfig>,
     /// The former domUs of this host, each with its new home.
     pub given_up: BTreeMap<DomuName, HostName>,
+    /// The domUs that started at boot, each with the operator's file outside the boot folder.
+    pub outside_boot_folder: BTreeMap<DomuName, String>,
+    /// The domUs in `entries` of which no standby has a list, and so no config.
+    pub without_list: Vec<DomuName>,
     /// The records that this host's own list has lost.
     records: BTreeMap<DomuName, ListedDomu>,
 }
@@ -86,7 +90,18 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
             }
             let runs_without_config =
                 host_state.has_domain(domu) && host_state.config(system, domu).0.is_none();
-            if is_newer || runs_without_config {
+            let lacks_start = ours.filter(|it| it.has_lost_start_at_boot(listed));
+            if let Some(ours) = lacks_start {
+                let reminded = ListedDomu {
+                    was_in_boot_folder: true,
+                    ..ours.clone()
+                };
+                found.records.insert(domu.clone(), reminded);
+            }
+            if lacks_start.is_some() || ours.is_none() && listed.starts_from_boot_folder() {
+                found.note_if_outside_boot_folder(system, host_state, domu);
+            }
+            if is_newer || runs_without_config || lacks_start.is_some() {
                 found.add_config(system, host_state, domu, listed, &transfer);
             }
             if ours.is_none() || host_state.table.is_lost() {
@@ -94,6 +109,7 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
             }
         }
     }
+    found.add_entries_without_list(host_state, fleet, &own.list);
     found.add_copies_of_own_domus(system, host_state);
     found
 }
@@ -163,6 +179,41 @@ impl Restoration {
             entry.options = vec!["--live".to_string()];
         }
         self.entries.entry(domu.clone()).or_insert(entry);
+    }
+
+    /// Adds an entry for each domU that another host keeps for this one, and that no list has.
+    fn add_entries_without_list(&mut self, host_state: &HostState, fleet: &Fleet, own: &DomuList) {
+        for keeper in fleet.inventories().into_iter().skip(1) {
+            for domu in keeper.kept_for(&host_state.host) {
+                let is_lost = fleet.lost_entry(&host_state.host, domu, Some(own));
+                if is_lost.is_none()
+                    || self.entries.contains_key(domu)
+                    || host_state.table.faulty_line(domu).is_some()
+                {
+                    continue;
+                }
+                let entry = ListedEntry {
+                    hosts: vec![keeper.host.clone()],
+                    options: vec!["--live".to_string()],
+                };
+                self.entries.insert(domu.clone(), entry);
+                self.without_list.push(domu.clone());
+            }
+        }
+    }
+
+    fn note_if_outside_boot_folder(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        domu: &DomuName,
+    ) {
+        if let Some(config) = host_state.config(system, domu).0
+            && !config.is_copy()
+            && !config.is_for_boot()
+        {
+            self.outside_boot_folder.insert(domu.clone(), config.path);
+        }
     }
 
     /// Plans to restore a domU's config from a standby's list, if that is needed.

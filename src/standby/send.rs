@@ -49,11 +49,16 @@ pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
 /// Sends the list after a command has done its work. A failure does not change the command's
 /// result; `status` reports it.
 pub(crate) fn after_command(context: Context<'_>) {
-    if !context.stopping()
-        && let Err(why) = sync(context, &SyncCause::Command)
-    {
+    if context.stopping() {
+        return;
+    }
+    if let Err(why) = sync(context, &SyncCause::Command) {
         let text = msg!("cannot send the list of domUs: {}", why);
         context.system.log(&text.english());
+    }
+    if let Some(lost) = domu_lists::own(context.system).lost_starts_at_boot() {
+        let (text, advice) = (msg!("Warning: {}", lost.what), lost.advice());
+        context.console.advise(To::Err, &text, advice.as_slice(), 2);
     }
 }
 

@@ -29,7 +29,7 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{HostState, Purpose};
-use crate::host::store::{history, settings, status_file};
+use crate::host::store::{domu_lists, history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
 use crate::peer::ssh;
@@ -140,6 +140,7 @@ pub(super) fn inspect(
     let mut found = health::findings(&facts);
     if let Some(fleet) = all_hosts.filter(|_| everything) {
         found.extend(dependents(&facts, &host_state, &fleet));
+        found.extend(lost_files(context, &fleet));
     }
     if everything {
         let known = fleet::known_domus(context, &host_state);
@@ -180,6 +181,20 @@ fn stray_replicas(
         }
     }
     Ok(found)
+}
+
+/// What the hosts lack of their entries and configs, as after a replacement.
+fn lost_files(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
+    let (us, own) = (&fleet.here.host, domu_lists::own(context.system).list);
+    let mut found = Vec::new();
+    for inventory in fleet.inventories() {
+        let lost = fleet.lost_entries(inventory, (inventory.host == *us).then_some(&own));
+        let known = inventory.problems.iter().filter(|it| it.is_for_init());
+        for problem in known.chain(&lost) {
+            found.push(Finding::of_lost_files(&inventory.host, problem, us));
+        }
+    }
+    found
 }
 
 /// The domUs on other hosts that need this one, and those that would after `migrate ALL`.
@@ -560,8 +575,12 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
     };
     let ready = Some(msg!("{} ready", ready.len()));
     let left_out = (left_out > 0).then(|| msg!("{} left out", left_out));
-    let counts = [ready, errors, warnings, left_out].into_iter().flatten();
-    let counts = Message::join(counts, ", ");
-    let summary = msg!("{}: {}.", domus_checked, counts);
+    let counts = Message::join([ready, left_out].into_iter().flatten(), ", ");
+    let mut summary = msg!("{}: {}.", domus_checked, counts);
+    // These count findings, of which a domU or a host can have several.
+    if errors.is_some() || warnings.is_some() {
+        let findings = Message::join([errors, warnings].into_iter().flatten(), ", ");
+        summary = msg!("{} Found {}.", summary, findings);
+    }
     context.console.print_message(To::Out, &summary);
 }

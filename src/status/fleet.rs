@@ -112,7 +112,7 @@ pub(super) fn problems<'a>(
     for inventory in fleet.inventories() {
         let host = &inventory.host;
         report.add_read_errors(host, &inventory.read_errors);
-        let lost = fleet.lost_entries(inventory);
+        let lost = fleet.lost_entries(inventory, None);
         for problem in inventory.problems.iter().chain(&lost) {
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {

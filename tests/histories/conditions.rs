@@ -71,6 +71,8 @@ fn of_hosts(fleet: &Fleet, pattern: &str, host: &str, named: &[&str]) -> Option<
         "you can log in to HOST another way, look there"
         | "it should run on a good disk meanwhile"
         | "its home is here"
+        | "HOST is to be its home"
+        | "all these disks have been replaced"
         | "it should be off"
         | "that is wrong"
         | "the disk is in order"

@@ -91,6 +91,7 @@ impl<'a> Domu<'a> {
                     stopped.problem = Problem::StoppedOnOldData(old.clone());
                 }
             }
+            found.extend(self.rehomed_while_away());
             found.extend(self.of_marks());
             found.extend(self.mismatch_problems());
         }

@@ -14,6 +14,7 @@
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
+//! | whose entries are lost, or were moved | [`Fleet::lost_entries`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
@@ -45,6 +46,7 @@ mod problem_advice;
 mod quorum;
 mod recovery;
 mod rehearsal;
+mod rehoming;
 mod resync;
 mod severity;
 mod standby;

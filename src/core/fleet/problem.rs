@@ -45,6 +45,8 @@ pub enum Problem {
     MayRunTwice(PeerName),
     SecondCopy(Domain),
     TwoHomes(HostName, HostName),
+    /// The domU visits from this host, and its only entry is where it runs.
+    RehomedWhileAway(HostName),
     NotFound,
     Stopped,
     /// No disk that is attached is known to have its last writes.
@@ -332,6 +334,7 @@ impl Problem {
                 self,
                 Problem::SecondCopy(_)
                     | Problem::TwoHomes(..)
+                    | Problem::RehomedWhileAway(_)
                     | Problem::MissedStop(_)
                     | Problem::MissedStart { .. }
                     | Problem::Stopped
@@ -382,6 +385,11 @@ impl DomuProblem {
             Problem::TwoHomes(one, other) => {
                 msg!("both {} and {} list it as their own", one, other)
             }
+            Problem::RehomedWhileAway(former) => msg!(
+                "its entry is now on {}, but it still counts as a visitor from {}",
+                self.host,
+                former
+            ),
             Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),
             Problem::RunningButKeptOff => {
                 msg!("running, but marked as stopped: nothing would start it again")

@@ -77,6 +77,16 @@ impl DomuProblem {
             Problem::TwoHomes(..) => vec![Advice::Do(msg!(
                 "Delete its line on the one that is not its home."
             ))],
+            Problem::RehomedWhileAway(former) => {
+                // Only its return ends the visit.
+                let reverse = OwnCommand::Reverse(domu);
+                let end_visit = reverse.when(msg!("{} is to be its home", self.host));
+                vec![
+                    end_visit.on(former),
+                    Advice::Then(reverse.to_string()),
+                    Advice::Do(msg!("Else move its entry back to {}.", former)),
+                ]
+            }
             Problem::NotFound => vec![OwnCommand::Check.see()],
             Problem::NotRunningHere => vec![inspect_command],
             Problem::SharedSplit(split) => split.note().advice,
@@ -144,10 +154,8 @@ impl DomuProblem {
             ))],
             Problem::WorkerSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
             Problem::DrbdDown(name) => {
-                let up = format!("drbdadm up {name}");
-                let create = format!("drbdadm create-md {name} && {up}");
-                let create = Advice::If(msg!("the disk has been replaced"), create);
-                vec![Advice::Fix(up), create]
+                let up = Advice::Fix(format!("drbdadm up {name}"));
+                vec![up, Advice::up_on_new_disks(&[name])]
             }
             Problem::ConfigHasDiskOf(..) => {
                 vec![Advice::Do(msg!("Correct its config on {}.", self.host))]

@@ -133,11 +133,18 @@ fn in_force(
         found.push(Finding::warning(host, "window", Note::new(what, [show])));
     }
     if let Some(names) = those(&health.resources, |r| !r.replica.is_up()) {
-        let up = checked(health, facts.fix(host, format!("drbdadm up {names}")));
+        let up = facts.fix(host, format!("drbdadm up {names}"));
+        let mut advice = vec![checked(health, up.clone())];
+        if advice.contains(&up) {
+            let replicas = health.resources.iter().map(|it| &it.replica);
+            let down = replicas.filter(|it| !it.is_up()).map(|it| &it.resource);
+            let create = Advice::up_on_new_disks(&unique(down));
+            advice.push(create.on(host).read_on(&facts.here.host));
+        }
         found.push(Finding::fault(
             host,
             "drbd",
-            Note::new(msg!("DRBD is down for {}", names), [up]),
+            Note::new(msg!("DRBD is down for {}", names), advice),
         ));
     }
 }

@@ -35,7 +35,9 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
     for problem in whole.problems() {
         let note = problem.note(&here.host);
         match problem.problem {
-            Problem::TwoHomes(..) => found.push(Finding::warning(domu, "table", note)),
+            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
+                found.push(Finding::warning(domu, "table", note));
+            }
             // It stops no migration away from here.
             Problem::LocalDiskFailed { .. } if problem.host == here.host => {
                 found.push(Finding::fault(domu, "drbd", note));

@@ -6,7 +6,8 @@ use crate::core::advice::Note;
 use crate::core::diagnostic::Subject;
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{Finding, HostFacts, Level};
-use crate::core::names::DomuName;
+use crate::core::inventory::HostProblem;
+use crate::core::names::{DomuName, HostName};
 use crate::msg;
 
 /// Reports the domUs that hang, and so are not ready to migrate.
@@ -54,6 +55,12 @@ impl HostFacts<'_> {
 }
 
 impl Finding {
+    /// The warning for a host that `init` would give files back. `us`: the host that prints it.
+    pub(crate) fn of_lost_files(host: &HostName, problem: &HostProblem, us: &HostName) -> Finding {
+        let advice = problem.advice().map(|advice| advice.on(host).read_on(us));
+        Finding::warning(host, "table", Note::new(problem.what.clone(), advice))
+    }
+
     /// The fault for a domU that needs this host, and so would make `migrate ALL` fail.
     pub(crate) fn of_dependent(dependent: &Dependent) -> Finding {
         let note = dependent.note();

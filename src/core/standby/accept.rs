@@ -40,6 +40,12 @@ pub(crate) fn accept(
             new.resources.clone_from(&old.resources);
             receipt.newer.push(domu.clone());
         }
+        if let Some(old) = old.filter(|old| new.has_lost_start_at_boot(old)) {
+            new.starts_at_boot = true;
+            new.was_in_boot_folder = true;
+            new.file.clone_from(&old.file);
+            receipt.started_at_boot.push(domu.clone());
+        }
         list.domus.insert(domu.clone(), new);
     }
     for domu in &transfer.gone {

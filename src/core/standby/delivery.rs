@@ -81,9 +81,20 @@ pub(crate) fn is_due(
 }
 
 impl OwnList {
-    /// What the standbys lack.
+    /// The problem of the domUs that only a standby still knows to start at boot.
+    pub(crate) fn lost_starts_at_boot(&self) -> Option<HostProblem> {
+        let mut domus = BTreeSet::new();
+        for delivery in self.deliveries.values() {
+            if let DeliveryResult::Received(receipt) = &delivery.result {
+                domus.extend(&receipt.started_at_boot);
+            }
+        }
+        lost_starts_at_boot(&domus)
+    }
+
+    /// What the standbys lack, and what only they have.
     pub(crate) fn problems(&self) -> Vec<HostProblem> {
-        let mut problems = Vec::new();
+        let mut problems = Vec::from_iter(self.lost_starts_at_boot());
         for (host, delivery) in &self.deliveries {
             match &delivery.result {
                 DeliveryResult::Received(receipt) => add_problems(&mut problems, host, receipt),
@@ -106,6 +117,15 @@ impl OwnList {
         let mut hosts = entries.flat_map(|entry| &entry.hosts);
         self.takers.contains(host) || hosts.any(|listed| listed.same_host(host))
     }
+}
+
+/// The problem of a host that has forgotten that these domUs start at boot.
+pub(crate) fn lost_starts_at_boot(domus: &BTreeSet<&DomuName>) -> Option<HostProblem> {
+    let what = msg!(
+        "these domUs no longer start at boot, because their configs were lost: {}",
+        join(domus, ", ")
+    );
+    (!domus.is_empty()).then(|| problem(what, Some(OwnCommand::Init)))
 }
 
 /// The problem of a timer that cannot even derive or save the list.

@@ -49,6 +49,9 @@ pub struct ListedDomu {
     pub mark: Option<StopMark>,
     /// The domU only visits the host, which lists it for the disks in use.
     pub is_visitor: bool,
+    /// The host for which this one keeps the domU, after a migration or a failover.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub home: Option<HostName>,
     /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
     /// that has lost its files removes nothing.
     pub is_removed: bool,
@@ -99,6 +102,9 @@ pub struct ListReceipt {
     pub newer: Vec<DomuName>,
     /// The domUs of earlier lists that this one does not mention.
     pub unmentioned: Vec<DomuName>,
+    /// The domUs that started at boot by earlier lists, which the sender no longer knows.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub started_at_boot: Vec<DomuName>,
     /// The domUs that it has refused, each with the reason.
     pub refused: Vec<(DomuName, String)>,
 }
@@ -146,16 +152,24 @@ impl DomuList {
         self.domus.iter().filter(|(_, listed)| !listed.is_removed)
     }
 
-    /// The domU that has the disks of a removed one, as after a rename.
-    pub(crate) fn successor_of(&self, domu: &DomuName) -> Option<&DomuName> {
+    /// The only domU that has the disks of a removed one, as after a rename. On a resource that
+    /// `is_shared`, only their volumes tell that.
+    pub(crate) fn successor_of(
+        &self,
+        domu: &DomuName,
+        is_shared: impl Fn(&ResourceName) -> bool,
+    ) -> Option<&DomuName> {
         let old = self.domus.get(domu).filter(|listed| listed.is_removed)?;
-        let has_its_disks = |new: &ListedDomu| {
-            !old.resources.is_empty()
-                && new.resources == old.resources
-                && new.volumes_in_use == old.volumes_in_use
-        };
-        let (name, _) = self.all_kept().find(|(_, new)| has_its_disks(new))?;
-        Some(name)
+        let has_unknown_volumes =
+            old.volumes_in_use.is_empty() && old.resources.iter().any(is_shared);
+        if old.resources.is_empty() || has_unknown_volumes {
+            return None;
+        }
+        let mut matches = self.all_kept().filter(|(_, new)| {
+            new.resources == old.resources && new.volumes_in_use == old.volumes_in_use
+        });
+        let (name, _) = matches.next()?;
+        matches.next().is_none().then_some(name)
     }
 
     /// Whether the host of this list is the domU's home.
@@ -165,6 +179,21 @@ impl DomuList {
 }
 
 impl ListedDomu {
+    /// Whether the domU starts at boot because its config is in the boot folder.
+    pub(crate) fn starts_from_boot_folder(&self) -> bool {
+        self.starts_at_boot && self.was_in_boot_folder
+    }
+
+    /// Whether the home has forgotten that the domU started at boot, by an `earlier` record. A host
+    /// whose operator has moved the config remembers where it was.
+    pub(crate) fn has_lost_start_at_boot(&self, earlier: &ListedDomu) -> bool {
+        earlier.starts_from_boot_folder()
+            && self.entry.is_some()
+            && !self.is_removed
+            && !self.starts_at_boot
+            && !self.was_in_boot_folder
+    }
+
     /// Where its config belongs at its home. The file's name comes from a peer, so outside the boot
     /// folder it is not used: `/etc/xen` has other files, too.
     pub(crate) fn home_path(&self, domu: &DomuName) -> String {

@@ -78,6 +78,15 @@ impl DomuOnHost<'_> {
                 OwnCommand::Start(name)
             ));
         }
+        let config = self.snapshot.and_then(|snapshot| snapshot.config.found());
+        if let Some(config) = config.filter(|config| config.trouble.is_some()) {
+            return Advice::Do(msg!(
+                "Correct {} on {}, then run there: {}",
+                config.path,
+                self.host,
+                OwnCommand::Start(name)
+            ));
+        }
         let why = match self.sent_to() {
             Some(host) if !self.sees_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
             Some(_) => WhyDown::MaybeMeant,

@@ -80,13 +80,18 @@ impl Checks<'_> {
             return self.problem(Check::Drbd, Some(problem));
         }
         let mut ends = [Some(resource), on_target].into_iter().flatten();
+        let is_down_there = on_target.is_some_and(|it| !it.replica.is_up())
+            && self.there.is_some_and(|it| it.read_errors.is_empty());
         let link = if ends.any(|end| end.replica.is_standalone()) {
-            Advice::recover(&here.domu)
+            Some(Advice::recover(&here.domu))
+        } else if is_down_there {
+            // That is the cause, and is reported below.
+            None
         } else {
-            restore_link()
+            Some(restore_link())
         };
         let role = (!here.copies.is_empty()).then_some(Role::Primary);
-        self.problem(Check::Drbd, condition(here, resource, role, Some(&link)));
+        self.problem(Check::Drbd, condition(here, resource, role, link.as_ref()));
         self.problem(Check::Drbd, self.mismatch(resource));
         let dual_primary = protocol(resource, to).or_else(|| two_primaries(here, resource));
         self.problem(Check::DualPrimary, dual_primary);
