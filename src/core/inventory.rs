@@ -256,6 +256,9 @@ pub struct Health {
     /// The resources whose `fence-peer` handler is that of xen-drbd.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub with_our_handler: Vec<ResourceName>,
+    /// The resources that have no `fence-peer` handler.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_handler: Vec<ResourceName>,
     /// The files of xen-drbd that cannot be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged_files: Vec<DamagedFile>,

@@ -55,6 +55,8 @@ enum StoredPart {
     OfOlderRelease {
         english: String,
     },
+    /// A kind that a later release has added. It must not make the whole answer unreadable.
+    Unknown(serde_json::Value),
 }
 
 impl StoredMessage {
@@ -97,6 +99,7 @@ impl StoredPart {
                 Part::Sentence(sentence.clone().into(), values)
             }
             StoredPart::OfOlderRelease { english } => Part::OfOlderRelease(english.clone()),
+            StoredPart::Unknown(value) => Part::Plain(value.to_string()),
         }
     }
 }
@@ -224,6 +227,12 @@ mod tests {
         );
         let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],[{"english":"as it was"}]]}]"#;
         assert_eq!(json, expected);
+    }
+
+    #[test]
+    fn a_part_of_a_later_release_is_shown_as_it_was_sent() {
+        let read: StoredMessage = serde_json::from_str(r#"["no ",{"size":7}]"#).unwrap();
+        assert_eq!(read.message().english(), r#"no {"size":7}"#);
     }
 
     #[test]

@@ -52,6 +52,8 @@ pub struct Configuration {
     pub managed_by_linstor: Vec<ResourceName>,
     /// The resources whose `fence-peer` handler is that of xen-drbd.
     pub with_our_handler: Vec<ResourceName>,
+    /// The resources that have no `fence-peer` handler.
+    pub without_handler: Vec<ResourceName>,
     /// Every host in drbd.conf.
     pub hosts: Vec<String>,
     /// The addresses at which DRBD here connects to other hosts.
@@ -103,6 +105,9 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
                 }
                 if ours.has_our_handler() {
                     found.with_our_handler.push(configured.resource.clone());
+                }
+                if ours.fence_peer_handler().is_none() {
+                    found.without_handler.push(configured.resource.clone());
                 }
                 found.addresses.extend(ours.peer_addresses());
                 found.resources.push(configured);
@@ -194,8 +199,12 @@ impl<'a, 'i> OurResource<'a, 'i> {
         })
     }
 
+    fn fence_peer_handler(&self) -> Option<&str> {
+        self.option(&[], "handlers", "fence-peer")
+    }
+
     fn has_our_handler(&self) -> bool {
-        let handler = self.option(&[], "handlers", "fence-peer");
+        let handler = self.fence_peer_handler();
         handler.is_some_and(|command| command.trim_end().ends_with("xen-drbd fence-peer"))
     }
 

@@ -115,15 +115,16 @@ impl CreationTurn for QueuedStart<'_> {
     fn wait(&mut self) -> Result<(), Message> {
         let system = self.place.context.system;
         if let Some(previous) = self.place.earlier.last() {
-            if self
-                .place
-                .wait_for(&uncreated_lock(previous), POLL, self.until)
-                == SleepEnd::Stopped
-            {
-                return Err(msg!("cancelled"));
-            }
+            self.place
+                .wait_for(&uncreated_lock(previous), POLL, self.until);
+        }
+        // Also without a wait: the promotion may have taken long.
+        if !system.stopping() {
             self.silence.check_probes(system)?;
             self.silence.look_at_drbd(system)?;
+        }
+        if system.stopping() {
+            return Err(msg!("cancelled"));
         }
         self.place.queued = None;
         Ok(())

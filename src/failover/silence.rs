@@ -9,13 +9,51 @@ use crate::core::drbd::Role;
 use crate::core::failover::{FailoverPlan, is_recent_probe};
 use crate::core::fleet::{Fleet, connected_to};
 use crate::core::message::Message;
-use crate::core::names::HostName;
+use crate::core::names::{HostName, ResourceName};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::{Peers, signs_of_life};
 use crate::host::store::last_probes;
 use crate::msg;
-use crate::system::System;
+use crate::system::{LockGuard, System};
 use std::time::SystemTime;
+
+/// The probes that the failovers of one `failover ALL` share.
+pub(super) struct SharedProbes<'a> {
+    system: &'a dyn System,
+    hosts: &'a [HostName],
+    _lock: Box<dyn LockGuard>,
+}
+
+impl<'a> SharedProbes<'a> {
+    /// Begins to share the probes of the dead `hosts`. `None`: another `failover ALL` for `dead`
+    /// does so already, and what it has seen must stay.
+    pub(super) fn begin(
+        system: &'a dyn System,
+        fleet: &Fleet,
+        dead: &HostName,
+        hosts: &'a [HostName],
+    ) -> Option<SharedProbes<'a>> {
+        let lock = system
+            .lock(&format!("probes-of-{dead}"), "xen-migrate failover ALL")
+            .ok()?;
+        let primaries = fleet
+            .here
+            .replicas
+            .iter()
+            .filter(|replica| replica.role == Role::Primary);
+        let own: Vec<ResourceName> = primaries.map(|replica| replica.resource.clone()).collect();
+        last_probes::begin(system, hosts, &own);
+        Some(SharedProbes {
+            system,
+            hosts,
+            _lock: lock,
+        })
+    }
+
+    pub(super) fn end(self) {
+        last_probes::forget(self.system, self.hosts);
+    }
+}
 
 /// Tells the other failovers which of the `dead` hosts have responded to this one.
 pub(super) fn share_responses(system: &dyn System, fleet: &Fleet, dead: &[HostName]) {
@@ -90,7 +128,7 @@ impl Silence {
     pub(super) fn check_drbd(&self, system: &dyn System, now: &DrbdState) -> Result<(), Message> {
         for host in &self.hosts {
             let is_connected = connected_to(&now.replicas, &now.files.resources, host).is_some();
-            if is_connected || self.has_failed_handshake(now, host) {
+            if is_connected || self.has_failed_handshake(system, now, host) {
                 signs_of_life::note(system, host, "DRBD has met it");
                 return Err(has_responded(host));
             }
@@ -107,18 +145,23 @@ impl Silence {
         self.check_drbd(system, &now)
     }
 
-    /// A host that was only cut off is Primary too, so DRBD finds a split brain and stops calling
-    /// it.
-    fn has_failed_handshake(&self, now: &DrbdState, host: &HostName) -> bool {
-        let is_cut = |drbd: &DrbdState, name| {
+    /// Whether DRBD has stopped calling the host for a disk that a failover has promoted. A host
+    /// that was only cut off is Primary too, so DRBD finds a split brain. The disks of this host's
+    /// own domUs prove nothing: a migration or the operator may have disconnected them.
+    fn has_failed_handshake(&self, system: &dyn System, now: &DrbdState, host: &HostName) -> bool {
+        let is_standalone = |drbd: &DrbdState, name| {
             let mut links = drbd.absent_disks(name).into_iter();
             links.any(|link| link.is_standalone() && link.may_lead_to(host))
         };
-        let mut primaries = now
-            .replicas
-            .iter()
-            .filter(|replica| replica.role == Role::Primary);
-        primaries.any(|it| is_cut(now, &it.resource) && !is_cut(&self.drbd, &it.resource))
+        let own =
+            last_probes::find(system, host).map_or_else(Vec::new, |probe| probe.own_resources);
+        now.replicas.iter().any(|replica| {
+            let name = &replica.resource;
+            replica.role == Role::Primary
+                && !own.contains(name)
+                && is_standalone(now, name)
+                && !is_standalone(&self.drbd, name)
+        })
     }
 
     fn check_no_response(&self, system: &dyn System) -> Result<(), Message> {

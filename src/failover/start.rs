@@ -51,6 +51,10 @@ pub(super) fn start(
         queued.silence.check_probes(system).map_err(refused)?;
     }
     let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
+    // Another start may have held this one up for minutes.
+    if let Some(queued) = &mut queued {
+        queued.silence.check_probes(system).map_err(refused)?;
+    }
     // Waiting for silent hosts takes long, so everything is checked again.
     let host_state = checked.check.host_state.known().inspect(system)?;
     signs_of_life::note_from_drbd(system, &host_state.drbd);

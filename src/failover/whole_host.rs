@@ -4,6 +4,7 @@
 use super::by_lists;
 use super::declare::declare;
 use super::queue;
+use super::silence::SharedProbes;
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -25,8 +26,8 @@ use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::config_copies;
 use crate::host::store::parsed_configs::{self, ConfigCache};
-use crate::host::store::{config_copies, last_probes};
 use crate::migration::recover;
 use crate::migration::replicas;
 use crate::migration::session;
@@ -158,9 +159,15 @@ fn start_orphans(
             ..args.clone()
         };
         parsed_configs::save(context.system, ConfigCache::Failover, &configs.parsed());
-        last_probes::begin(context.system, &all_dead);
+        let probes = if args.dry_run {
+            None
+        } else {
+            SharedProbes::begin(context.system, &fleet, dead, &all_dead)
+        };
         exit = start(context, args, dead, us, &ready, all);
-        last_probes::forget(context.system, &all_dead);
+        if let Some(probes) = probes {
+            probes.end();
+        }
         parsed_configs::remove(context.system, ConfigCache::Failover);
         // A start may have been refused because the host has answered.
         if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
@@ -329,8 +336,11 @@ fn declare_with_reason(
     us: &HostName,
     declaration: &Declaration,
 ) -> Exit {
-    if args.dry_run || context.stopping() {
+    if args.dry_run {
         return Exit::Done;
+    }
+    if context.stopping() {
+        return Exit::Partly;
     }
     let reason = Some(args.reason.trim());
     let mut exit = declare(Context { reason, ..context }, us, declaration);

@@ -1,7 +1,7 @@
 //! How long it counts that a dead host was silent, while `failover ALL` starts one domU after the
 //! other.
 
-use crate::core::names::HostName;
+use crate::core::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 
@@ -22,6 +22,8 @@ pub(crate) struct LastProbe {
     pub ended: Option<SystemTime>,
     /// The host has shown a sign of life. No later probe takes that back.
     pub has_responded: bool,
+    /// The resources that were Primary here before the `failover ALL`.
+    pub own_resources: Vec<ResourceName>,
 }
 
 #[cfg(test)]

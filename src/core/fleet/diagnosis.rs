@@ -41,7 +41,7 @@ impl<'a> Domu<'a> {
         for on in &self.hosts {
             let mut problems = Vec::new();
             if on.running().is_some() {
-                problems.extend(on.disks.iter().filter_map(blocked));
+                problems.extend(on.disks.iter().filter_map(|disk| blocked(self, disk)));
             }
             if is_busy {
                 problems.extend(of_worker(on));

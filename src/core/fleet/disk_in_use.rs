@@ -1,10 +1,12 @@
 //! What is wrong with a disk on which a domU runs.
 
+use super::hosts::Reach;
 use super::links::DrbdLink;
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, PeerName, Problem};
 use crate::core::drbd::{Disk, Replication};
+use crate::core::names::HostName;
 
 /// The problems of a disk in use whose writes do not reach every replica. A resync is no problem.
 pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
@@ -107,17 +109,34 @@ fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
 }
 
 /// The problem of a disk in use to which the domU cannot write.
-pub(super) fn blocked(disk: &DiskOnHost<'_>) -> Option<Problem> {
+pub(super) fn blocked(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
     let name = disk.name().clone();
     if disk.lacks_quorum() {
         let missing = disk.links.iter().filter(|link| !link.is_connected());
         return Some(Problem::NoQuorum {
             resource: name,
             missing: missing.map(PeerName::of).collect(),
-            is_shared: disk.is_shared,
+            fail_over_without: hosts_to_call_dead(domu, disk).unwrap_or_default(),
         });
     }
     Some(Problem::Suspended(name, disk.suspension()?.clone()))
+}
+
+/// The absent hosts of a disk without a quorum. `None`: no failover would be accepted, because one
+/// of them is up or has no name, or because a failover promotes no shared resource.
+fn hosts_to_call_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
+    if disk.is_shared {
+        return None;
+    }
+    let mut hosts = Vec::new();
+    for link in disk.links.iter().filter(|link| !link.is_connected()) {
+        let host = link.host()?;
+        match domu.reach(host) {
+            Reach::Answered | Reach::ReachedBy(_) => return None,
+            Reach::NotAsked | Reach::Missing => hosts.push(host.clone()),
+        }
+    }
+    Some(hosts)
 }
 
 impl Domu<'_> {

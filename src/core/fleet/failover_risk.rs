@@ -14,7 +14,7 @@ use crate::msg;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FailoverRisk {
     pub domu: DomuName,
-    /// The host that runs the domU now, or one that its quorum needs.
+    /// The host that runs the domU now, or one that it needs for its quorum or its data.
     pub dead: HostName,
     pub obstacle: FailoverObstacle,
 }
@@ -38,6 +38,8 @@ pub(crate) enum FailoverObstacle {
         /// The hosts of the resource that are not connected even now.
         absent: Vec<HostName>,
     },
+    /// The host that runs the domU has `disk none` for this resource, and only one other has the data.
+    NoDiskOfItsOwn(HostName, ResourceName),
 
     // What the survivors know.
     /// The entry has `--ignore disks`, which no list has told the standby.
@@ -124,6 +126,9 @@ impl FailoverObstacle {
             FailoverObstacle::NoQuorum { host, resource, .. } => {
                 msg!("DRBD {} would lose its quorum on {}", resource, host)
             }
+            FailoverObstacle::NoDiskOfItsOwn(host, resource) => {
+                msg!("DRBD {} has no disk on {}", resource, host)
+            }
             FailoverObstacle::EntryUnknown { standby, .. } => {
                 msg!(
                     "{} does not know that its entry has --ignore disks",
@@ -183,6 +188,9 @@ impl FailoverRisk {
             )),
             FailoverObstacle::NoQuorum { absent, .. } => {
                 Advice::Do(msg!("Restore the connection to {}.", join(absent, ", ")))
+            }
+            FailoverObstacle::NoDiskOfItsOwn(..) => {
+                Advice::Do(msg!("Give it a second disk in drbd.conf."))
             }
             FailoverObstacle::EntryUnknown {
                 sender: Some(sender),

@@ -175,7 +175,8 @@ pub enum Problem {
     NoQuorum {
         resource: ResourceName,
         missing: Vec<PeerName>,
-        is_shared: bool,
+        /// The hosts that a failover would have to call dead. Empty if none would be accepted.
+        fail_over_without: Vec<HostName>,
     },
     Suspended(ResourceName, Suspension),
     ResyncStalled(ResourceName, Moment),

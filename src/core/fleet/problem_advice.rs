@@ -43,21 +43,26 @@ impl DomuProblem {
         connect::unless_refused(self.usual_advice(), self.connect_refusal.as_ref())
     }
 
-    /// For a domU that hangs for want of a quorum, which only a forced promotion brings back.
-    fn restart_without(&self, missing: &[PeerName]) -> Option<Advice> {
-        let hosts = missing.iter().map(|peer| peer.host.clone());
-        let dead: Vec<HostName> = hosts.collect::<Option<_>>()?;
-        let failover = OwnCommand::Failover {
-            domu: &self.domu,
-            dead: &dead,
-            reason: None,
-        };
-        let condition = match &dead[..] {
+    /// Advises a restart of a domU that hangs for want of a quorum, which only a forced promotion
+    /// brings back. The failover needs a reason, so it is not on the line that destroys the domU.
+    fn restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
+        let condition = match dead {
+            [] => return Vec::new(),
             [only] => msg!("{} is dead", only),
             several => msg!("{} are all dead", join(several, ", ")),
         };
-        let command = format!("{} destroy {}; {failover}", self.toolstack, self.domu);
-        Some(Advice::If(condition, command))
+        let failover = OwnCommand::Failover {
+            domu: &self.domu,
+            dead,
+            reason: None,
+        };
+        vec![
+            Advice::If(
+                condition,
+                format!("{} destroy {}", self.toolstack, self.domu),
+            ),
+            Advice::Then(failover.to_string()),
+        ]
     }
 
     fn usual_advice(&self) -> Vec<Advice> {
@@ -228,14 +233,13 @@ impl DomuProblem {
             ],
             Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![inspect_command],
             Problem::NoQuorum {
-                missing, is_shared, ..
+                missing,
+                fail_over_without,
+                ..
             } => {
                 let hosts = join(missing.iter().map(|peer| &peer.called), ", ");
                 let mut advice = vec![Advice::Do(msg!("Restore the connection to {}.", hosts))];
-                // A failover promotes no shared resource, so it cannot bring the quorum back.
-                if !is_shared {
-                    advice.extend(self.restart_without(missing));
-                }
+                advice.extend(self.restart_without(fail_over_without));
                 advice.push(inspect_command);
                 advice
             }

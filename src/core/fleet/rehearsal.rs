@@ -3,7 +3,7 @@
 //! The host is taken out of the fleet, and [`Orphans::of`] plans `failover ALL` as it would on each
 //! survivor. The operator may type it on any of them, so a domU is at risk if it would fail on one
 //! that tries to start it. Only memory is pooled: what has no room on one survivor is left to the
-//! next. A domU on a survivor is at risk, too, if it would lose its quorum.
+//! next. A domU on a survivor is at risk, too, if it would lose its quorum or its only disk.
 
 use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
 use super::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach};
@@ -88,7 +88,7 @@ impl Rehearsal {
             guests.retain(|domu| !hosts.is_left_out(domu, host));
             rehearsal.add_death(&hosts, host, &guests);
             for domu in guests {
-                rehearsal.add_lost_quorums(domu, host);
+                rehearsal.add_needed_hosts(domu, host);
             }
         }
         rehearsal
@@ -119,12 +119,14 @@ impl Rehearsal {
     }
 
     /// Adds each other host whose death would make the domU hang on its own `host`.
-    fn add_lost_quorums(&mut self, domu: &Domu<'_>, host: &HostName) {
+    fn add_needed_hosts(&mut self, domu: &Domu<'_>, host: &HostName) {
         let Some(runner) = domu.on(host) else { return };
         let connected = runner.links().filter(|link| link.is_connected());
         for dead in unique(connected.filter_map(DrbdLink::host)) {
             let in_use = runner.disks.iter().filter(|disk| disk.is_primary());
-            if let Some(obstacle) = lost_quorum(host, in_use, dead) {
+            let obstacle =
+                lost_quorum(host, in_use.clone(), dead).or_else(|| lost_disk(host, in_use, dead));
+            if let Some(obstacle) = obstacle {
                 self.risks.push(FailoverRisk {
                     domu: domu.name.clone(),
                     dead: dead.clone(),
@@ -310,6 +312,26 @@ fn lost_quorum<'d, 'a: 'd>(
     })
 }
 
+/// The first of these disks of `host` that is diskless there, and has its data only on `dead`.
+fn lost_disk<'d, 'a: 'd>(
+    host: &HostName,
+    mut disks: impl Iterator<Item = &'d DiskOnHost<'a>>,
+    dead: &HostName,
+) -> Option<FailoverObstacle> {
+    let disk = disks.find(|disk| {
+        let mut good = disk
+            .links
+            .iter()
+            .filter(|link| link.is_up_to_date())
+            .peekable();
+        disk.is_diskless() && good.peek().is_some() && good.all(|link| link.leads_to(dead))
+    })?;
+    Some(FailoverObstacle::NoDiskOfItsOwn(
+        host.clone(),
+        disk.name().clone(),
+    ))
+}
+
 /// A domU whose host is about to die.
 #[derive(Clone, Copy)]
 struct RehearsedGuest<'r, 'a> {
@@ -457,7 +479,7 @@ impl RehearsedGuest<'_, '_> {
         }
         // If qemu is not found where the domU runs either, it is in a place that we do not know.
         let has_qemu = |host| self.outlook(host).and_then(|outlook| outlook.has_qemu);
-        if has_qemu(host) == Some(false) && has_qemu(self.dead) == Some(true) {
+        if has_qemu(host) == Some(false) && has_qemu(self.dead) != Some(false) {
             return Some(FailoverObstacle::NoQemu(host.clone()));
         }
         let missing = self.disks_missing_in_config(host);
@@ -526,8 +548,14 @@ impl RehearsedGuest<'_, '_> {
                 return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
             }
         }
-        let now = &self.hosts.inventory(self.dead)?.bridges;
-        let mut lost = lost_uplinks(bridges, &self.hosts.inventory(host)?.bridges, &[now]);
+        let theirs = &self.hosts.inventory(host)?.bridges;
+        let Some(running) = self.hosts.inventory(self.dead) else {
+            // Nothing shows that the domU does without that uplink now.
+            let lost = lost_uplinks(bridges, theirs, &[]).into_iter().next()?;
+            return Some(FailoverObstacle::NoUplink(host.clone(), lost));
+        };
+        let now = &running.bridges;
+        let mut lost = lost_uplinks(bridges, theirs, &[now]);
         lost.retain(|it| {
             now.get(&it.bridge)
                 .is_some_and(|it| it.uplink == Uplink::Live)

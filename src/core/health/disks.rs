@@ -19,6 +19,7 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         in_the_files(inventory, health, found);
         shared_without_fencing(inventory, health, found);
         shared_with_our_handler(inventory, health, found);
+        stonith_without_handler(inventory, health, found);
         fencing_without_helper(inventory, health, found);
         split_brain(inventory, health, found);
         linstor(inventory, health, found);
@@ -279,6 +280,28 @@ fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut V
     );
     let change = msg!("Replace it by a handler that does,");
     let advice = in_drbd_conf(health, change);
+    found.push(Finding::warning(
+        &inventory.host,
+        "fencing",
+        Note::new(what, [advice]),
+    ));
+}
+
+/// With `resource-and-stonith`, a Primary that loses its peer waits for the handler to succeed.
+fn stonith_without_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    let would_freeze = |resource: &&ResourceSnapshot| {
+        resource.configured.options.fencing == Fencing::Stonith
+            && resource.replica.is_connected()
+            && health.without_handler.contains(&resource.replica.resource)
+    };
+    let Some(names) = those(&health.resources, would_freeze) else {
+        return;
+    };
+    let what = msg!(
+        "the death of a standby freezes the domUs on {}: fencing resource-and-stonith has no fence-peer handler",
+        names
+    );
+    let advice = in_drbd_conf(health, msg!("Add a handler, or set fencing resource-only;"));
     found.push(Finding::warning(
         &inventory.host,
         "fencing",

@@ -29,6 +29,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         promoted_at_boot: vec![],
         managed_by_linstor: vec![],
         with_our_handler: vec![],
+        without_handler: vec![],
         damaged_files: vec![],
         in_login_session: vec![],
         with_several_keys: vec![],

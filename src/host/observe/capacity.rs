@@ -121,11 +121,13 @@ impl HostState {
         needs: &Needs,
         pools: &CpuPools,
     ) -> Option<Message> {
-        if let Some(pool) = &needs.pool
-            && let Some(pools) = pools.get_or_init(|| details::pools(system))
-            && !pools.contains(pool)
-        {
-            return Some(msg!("there is no CPU pool {}", pool));
+        if let Some(pool) = &needs.pool {
+            let Some(pools) = pools.get_or_init(|| details::pools(system)) else {
+                return Some(msg!("the CPU pools cannot be read"));
+            };
+            if !pools.contains(pool) {
+                return Some(msg!("there is no CPU pool {}", pool));
+            }
         }
         let (highest, first) = (self.info.get()?.highest_cpu?, needs.pinned_from);
         (highest < first).then(|| msg!("it is pinned to CPU {}, which is not there", first))

@@ -77,6 +77,7 @@ pub(super) fn inspect(
         promoted_at_boot: drbd.files.promoted_at_boot.clone(),
         managed_by_linstor: drbd.files.managed_by_linstor.clone(),
         with_our_handler: drbd.files.with_our_handler.clone(),
+        without_handler: drbd.files.without_handler.clone(),
         damaged_files: host_state.damaged_files(system),
         in_login_session: login_sessions::domus(system, host_state, |domu| scope.has(domu)),
         with_several_keys: peers_with_several_keys(system),

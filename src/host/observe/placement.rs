@@ -4,7 +4,7 @@ use crate::core::drbd::Role;
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::migrate_options;
 use crate::core::migration::precheck::Check;
-use crate::core::names::{DomuName, HostName, add_host};
+use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::snapshot::resources_of;
 use crate::core::standby::describe::InOtherLists;
@@ -30,7 +30,10 @@ impl HostState {
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
         let is_still_kept = |_: &&Takeover| self.taken_over(system).contains_key(domu);
         let kept = in_received_lists.iter().filter(|listed| !listed.is_removed);
-        let mut sent_entries = kept.filter_map(|listed| listed.entry.as_ref());
+        // The options of an entry hold only for the hosts that it names.
+        let mut sent_entries = kept
+            .filter_map(|listed| listed.entry.as_ref())
+            .filter(|entry| has_host(&entry.hosts, &self.host));
         Placement::resolve(&[HostRecords {
             host: &self.host,
             entry: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),

@@ -4,7 +4,7 @@
 
 use crate::core::failover::LastProbe;
 use crate::core::message::Message;
-use crate::core::names::{HostName, has_host};
+use crate::core::names::{HostName, ResourceName, has_host};
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::System;
@@ -18,7 +18,7 @@ pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
 }
 
 /// Begins to keep what is seen of these hosts.
-pub(crate) fn begin(system: &dyn System, hosts: &[HostName]) {
+pub(crate) fn begin(system: &dyn System, hosts: &[HostName], own_resources: &[ResourceName]) {
     update(system, |all| {
         all.retain(|probe| !has_host(hosts, &probe.host));
         for host in hosts {
@@ -26,6 +26,7 @@ pub(crate) fn begin(system: &dyn System, hosts: &[HostName]) {
                 host: host.clone(),
                 ended: None,
                 has_responded: false,
+                own_resources: own_resources.to_vec(),
             });
         }
     });
