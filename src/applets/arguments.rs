@@ -28,7 +28,8 @@ pub(super) enum Applet {
     SendStream(SendStreamCli),
 }
 
-/// The text of `--help` or `--version`, or an error in the command line, and the exit code.
+/// The text of `--help` or `--version`, or an error in the command line: where to print it, the
+/// text, and the exit code.
 pub(super) type HelpOrError = (To, String, i32);
 
 /// A name under which the executable can be called.
@@ -53,7 +54,7 @@ pub(super) const APPLETS: [Entry; 5] = [
     Entry {
         name: "migrate2",
         about: "answer another host (what the migration key may run)",
-        // This is the verb of xen-migrate, whose options may follow.
+        // `migrate2 ARGS` is read as `xen-migrate migrate2 ARGS`.
         read: |verb, args, language| {
             let args = [&[verb.to_string()], args].concat();
             parse("xen-migrate", &args, language).map(Applet::XenMigrate)
@@ -88,6 +89,8 @@ impl Applet {
         if let Some(entry) = entry(&name) {
             return (entry.read)(&name, args, language);
         }
+        // The executable was called by a name that is no applet, such as `xen-drbd`. The first
+        // argument then says what to do.
         match args.first().map(String::as_str) {
             Some(word) if entry(word).is_some() => Applet::read(args, language),
             Some("fence-peer" | "after-resync-target") => {
@@ -194,7 +197,7 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
     }
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());
     let verbs: Vec<String> = verbs.map(|verb| verb.get_name().to_string()).collect();
-    // A peer or a log reads the errors of the internal verbs.
+    // The errors of the internal verbs stay in English, because they go to a peer or a log.
     let verb = args.first().and_then(|word| command.find_subcommand(word));
     let is_internal = verb.is_some_and(|verb| verb.is_hide_set() || verb.get_name() == "migrate2");
     let is_translated = !language.is_english() && !is_internal;
@@ -233,8 +236,9 @@ fn with_printable_input(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// Adds a tip for options of similar tools, and replaces clap's tip to pass an unknown option as a
-/// name with `--`.
+/// Improves clap's tips. An option of a similar tool gets a tip about ours, and an unknown verb
+/// that resembles none gets the list of verbs. For any other unknown option, clap's tip to pass it
+/// as a name after `--` is removed.
 fn with_tips(mut error: clap::Error, verbs: &[String], language: &Language) -> clap::Error {
     let tip = match (error.kind(), error.get(ContextKind::InvalidArg)) {
         (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) => match option.as_str() {
@@ -284,6 +288,7 @@ pub(super) fn applet_name(argv0: &str) -> String {
     linked.unwrap_or(&name).to_string()
 }
 
+/// The help of the executable itself, which lists the applets.
 fn listing(name: &str) -> String {
     let applets = APPLETS.map(|entry| format!("  {:<16}{}", entry.name, entry.about));
     let applets = applets.join("\n");

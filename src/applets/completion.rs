@@ -13,7 +13,8 @@ use clap::{Arg, Command, CommandFactory, ValueHint};
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate};
 use std::path::Path;
 
-/// The shell sets this to its name (docs/man/completion).
+/// When the shell asks for completions, it sets this variable to its own name
+/// (docs/man/completion).
 pub(crate) const VARIABLE: &str = "XEN_DRBD_COMPLETE";
 
 /// The names that can be completed.
@@ -27,12 +28,12 @@ struct Names {
 /// typed.
 pub(crate) fn complete(system: &dyn System, applet: &str, argv: &[String]) {
     let (command, names) = match applet {
-        "xen-migrate" => (XenMigrateCli::command(), migrated_names(system)),
-        "xen-drbd-auto" => (XenDrbdAutoCli::command(), autostart_names(system)),
+        "xen-migrate" => (XenMigrateCli::command(), names_for_migrate(system)),
+        "xen-drbd-auto" => (XenDrbdAutoCli::command(), names_for_autostart(system)),
         _ => return,
     };
-    let option = argv.last().is_some_and(|word| word.starts_with('-'));
-    let command = with_names(command, &names, option);
+    let wants_options = argv.last().is_some_and(|word| word.starts_with('-'));
+    let command = with_names(command, &names, wants_options);
     let _ = CompleteEnv::with_factory(|| command.clone())
         .var(VARIABLE)
         .try_complete(argv, std::env::current_dir().ok().as_deref());
@@ -53,7 +54,7 @@ pub(crate) fn typed_root(argv: &[String]) -> Option<String> {
 
 /// The domUs in migrate-tab.txt and in the state file, and the peers' domUs whose configs were
 /// copied here.
-fn migrated_names(system: &dyn System) -> Names {
+fn names_for_migrate(system: &dyn System) -> Names {
     let read = |path: &str| system.read(Path::new(path)).unwrap_or_default();
     let table = migrate_tab::parse(&plain_text::read(&read(migrate_tab::PATH)));
     let status = status_file::parse(&plain_text::read(&read(status_file::PATH)));
@@ -79,29 +80,29 @@ fn migrated_names(system: &dyn System) -> Names {
 }
 
 /// The domUs by the names of the config files in /etc/xen/drbd-auto.
-fn autostart_names(system: &dyn System) -> Names {
+fn names_for_autostart(system: &dyn System) -> Names {
     let files = autostart_files::names(system).unwrap_or_default();
     let stem = |file: &String| Some(Path::new(file).file_stem()?.to_string_lossy().into_owned());
     Names {
         domus: files.iter().filter_map(stem).collect(),
-        ..migrated_names(system)
+        ..names_for_migrate(system)
     }
 }
 
 /// Adds the names as candidates to a command and its verbs. Options are hidden unless one is being
-/// typed (`option`), so that only names and verbs are offered.
-fn with_names(command: Command, names: &Names, option: bool) -> Command {
+/// typed (`wants_options`), so that only names and verbs are offered.
+fn with_names(command: Command, names: &Names, wants_options: bool) -> Command {
     let hidden = command.get_name() == "migrate2" || command.is_hide_set();
     command
         .hide(hidden)
         .disable_help_subcommand(true)
-        .disable_help_flag(!option)
-        .disable_version_flag(!option)
+        .disable_help_flag(!wants_options)
+        .disable_version_flag(!wants_options)
         .mut_args(|arg| {
-            let hidden = arg.is_hide_set() || !(arg.is_positional() || option);
+            let hidden = arg.is_hide_set() || !(arg.is_positional() || wants_options);
             with_values(arg, names).hide(hidden)
         })
-        .mut_subcommands(|verb| with_names(verb, names, option))
+        .mut_subcommands(|verb| with_names(verb, names, wants_options))
 }
 
 /// Adds the candidates for an argument, which depend on the name of its value in `--help`.

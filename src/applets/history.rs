@@ -30,7 +30,8 @@ pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     let (all, damaged) = history::parse(&text);
     let is_wanted = |record: &HistoryRecord| args.domu.as_ref().is_none_or(|it| record.domu == *it);
     let (mut records, others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
-    // An entry is written when its operation ends, and those of `migrate ALL` overlap.
+    // The file is not in the order of time: an entry is written when its operation ends, and the
+    // migrations of `migrate ALL` overlap.
     records.sort_by_key(|record| record.time);
     if damaged > 0 {
         context.warn(msg!("Warning: damaged lines in {}: {}", PATH, damaged));

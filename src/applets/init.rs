@@ -33,6 +33,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         let text = msg!("{} is left out: {}", left_out.name, left_out.why);
         console.print_message(To::Err, &text);
     }
+    // Add every domU whose config has a disk on DRBD, on its own resource or on a shared one.
     let owners = host_state.owners(system).into_iter().map(|(_, domu)| domu);
     for domu in owners.chain(host_state.sharers(system).cloned()) {
         if !domus.contains(&domu) {
@@ -47,6 +48,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let host_state = host_state.for_many(system);
     let mut lines: Vec<String> = Vec::new();
     let mut peers: Vec<HostName> = Vec::new();
+    // Entries that this host has lost, and that its standbys still know, come first.
     let restoration = restore::find(system, &host_state, &fleet);
     for (domu, home) in &restoration.given_up {
         context.err(msg!(
@@ -56,9 +58,10 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         ));
     }
     for (domu, lost) in &restoration.entries {
-        lines.push(entry(domu, &lost.hosts, &lost.options.join(" ")));
+        lines.push(table_line(domu, &lost.hosts, &lost.options.join(" ")));
     }
     domus.retain(|domu| !restoration.entries.contains_key(domu));
+    // The other domUs get an entry only if they run here, and nothing points to another home.
     for domu in &domus {
         let snapshot = host_state.snapshot(system, domu, &[], Purpose::General)?;
         let hosts = snapshot.hosts_with_all_disks();
@@ -88,8 +91,9 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             console.advise(To::Err, &text, &[bring], 2);
             continue;
         }
-        let line = entry(domu, &hosts, "--live");
-        // After a failover, a second home here would keep the domU from going back.
+        let line = table_line(domu, &hosts, "--live");
+        // Propose no entry while one of its hosts is silent. The domU may be here after a failover,
+        // and a second home would keep it from going back.
         let is_silent = |host: &&HostName| fleet.no_answer(host).is_some_and(NoAnswer::is_silence);
         if let Some(host) = hosts.iter().find(is_silent) {
             let text = msg!(
@@ -101,9 +105,9 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             console.print_message(To::Err, &text);
         } else if snapshot.running().is_some() {
             lines.push(line);
-            let new = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
-            let new: Vec<HostName> = hosts.into_iter().filter(new).collect();
-            peers.extend(new);
+            let is_new_peer = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
+            let new_peers: Vec<HostName> = hosts.into_iter().filter(is_new_peer).collect();
+            peers.extend(new_peers);
         } else if snapshot.is_shared_only() && !hosts.iter().all(|host| fleet.has_answered(host)) {
             let text = msg!(
                 "{} does not run here. If its home is here, add: {}",
@@ -133,14 +137,15 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
     console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
     let next = |command: String| Advice::Do(Message::plain(command));
-    let is_new = !ssh::has_key(system, &us);
+    let lacks_key = !ssh::has_key(system, &us);
     let setup = peers
         .iter()
-        .filter(|_| is_new)
+        .filter(|_| lacks_key)
         .map(|peer| next(format!("{} --install", OwnCommand::Setup(peer.as_str()))));
-    // The list of domUs is sent now, if there is a key.
+    // With a key, this command sends the list of domUs to the standbys when it ends. Without one,
+    // the operator has to send it with `check --sync` after `setup`.
     let check = next(
-        if is_new {
+        if lacks_key {
             OwnCommand::Sync
         } else {
             OwnCommand::Check
@@ -196,7 +201,7 @@ fn warn_of_starts_at_boot(context: Context<'_>, restoration: &Restoration) {
     }
 }
 
-fn entry(domu: &DomuName, hosts: &[HostName], options: &str) -> String {
+fn table_line(domu: &DomuName, hosts: &[HostName], options: &str) -> String {
     let line = format!("{domu:<12} {}  {options}", join(hosts, ","));
     line.trim_end().to_string()
 }

@@ -17,9 +17,10 @@ use std::time::Duration;
 /// same.
 const NOT_RUN: i32 = 126;
 
-/// Runs the program, and prints its output when it has ended. If the program wrote to our own
-/// streams, it would be killed by SIGPIPE when the process that reads them is gone. Returns its
-/// exit code, or 128 and its signal.
+/// Runs the program, and prints its output when it has ended. The output is collected first: if the
+/// program wrote to our own streams, SIGPIPE would kill it once the process that reads them is
+/// gone. `limit` is in milliseconds, and 0 is no limit. Returns the program's exit code, or 128
+/// plus the number of its signal.
 pub(crate) fn keep(
     system: &dyn System,
     console: &dyn Console,

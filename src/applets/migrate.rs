@@ -21,6 +21,8 @@ const AFTER_THE_DEADLINE: Duration = Duration::from_secs(6 * 60);
 
 /// Runs `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
+    // As the evacuation service, take the deadline from its settings, and ask systemd to wait that
+    // long.
     let mut args = with_target(context, args);
     if args.which.as_service {
         let settings = settings::read(context, SettingsFile::Evacuation);
@@ -33,7 +35,7 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
         }
     }
     let args = &args;
-    args.which.makes_sense()?;
+    args.which.check_usage()?;
     let at_shutdown = args.shutdown.then_some("the host shuts down");
     let context = Context {
         reason: args.how.reason.as_deref().or(at_shutdown),
@@ -111,12 +113,13 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
     }
     let args = &args;
     let was_going_down = shutdown_mark::may_go_down(context.system);
-    // For a single domU, only its arrival shows that this host stays up.
+    // Bringing all domUs back shows that this host stays up, so the mark "emptied" is removed at
+    // once. For a single domU it is removed only when the domU arrives.
     if (args.which.all() || args.evacuated) && !args.how.dry_run {
         shutdown_mark::clear_emptied(context.system);
     }
     if args.evacuated && !args.how.dry_run {
-        shutdown_mark::stays_up(context.system, context.console);
+        shutdown_mark::clear_shutdown_mark(context.system, context.console);
     }
     let after_boot = args.evacuated.then_some("the host has booted");
     let context = Context {

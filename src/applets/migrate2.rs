@@ -68,7 +68,8 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
         console: &Redirected::new(answer_to, &say),
         ..context
     };
-    // The standard error of a stream goes into the log of `xl migrate`.
+    // The standard error of a stream ends up in the log of `xl migrate`, so a refusal there has no
+    // extra line with the parts of its reason.
     let is_stream = matches!(request.kind, RequestKind::Receive { .. });
     let refuse_because = |why: &Message| {
         if !is_stream {
@@ -89,7 +90,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
     let who = peer.as_ref().map_or("?", HostName::as_str);
     let shown = protocol::without_config(&request.to_string());
     let shown: String = shown.chars().take(protocol::LONGEST).collect();
-    // A list is logged if it has changed.
+    // A request that brings a list is not logged here, but later, and only if the list has changed.
     if request.kind != RequestKind::TakeList {
         system.log(&format!("migrate2: {who} asks: {shown}"));
     }
@@ -98,7 +99,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2) -> i32 {
         ..context
     };
     match answer(context, request.kind) {
-        // Standard output has the answers of xl.
+        // Print no answer after a stream: its standard output belongs to xl.
         Ok(Answer::Ended(code)) if is_stream => code,
         Ok(answer) => {
             answer_to.say(To::Machine, &answer.line());
@@ -186,9 +187,11 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
     })
 }
 
-fn refuse(console: &dyn Console, why: &str, answer: bool) -> i32 {
+/// Prints a refusal, and returns its exit code. With `as_json_too` it is also sent as the answer,
+/// for a peer to read.
+fn refuse(console: &dyn Console, why: &str, as_json_too: bool) -> i32 {
     console.say(To::Err, &format!("{REFUSAL}{why}"));
-    if answer {
+    if as_json_too {
         console.say(To::Machine, &Answer::Refused(why.to_string()).line());
     }
     3
@@ -213,17 +216,18 @@ fn identify(
     from: Option<&HostName>,
 ) -> Result<Option<HostName>, Message> {
     let from = match (&args.peer, from) {
-        (Some(bound), Some(from)) if !bound.same_host(from) => {
+        (Some(key_owner), Some(from)) if !key_owner.same_host(from) => {
             return Err(msg!(
                 "this key belongs to {} (--peer in authorized_keys), not to {}",
-                bound,
+                key_owner,
                 from
             ));
         }
-        (Some(bound), _) => return Ok(Some(bound.clone())),
+        (Some(key_owner), _) => return Ok(Some(key_owner.clone())),
         (None, None) => return Ok(None),
         (None, Some(from)) => from,
     };
+    // The key names no peer, so believe the name in the request only if it has this address.
     let address = address(context)
         .ok_or_else(|| msg!("sshd does not say where the request comes from (SSH_CONNECTION)"))?;
     let known = Call::new("getent", ["ahosts", from.as_str()]).within(Duration::from_secs(10));
@@ -259,16 +263,20 @@ fn pong(context: Context<'_>, peer: HostName) -> Result<Answer, Message> {
     }))
 }
 
+/// The full snapshot of a domU on this host. It also notes the signs of life that DRBD shows, which
+/// end the declaration that a peer is dead.
 fn inspect_at(
     context: Context<'_>,
     domu: &DomuName,
     resources: &[ResourceName],
 ) -> Result<DomuSnapshot, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    signs_of_life::note_from_drbd(context.system, &host_state.drbd);
+    signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
     Ok(host_state.snapshot(context.system, domu, resources, Purpose::General)?)
 }
 
+/// The snapshot for a peer that is about to ask for its domU back. If the domU is visiting from
+/// that peer and runs here, its domains are enough: the request `Send` inspects everything.
 fn glance_at(
     context: Context<'_>,
     peer: &HostName,
@@ -281,7 +289,7 @@ fn glance_at(
         .state_entry
         .as_ref()
         .is_some_and(|entry| entry.visits_from(peer));
-    // For a host without a key, the peer makes the checks, and needs everything for them.
+    // If this host has no key, the peer has to make the checks, and needs the full snapshot.
     if is_visitor && here.running().is_some() && !here.contact().is_keyless() {
         return Ok(here);
     }
@@ -325,7 +333,8 @@ fn finish(
         if action == Action::Arrived {
             record_arrival(context, &snapshot.host, snapshot.state_entry.as_ref());
         }
-        // The action has checked its result, so the options need not be read again.
+        // Update the snapshot by hand. The action has checked that the options of drbd.conf are in
+        // force, so they need not be read again.
         if let Action::RestoreOptions(name) = &action {
             let mut replicas = snapshot.replicas.iter_mut();
             if let Some(resource) = replicas.find(|r| r.replica.resource == *name) {
@@ -346,9 +355,9 @@ fn with_cached_configs(context: Context<'_>, host_state: HostState) -> HostState
     let system = context.system;
     let cached = parsed_configs::read(system, ConfigCache::Peers);
     host_state.configs.adopt(cached);
-    let all = host_state.for_many(system);
-    parsed_configs::save(system, ConfigCache::Peers, &all.configs.parsed());
-    all
+    let host_state = host_state.for_many(system);
+    parsed_configs::save(system, ConfigCache::Peers, &host_state.configs.parsed());
+    host_state
 }
 
 /// The snapshots of several domUs. The state of this host is read only once for all of them.
@@ -357,20 +366,20 @@ fn inspect_several(
     domus: &[(DomuName, Vec<ResourceName>)],
 ) -> Result<Vec<DomuSnapshot>, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    signs_of_life::note_from_drbd(context.system, &host_state.drbd);
-    let all = match domus {
+    signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
+    let host_state = match domus {
         [_] => with_cached_configs(context, host_state),
         _ => host_state.for_many(context.system),
     };
     let mut snapshots = Vec::new();
     for (domu, known) in domus {
-        snapshots.push(all.snapshot(context.system, domu, known, Purpose::General)?);
+        snapshots.push(host_state.snapshot(context.system, domu, known, Purpose::General)?);
     }
     let replicas = snapshots.iter_mut().flat_map(generations::replicas_of);
-    all.drbd.add_generations(context.system, replicas);
-    // A start asks about one domU.
+    host_state.drbd.add_generations(context.system, replicas);
+    // A request about a single domU may come from a start, which needs some more facts.
     if let [only] = &mut snapshots[..] {
-        all.add_facts_for_start(context.system, only);
+        host_state.add_facts_for_start(context.system, only);
     }
     Ok(snapshots)
 }
@@ -391,29 +400,35 @@ fn act(
         return Err(why);
     }
     let mut done = Vec::new();
-    let mut before: Option<HostState> = None;
+    // The state of this host that the next action may reuse, if that is a light one.
+    let mut reusable_state: Option<HostState> = None;
     if actions == [Action::Arrived] && has_nothing_open(context, domu)? {
-        before = Some(inspect::host_state_without_drbd(system, context.toolstack)?);
+        reusable_state = Some(inspect::host_state_without_drbd(system, context.toolstack)?);
     }
     for action in actions {
-        let now = match permitted(context, peer, domu, action, before.take()) {
-            // Later, a refusal would still mean that no changes were made.
+        let host_state = match permitted(context, peer, domu, action, reusable_state.take()) {
+            // A refusal tells the peer that nothing has changed, so only the first action can be
+            // refused. For a later one the same error is reported as a failure.
             Err(why) if done.is_empty() => return Err(why),
-            now => now,
+            host_state => host_state,
         };
-        let ended = now.and_then(|now| {
+        let ended = host_state.and_then(|host_state| {
             let cause = Cause {
                 domu: domu.clone(),
                 peer: peer.clone(),
                 toolstack: context.toolstack,
-                drbd: is_light(action).then(|| now.drbd.clone()),
+                drbd: is_light(action).then(|| host_state.drbd.clone()),
                 replicas: vec![],
             };
             actions::act(system, &cause, action)?;
             if *action == Action::Arrived {
-                record_arrival(context, &now.host, now.status_file.state_entry(domu));
+                record_arrival(
+                    context,
+                    &host_state.host,
+                    host_state.status_file.state_entry(domu),
+                );
             }
-            before = is_light(action).then_some(now);
+            reusable_state = is_light(action).then_some(host_state);
             Ok(())
         });
         if let Err(why) = logged(context, domu, peer, action, ended) {
@@ -481,33 +496,34 @@ fn is_light(action: &Action) -> bool {
     )
 }
 
-/// The state of this host, if it permits the action. `before`: the state that a light action has
-/// just used.
+/// Returns the state of this host, or why that state does not permit the action. `reusable_state`
+/// is the state that a light action has just used.
 fn permitted(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
     action: &Action,
-    before: Option<HostState>,
+    reusable_state: Option<HostState>,
 ) -> Result<HostState, Message> {
     let system = context.system;
-    let now = match before.filter(|_| is_light(action)) {
-        Some(before) => before.after_light_action(system)?,
+    let host_state = match reusable_state.filter(|_| is_light(action)) {
+        Some(reusable_state) => reusable_state.after_light_action(system)?,
         None => inspect::host_state(system, context.toolstack)?,
     };
-    // The short check is enough if the action or the state file has all resources, and no options
-    // in force are needed, as for a promotion.
+    // The short snapshot has no disks and no DRBD options. It is enough if the action is
+    // `ExpectIncoming`, if the domU has no state entry, or if that entry lists the action's
+    // resources as open. A promotion always needs the options in force.
     let known = resources(action);
-    let entry = now.status_file.state_entry(domu);
+    let entry = host_state.status_file.state_entry(domu);
     let has_all = matches!(action, Action::ExpectIncoming { .. })
         || entry.is_none_or(|entry| known.iter().all(|name| entry.open.contains(name)));
     let snapshot = if has_all && !matches!(action, Action::Promote(_)) {
-        now.snapshot_to_permit(system, domu, &known)
+        host_state.snapshot_to_permit(system, domu, &known)
     } else {
-        now.snapshot(system, domu, &known, Purpose::General)?
+        host_state.snapshot(system, domu, &known, Purpose::General)?
     };
     permit(action, &snapshot, peer)?;
-    Ok(now)
+    Ok(host_state)
 }
 
 fn resources(action: &Action) -> Vec<ResourceName> {
@@ -583,6 +599,7 @@ fn settle(context: Context<'_>, peer: &HostName, domu: &DomuName) -> Result<Answ
     }
 }
 
+/// Turns the result of a command into the answer with its exit code, and prints a failure.
 fn ended_as(context: Context<'_>, ended: CommandResult) -> Answer {
     Answer::Ended(match ended {
         Ok(exit) => exit.code(),

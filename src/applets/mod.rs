@@ -94,7 +94,7 @@ fn real_system(applet: &Applet, language: Language) -> RealSystem {
         real.path = OsString::from("/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
     }
     if let Some(folders) = &applet.everywhere().path {
-        // In front of the others. An empty entry is skipped.
+        // The folders of `--path` are searched first. The search skips an empty entry.
         real.path = [OsStr::new(folders), &real.path].join(OsStr::new(":"));
     }
     if applet.speaks_to_a_person() {
@@ -105,7 +105,8 @@ fn real_system(applet: &Applet, language: Language) -> RealSystem {
     }
     if matches!(applet, Applet::BlockDrbd(_)) {
         real.tag = "block-drbd".to_string();
-        // It has the PATH of whoever once started xl, and Xen's tools are also in bin.
+        // The script inherits the PATH of whoever started xl. That may lack the `bin` folders,
+        // where some of Xen's tools are.
         real.path.push(":/usr/local/bin:/usr/bin:/bin");
     }
     real

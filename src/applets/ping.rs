@@ -73,7 +73,8 @@ fn explained(system: &dyn System, us: &HostName, host: &HostName, error: PeerErr
     }
 }
 
-/// Prints the answer to a ping, unless it is missing or comes from the wrong host.
+/// Prints the answer to a ping, and notes it as a sign of life of that host. Fails if there is no
+/// answer, or if it comes from the wrong host.
 pub(super) fn report(
     context: Context<'_>,
     us: &HostName,
@@ -99,9 +100,13 @@ pub(super) fn report(
     }
     signs_of_life::note(system, host, "it answers");
     console.print_message(To::Out, &msg!("PONG from {} ...", there.fqdn));
-    let ours = env!("CARGO_PKG_VERSION");
-    if there.version != ours {
-        let text = msg!("note: xen-migrate {} there, {} here", there.version, ours);
+    let our_version = env!("CARGO_PKG_VERSION");
+    if there.version != our_version {
+        let text = msg!(
+            "note: xen-migrate {} there, {} here",
+            there.version,
+            our_version
+        );
         console.print_message(To::Err, &text);
     }
     console.print_message(To::Out, &msg!("Success."));

@@ -33,7 +33,9 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     }
     if is_renamed_here {
         is_changed |= move_key(context, rename.old, &us)?;
-    } else if bind_key(system, rename).map_err(|why| file_failure(AUTHORIZED_KEYS, &why))? {
+    } else if rename_in_authorized_keys(system, rename)
+        .map_err(|why| file_failure(AUTHORIZED_KEYS, &why))?
+    {
         print_changed(context, AUTHORIZED_KEYS, rename);
         is_changed = true;
     }
@@ -170,7 +172,7 @@ fn move_file(system: &dyn System, from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Changes the peer's name in its line of authorized_keys. Returns whether a line has changed.
-fn bind_key(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
+fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> io::Result<bool> {
     let path = Path::new(AUTHORIZED_KEYS);
     let bytes = match system.read(path) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -192,9 +194,9 @@ fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
     let Ok(table) = store::migrate_tab::read(context.system) else {
         return;
     };
-    let is_outdated = |host: &HostName| host.same_host(rename.old) && !host.same_host(rename.new);
+    let has_old_name = |host: &HostName| host.same_host(rename.old) && !host.same_host(rename.new);
     for entry in &table.entries {
-        if entry.hosts.iter().any(is_outdated) {
+        if entry.hosts.iter().any(has_old_name) {
             let (path, line) = (migrate_tab::PATH, entry.line);
             let what = msg!("{}:{} still names {}.", path, line, rename.old);
             let advice = Advice::Do(msg!("Write {} there.", rename.new));

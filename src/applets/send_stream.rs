@@ -9,7 +9,7 @@ use crate::system::{Call, ExitStatus, Input, StreamFollower, To};
 /// The exit code of ssh for its own errors.
 const NOT_RUN: i32 = 255;
 
-/// Runs the transport. Returns the exit code of ssh, or 128 and its signal.
+/// Runs the transport. Returns the exit code of ssh, or 128 plus the number of its signal.
 pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     let Some((program, args)) = cli.command.split_first() else {
         return NOT_RUN;

@@ -1,4 +1,5 @@
-//! Recognises the commands that name domUs, so that they can be advised for another host.
+//! Recognises the commands that name domUs, so that advice can repeat one that has to be typed on
+//! another host.
 
 use crate::applets::arguments::{Applet, applet_name};
 use crate::cli::migrate::{DomuArgument, Migrate};

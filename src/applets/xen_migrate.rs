@@ -20,7 +20,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
     if let Some(output) = as_plugin(context, verb) {
         return Ok(output.print(context));
     }
-    verb.makes_sense()?;
+    verb.check_usage()?;
     let exit = match verb {
         XenMigrateVerb::Status(args) => status::run(context, args),
         XenMigrateVerb::Check(args) if args.replace_config => {
@@ -48,6 +48,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
                 Some(DomuArgument::All) | None => None,
             };
             let recovered = recover::run(context, domu, *verbosity);
+            // Also tell the hosts that have missed a `stop` or `start`.
             lifecycle::marks::repeat(context, domu, *verbosity);
             recovered
         }
@@ -68,7 +69,8 @@ fn changes_the_list(verb: &XenMigrateVerb) -> bool {
         XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
         XenMigrateVerb::Init(args) => args.write,
         XenMigrateVerb::Rebalance(args) => !args.dry_run,
-        // `failover ALL` sends the list when all its domUs run.
+        // `only_up_to_date` marks a process that `failover ALL` has started for one domU. It sends
+        // no list: `failover ALL` does that once, at its end.
         XenMigrateVerb::Failover(args) => !args.dry_run && !args.only_up_to_date,
         _ => false,
     }
@@ -78,10 +80,10 @@ fn changes_the_list(verb: &XenMigrateVerb) -> bool {
 fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput> {
     let output = match verb {
         XenMigrateVerb::Status(args) if args.output == Some(StatusColumns::Nagios) => {
-            verb.makes_sense().map(|()| nagios::status(context, args))
+            verb.check_usage().map(|()| nagios::status(context, args))
         }
         XenMigrateVerb::Check(args) if args.output == Some(CheckFormat::Nagios) => {
-            verb.makes_sense().map(|()| nagios::check(context, args))
+            verb.check_usage().map(|()| nagios::check(context, args))
         }
         _ => return None,
     };
@@ -92,6 +94,7 @@ fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput
 /// sends memory, which a dry run never does.
 fn warn_before_dry_run(context: Context<'_>, args: &Migrate) {
     if args.how.dry_run && !args.how.cold && !args.which.verbosity.quiet {
+        // Reading the settings prints the warnings.
         settings::read(context, SettingsFile::Migrate);
     }
 }

@@ -27,7 +27,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
         status_file: hostname::host(system)
             .ok()
             .and_then(|us| status_file::read(system, &us).ok()),
-        took: last_migration::last(system),
+        latest_migration: last_migration::last(system),
         domus: status.as_ref().map(domus),
         rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),
         now: Moment::from(system.now()),
@@ -90,7 +90,7 @@ struct MetricsInput {
     daemon: Option<Holder>,
     /// `None` if the file is damaged.
     status_file: Option<StatusFile>,
-    took: Option<LastMigration>,
+    latest_migration: Option<LastMigration>,
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
     rehearsal: Rehearsal,
@@ -124,14 +124,19 @@ impl MetricsInput {
         if let Some(status_file) = &self.status_file {
             write_status_file(&mut output, status_file);
         }
-        if let Some(took) = &self.took {
-            let of = labels(&[("domu", took.domu.as_str()), ("host", took.host.as_str())]);
+        if let Some(latest_migration) = &self.latest_migration {
+            let of = labels(&[
+                ("domu", latest_migration.domu.as_str()),
+                ("host", latest_migration.host.as_str()),
+            ]);
             output.metric(
                 "xen_drbd_last_migration_duration_seconds",
                 "How long the last migration from this host took.",
-                [(of.clone(), took.seconds)],
+                [(of.clone(), latest_migration.seconds)],
             );
-            let pause = took.pause_ms.map(|time| f64::from(time) / 1000.0);
+            let pause = latest_migration
+                .pause_ms
+                .map(|time| f64::from(time) / 1000.0);
             output.metric(
                 "xen_drbd_last_migration_pause_seconds",
                 "How long the guest stood still in the last migration from this host.",
@@ -140,7 +145,7 @@ impl MetricsInput {
             output.metric(
                 "xen_drbd_last_migration_timestamp_seconds",
                 "When the last migration from this host ended.",
-                [(of, took.ended.0)],
+                [(of, latest_migration.ended.0)],
             );
         }
         output.one(
@@ -331,7 +336,7 @@ mod tests {
             state_entry("ftp", MigrationState::Away, &["r0", "r1"]),
             state_entry("x", MigrationState::Visiting, &[]),
         ];
-        let took = LastMigration {
+        let latest_migration = LastMigration {
             domu: "db".parse().unwrap(),
             host: "dom0-beta".parse().unwrap(),
             seconds: 42,
@@ -345,7 +350,7 @@ mod tests {
                 state_entries,
                 ..StatusFile::default()
             }),
-            took: Some(took),
+            latest_migration: Some(latest_migration),
             domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
             rehearsal: Rehearsal {
                 guests: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
@@ -393,7 +398,7 @@ mod tests {
     fn unknown_values_are_left_out() {
         let text = MetricsInput {
             status_file: None,
-            took: None,
+            latest_migration: None,
             ..input()
         }
         .text();
@@ -442,7 +447,7 @@ mod tests {
                 boot_state: Some(BootState::default()),
                 daemon: None,
                 status_file: None,
-                took: None,
+                latest_migration: None,
                 domus: None,
                 rehearsal: Rehearsal::default(),
                 now: Moment(0),

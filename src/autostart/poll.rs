@@ -31,8 +31,8 @@ const SHOW_STATUS: OwnCommand<'_> = OwnCommand::Autostart("status");
 /// The pause after a turn that found another round running.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// The first pause after DRBD has changed, for a domU that waits for something without an event.
-/// Each further one is twice as long.
+/// Some domUs wait for something for which DRBD sends no event. Then the daemon checks again after
+/// this pause, and doubles it each time. A change in DRBD resets it.
 const EARLY_PAUSE: Duration = Duration::from_secs(5);
 
 /// What the daemon does after a turn.
@@ -52,7 +52,7 @@ pub enum Turn {
 /// The state of the daemon between two turns.
 pub struct Daemon {
     /// The next turn checks all domUs, not only the waiting ones.
-    all: bool,
+    checks_all: bool,
     /// The trigger of the next round. It stays until a round succeeds, so that the options of
     /// `daemon --start` are not lost.
     trigger: Trigger,
@@ -64,8 +64,8 @@ pub struct Daemon {
     lock: Option<Box<dyn LockGuard>>,
     /// The next turn first recovers the migrations of these domUs. `None` before the first turn.
     interrupted: Option<Vec<DomuName>>,
-    /// The next pause by [`EARLY_PAUSE`], and the state of the watched resources for which it
-    /// counts.
+    /// The next early pause (see [`EARLY_PAUSE`]), and the state of the watched resources when it
+    /// was chosen. If that state changes, the pauses begin anew.
     early: Option<(Duration, Option<Vec<Replica>>)>,
 }
 
@@ -74,7 +74,7 @@ impl Daemon {
     pub fn new(system: &dyn System) -> Result<Daemon, Failure> {
         let lock = lock(system, autostart_files::DAEMON, "xen-drbd-auto waiting")?;
         Ok(Daemon {
-            all: false,
+            checks_all: false,
             trigger: Trigger::Recheck,
             last_replicas: None,
             known: None,
@@ -93,9 +93,10 @@ impl Daemon {
         }
         self.last_replicas = None;
         recover_interrupted(context, self.interrupted.as_deref().unwrap_or_default());
-        let all = std::mem::take(&mut self.all) | system.reloading();
-        // Held until the end of the turn, so that a `start` finds this daemon either waiting or
-        // gone.
+        // `|` and not `||`: `reloading` must always be called, because that clears the signal.
+        let checks_all = std::mem::take(&mut self.checks_all) | system.reloading();
+        // The lock of the round is held until the end of the turn, so that a `start` finds this
+        // daemon either waiting or gone.
         let lock = lock(
             system,
             autostart_files::ROUND,
@@ -107,12 +108,12 @@ impl Daemon {
         };
         let (known, detected) = self.known.take().filter(is_fresh).unzip();
         let round = match &lock {
-            Ok(_) => round::run(context, self.trigger, all, known),
+            Ok(_) => round::run(context, self.trigger, checks_all, known),
             Err(failure) => Err(failure.clone()),
         };
         let mut round = match round {
             Ok(round) => round,
-            Err(failure) => return self.postpone(system, all, &failure),
+            Err(failure) => return self.postpone(system, checks_all, &failure),
         };
         self.trigger = Trigger::Recheck;
         let host_state = round.host_state.take();
@@ -130,9 +131,10 @@ impl Daemon {
         round.watched.sort_unstable();
         round.watched.dedup();
         self.last_replicas = observed.map(|observed| select(observed, &round.watched));
+        // Shorten the pause if something is due that no event of DRBD will announce.
         let mut pause = random_pause(system);
         if round.waits_without_event {
-            pause = pause.min(self.early_pause(all));
+            pause = pause.min(self.early_pause(checks_all));
         }
         if round.boot_state.awaits_a_reboot() {
             pause = pause.min(Duration::from_secs(REBOOTS_WITHIN));
@@ -153,6 +155,7 @@ impl Daemon {
         }
     }
 
+    /// Returns the next early pause, and doubles it for the next call. See [`EARLY_PAUSE`].
     fn early_pause(&mut self, begins_anew: bool) -> Duration {
         let pause = match self.early.take() {
             Some((pause, observed)) if observed == self.last_replicas && !begins_anew => pause,
@@ -163,8 +166,8 @@ impl Daemon {
     }
 
     /// The end of a turn whose round failed, or could not begin because another one is running.
-    fn postpone(&mut self, system: &dyn System, all: bool, failure: &Failure) -> Turn {
-        self.all |= all;
+    fn postpone(&mut self, system: &dyn System, checks_all: bool, failure: &Failure) -> Turn {
+        self.checks_all |= checks_all;
         system.log(&format!(
             "next check postponed: {}",
             failure.text().english().replace('\n', ";")
@@ -217,7 +220,7 @@ impl Daemon {
             && let Ok(daemon) = Daemon::new(system)
         {
             *self = Daemon {
-                all: true,
+                checks_all: true,
                 ..daemon
             };
             return Turn::Wait {
@@ -279,7 +282,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     let before = autostart_files::boot_state(system, context.console);
     let resumes = start.is_some() && !replaced && before.wants_a_daemon() && !before.unfinished;
     let mut daemon = Daemon::new(system)?;
-    daemon.all = start.is_some() && !resumes;
+    daemon.checks_all = start.is_some() && !resumes;
     daemon.trigger = match start {
         Some(options) if resumes => Trigger::Resume(options),
         Some(options) => Trigger::Start(options),
@@ -291,7 +294,8 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
         let began = system.clock();
         let turn = daemon.turn(context);
         if std::mem::take(&mut is_first) {
-            // `start` prints these warnings, and a service has them in its journal.
+            // Print the same warnings as `start`, once, so that the service has them in its
+            // journal.
             service::remark(
                 context,
                 &autostart_files::boot_state(system, context.console),
@@ -320,7 +324,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
                     daemon.last_replicas.take(),
                     &mut last_start,
                 );
-                rest(system, began);
+                limit_turn_rate(system, began);
             }
         }
     }
@@ -352,7 +356,8 @@ fn wait(
     let start = system.clock();
     let waited = system.wait(call.as_ref(), until, &mut on_line);
     // If `drbdsetup events2` has ended, the next turn starts it again, and sees the missed changes.
-    // If it ended at once, for example because this DRBD 8.4 has none, that would be a busy loop.
+    // But if it ended at once, for example because this DRBD 8.4 has none, that would be a busy
+    // loop. So wait out the pause without events.
     if waited.is_err() && system.clock().saturating_sub(start) <= Duration::from_secs(10) {
         let _ = system.wait(None, until, &mut |_| Flow::On);
     }
@@ -361,7 +366,7 @@ fn wait(
 /// Sleeps if the last turn began less than a second ago. A connection that comes back causes
 /// several events within a moment, and one that keeps failing causes them for ever. The next turn
 /// sees what they have changed.
-fn rest(system: &dyn System, began: Duration) {
+fn limit_turn_rate(system: &dyn System, began: Duration) {
     let next = began + Duration::from_secs(1);
     system.sleep(next.saturating_sub(system.clock()));
 }
@@ -379,6 +384,7 @@ struct ChangeFilter<'a> {
     watched: &'a [ResourceName],
     /// The state to compare with. `None`: the first state that the events describe.
     before: Option<Vec<Replica>>,
+    /// How the previous wait began. It is replaced when the first events of this one are complete.
     last_start: &'a mut Option<WaitStart>,
     state: Events2State,
 }
@@ -398,8 +404,9 @@ impl ChangeFilter<'_> {
                 by_turn: self.before.clone(),
                 by_events: now.clone(),
             });
-            // On DRBD 8 a turn reads /proc/drbd, which describes some states differently, such as
-            // a missing volume. So the same difference counts only once.
+            // On DRBD 8 a turn reads /proc/drbd, which describes some states differently, such as a
+            // missing volume. So if this wait begins with the same two states as the last one,
+            // their difference is no change, and later events are compared with the first events.
             if start == *self.last_start {
                 self.before = None;
             }
@@ -483,7 +490,7 @@ mod tests {
                 Some(snapshot.replicas()),
                 &mut None,
             );
-            rest(&system, began);
+            limit_turn_rate(&system, began);
         }
         assert_eq!(turns, [0, 60_000, 61_000, 62_000, 90_000]);
     }
@@ -526,7 +533,7 @@ mod tests {
                 Some(observed.clone()),
                 &mut last_start,
             );
-            rest(&system, began);
+            limit_turn_rate(&system, began);
         }
         turns
     }

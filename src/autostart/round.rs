@@ -59,24 +59,25 @@ pub(crate) struct Round {
     pub save_error: Option<Message>,
 }
 
-/// Runs a round. The caller holds the lock. `all`: it checks all domUs in the config folder, not
-/// only those without a final result. `known` is from an earlier round.
+/// Runs a round. The caller holds the lock. With `checks_all` it checks all domUs in the config
+/// folder, not only those without a final result. `known` has the name and the toolstack of this
+/// host, if an earlier round has detected them.
 pub(crate) fn run(
     context: Context<'_>,
     trigger: Trigger,
-    all: bool,
+    checks_all: bool,
     known: Option<KnownHost>,
 ) -> Result<Round, Failure> {
     let system = context.system;
     let is_start = matches!(trigger, Trigger::Start(_));
-    let mut boot_state = begin_boot_state(context, trigger, all);
+    let mut boot_state = begin_boot_state(context, trigger, checks_all);
     let refreshed = known.and_then(|known| known.inspect(system).ok());
     let host_state = refreshed.map_or_else(|| inspect::host_state(system, context.toolstack), Ok);
     let host_state = match host_state {
         Ok(host_state) => host_state,
         Err(error) => {
             let is_in_a_file = matches!(error, InspectError::Faulty(_));
-            let mut round = all_wait(context, boot_state, all, error.into());
+            let mut round = let_all_wait(context, boot_state, checks_all, error.into());
             if is_in_a_file {
                 round.exit = Exit::Usage;
             }
@@ -86,23 +87,25 @@ pub(crate) fn run(
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,
         Err(why) if is_start => return Err(failed(why)),
-        Err(why) => return Ok(all_wait(context, boot_state, all, why)),
+        Err(why) => return Ok(let_all_wait(context, boot_state, checks_all, why)),
     };
     let files = configs.iter().map(|(file, _)| file).collect();
     forget_missing_files(context, &mut boot_state, &files, is_start);
 
     let mut round = Round::new(boot_state);
-    round.renew_proofs(system, &host_state, all);
-    let kept_elsewhere = round.check_configs(context, &host_state, &configs, all);
+    round.renew_proofs(system, &host_state, checks_all);
+    let kept_elsewhere = round.check_configs(context, &host_state, &configs, checks_all);
     if !system.stopping() {
         placement::follow_taken_over(context, &host_state, &kept_elsewhere);
     }
-    round.boot_state.unfinished &= !all || system.stopping();
+    // A round over all domUs is finished now, unless a signal has cut it short.
+    round.boot_state.unfinished &= !checks_all || system.stopping();
     restore_interrupted(context, &mut round.boot_state);
     let guarded = round.boot_state.guarded.keys().cloned();
     round.watched.extend(guarded);
     if round.waits_without_event {
-        // A volume that is not active may be on any of these.
+        // Watch every resource that allows two Primaries: a volume that is not active may be on any
+        // of them.
         let files = host_state.drbd.files.resources.iter();
         let shared = files.filter(|file| file.options.two_primaries);
         round.watched.extend(shared.map(|it| it.resource.clone()));
@@ -112,8 +115,9 @@ pub(crate) fn run(
     Ok(round)
 }
 
-/// Reads the boot state and notes the options of this round.
-fn begin_boot_state(context: Context<'_>, trigger: Trigger, all: bool) -> BootState {
+/// Reads the boot state and notes the options of this round. Before a round over all domUs it is
+/// saved as unfinished, so that a crash leaves a trace.
+fn begin_boot_state(context: Context<'_>, trigger: Trigger, checks_all: bool) -> BootState {
     let system = context.system;
     let mut boot_state = autostart_files::boot_state_to_continue(system, context.console);
     match trigger {
@@ -121,7 +125,8 @@ fn begin_boot_state(context: Context<'_>, trigger: Trigger, all: bool) -> BootSt
             boot_state.trust_quorum = options.trust_quorum;
             boot_state.jobs = options.jobs.get();
         }
-        // An admin may have started the crashed daemon without `--trust-quorum`.
+        // Trust the quorum only if the crashed daemon did so too: an admin may have started it
+        // without `--trust-quorum`.
         Trigger::Resume(options) => {
             boot_state.trust_quorum &= options.trust_quorum;
             boot_state.jobs = options.jobs.get();
@@ -130,7 +135,7 @@ fn begin_boot_state(context: Context<'_>, trigger: Trigger, all: bool) -> BootSt
     }
     boot_state.version = 1;
     boot_state.stopped = None;
-    if all {
+    if checks_all {
         boot_state.unfinished = true;
         let _ = autostart_files::save(system, &boot_state);
     }
@@ -167,18 +172,23 @@ fn note_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: i
 }
 
 /// The round if the state of this host could not be read: all domUs wait.
-fn all_wait(context: Context<'_>, mut boot_state: BootState, all: bool, why: Message) -> Round {
+fn let_all_wait(
+    context: Context<'_>,
+    mut boot_state: BootState,
+    checks_all: bool,
+    why: Message,
+) -> Round {
     let system = context.system;
     let files = match autostart_files::names(system) {
         // Every domU has a decision now, and the next checks include them all.
         Ok(files) => {
-            boot_state.unfinished &= !all;
+            boot_state.unfinished &= !checks_all;
             files
         }
         Err(_) => boot_state.domus.keys().cloned().collect(),
     };
     for file in files {
-        if all || !boot_state.last(&file).is_some_and(DecisionEntry::is_final) {
+        if checks_all || !boot_state.last(&file).is_some_and(DecisionEntry::is_final) {
             note_wait(system, &mut boot_state, &file, why.clone());
         }
     }
@@ -207,16 +217,17 @@ impl Round {
         self.save_error = autostart_files::save(system, &self.boot_state).err();
     }
 
-    /// Keeps dead hosts dead for the disks that are resynced after a boot, whichever host uses
-    /// them.
-    fn renew_proofs(&mut self, system: &dyn System, host_state: &HostState, all: bool) {
+    /// Renews the proofs that dead hosts have stayed away, which a resync between the survivors can
+    /// erase (see [`crate::core::absence`]). It does so for every disk, whichever host uses it, and
+    /// watches those whose resync is still running.
+    fn renew_proofs(&mut self, system: &dyn System, host_state: &HostState, checks_all: bool) {
         let drbd = &host_state.drbd;
         let mut names: Vec<_> = drbd
             .replicas
             .iter()
             .map(|replica| &replica.resource)
             .collect();
-        names.retain(|name| all || self.boot_state.resyncing.contains(name));
+        names.retain(|name| checks_all || self.boot_state.resyncing.contains(name));
         self.boot_state.resyncing = survivors::renew_proofs(system, &host_state.host, drbd, &names);
         self.watched.extend_from_slice(&self.boot_state.resyncing);
     }
@@ -228,12 +239,12 @@ impl Round {
         context: Context<'_>,
         host_state: &HostState,
         configs: &[NamedConfig],
-        all: bool,
+        checks_all: bool,
     ) -> Vec<DomuName> {
         let system = context.system;
         let mut claims = Vec::new();
         let mut kept_elsewhere = Vec::new();
-        let cause = if all {
+        let cause = if checks_all {
             StartCause::Boot
         } else {
             StartCause::Waited
@@ -242,10 +253,11 @@ impl Round {
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
             let last = self.boot_state.last(file);
-            if !all && last.is_some_and(DecisionEntry::is_final) {
+            if !checks_all && last.is_some_and(DecisionEntry::is_final) {
                 continue;
             }
-            // Before the claim, so that no disk is Primary for nothing during the pause.
+            // If this domU is likely to start, wait out the pause between two starts first. After
+            // the claim, its disks would be Primary for nothing during the pause.
             if let Ok(planned) = planned
                 && pause.is_set()
                 && let Decision::Claim(_) = WantedStart::as_saved(planned, cause, &self.boot_state)
@@ -286,13 +298,14 @@ impl Round {
             }
         }
         self.create(context, claims, pause);
-        if all && !system.stopping() {
+        if checks_all && !system.stopping() {
             let planned: Vec<_> = configs.iter().flat_map(|(_, planned)| planned).collect();
             inquiry.learn_missed_marks(system, host_state, &planned);
         }
         kept_elsewhere
     }
 
+    /// Creates the domUs of these claims in parallel, and records the results.
     fn create(&mut self, context: Context<'_>, claims: Vec<Claim<'_>>, pause: &mut StartPause) {
         let recordings: Vec<Recording<'_>> = claims
             .iter()
@@ -300,7 +313,8 @@ impl Round {
             .collect();
         let results = claim::create(context.system, claims, &mut self.boot_state);
         for ((planned, result), recording) in results.into_iter().zip(recordings) {
-            // A start that fails is tried again and again, and would fill the history.
+            // Only a successful start goes into the history. One that fails is tried again and
+            // again, and would fill it.
             if matches!(result, StartOutcome::Started(_)) {
                 recording.end(Exit::Done);
                 pause.note_start(context);
@@ -356,6 +370,8 @@ impl Round {
     }
 }
 
+/// Decides about one config, and claims the disks if its domU may start. The error is the result
+/// for a domU that is not to be created now.
 fn check_config<'a>(
     system: &'a dyn System,
     host_state: &HostState,

@@ -28,8 +28,8 @@ const START_LIMIT: Duration = Duration::from_secs(30);
 /// checking them in the background.
 pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
     let system = context.system;
-    // The lock is held until a daemon is running. So a daemon that is about to exit cannot do so
-    // unnoticed.
+    // The lock is held until a daemon is running. Otherwise a daemon that is about to exit could be
+    // taken for one that will look after the waiting domUs.
     let _lock = lock_round(context, "xen-drbd-auto start")?;
     let round = round::run(context, trigger, true, None)?;
     remark(context, &round.boot_state);
@@ -154,7 +154,8 @@ pub(crate) fn note_stopped(context: Context<'_>) {
 /// have changed.
 pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
-    // A daemon that is about to exit ignores the signal. See `Daemon::end`.
+    // Look at the lock again after the signal, because a daemon that is about to exit ignores it.
+    // See `Daemon::end`.
     if !signal(system, LockSignal::Reload)? || system.lock_holder(autostart_files::DAEMON).is_none()
     {
         return start(context, Trigger::Recheck);

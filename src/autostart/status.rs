@@ -35,7 +35,7 @@ use std::path::Path;
 
 /// How many seconds after its planned check the daemon counts as not responding. A check can take
 /// some seconds on a busy host.
-const LATE: u64 = 60;
+const LATE_AFTER_SECONDS: u64 = 60;
 
 /// Shows one line for each domU, and the daemon. The exit codes are those of the LSB for `status`.
 pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
@@ -83,17 +83,17 @@ fn leave_out_returned(context: Context<'_>, boot_state: &mut BootState) {
 
 /// Warns of other services that would start the same domUs.
 pub(crate) fn remarks(context: Context<'_>, boot_state: &BootState, foreign: &Foreign) {
-    for (file, boot_state) in &boot_state.domus {
-        remarks_on(context, file, boot_state, foreign);
+    for (file, decisions) in &boot_state.domus {
+        remarks_on(context, file, decisions, foreign);
     }
     for note in foreign.of_all() {
         remark(context, "WARNING", note);
     }
 }
 
-fn remarks_on(context: Context<'_>, file: &str, boot_state: &DomuDecisions, foreign: &Foreign) {
-    for note in foreign.of(context.system, file, boot_state.domu.as_deref()) {
-        remark(context, boot_state.name(file), &note);
+fn remarks_on(context: Context<'_>, file: &str, decisions: &DomuDecisions, foreign: &Foreign) {
+    for note in foreign.of(context.system, file, decisions.domu.as_deref()) {
+        remark(context, decisions.name(file), &note);
     }
 }
 
@@ -137,12 +137,14 @@ fn changes(
         }
         let wanted = WantedStart::as_saved(&planned, StartCause::Boot, boot_state);
         let mut now = wanted.decision(system, &host_state, boot_state, &PeerAnswers::default());
-        // Only the other hosts can tell whether the config still names the wrong disks, and whose
-        // disks outside DRBD are the right ones, and where a domU on a shared resource is.
+        // Ask the other hosts where this one cannot decide alone: whether the config still names
+        // the wrong disks, which host has the right data of a disk outside DRBD, and where a domU
+        // on a shared resource runs.
         let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
         let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
-        let is_open = is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
-        if is_open || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
+        let may_run_elsewhere =
+            is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
+        if may_run_elsewhere || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
             let answers = inquiry.ask(system, &host_state, &planned);
             now = wanted.decision(system, &host_state, boot_state, &answers);
         }
@@ -168,13 +170,14 @@ fn changes(
     Some(changes)
 }
 
+/// Whether a decision that is made now says the same as the last one in the boot state.
 fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
     let decided = StartOutcome::Decided(now.clone());
     match (&last.outcome, now) {
         (StartOutcome::Started(_) | StartOutcome::Forced(_), Decision::Exists(evidence)) => {
             evidence.well
         }
-        // Their evidence names the host that has the domU.
+        // Compare these in full, because their evidence names the host that has the domU.
         (outcome, Decision::Ignored(_) | Decision::Migrated(_)) => *outcome == decided,
         (outcome, _) if last.is_final() => outcome.state() == decided.state(),
         (outcome, _) => *outcome == decided,
@@ -189,7 +192,7 @@ struct Standing {
 }
 
 impl Standing {
-    /// A domU that runs here needs no evidence.
+    /// The standing by a result of the boot state. No reason is shown for a domU that runs here.
     fn of(name: &str, result: &StartOutcome) -> Standing {
         let mut diagnostic = result.diagnostic(name);
         if result.runs_here() {
@@ -201,6 +204,7 @@ impl Standing {
         }
     }
 
+    /// The standing of a domU that has changed since its last check.
     fn after(change: &Change) -> Standing {
         let result = StartOutcome::Decided(change.decision.clone());
         let mut standing = Standing::of(change.domu.as_str(), &result);
@@ -370,7 +374,8 @@ impl StatusInput {
             }
             // Without the boot state it is not known whether a daemon should be running.
             _ if !self.read_errors.is_empty() => (4, msg!("daemon: unknown"), start),
-            // It may take minutes, and starts a daemon at its end if that is needed.
+            // A `start` is running its round. It may take minutes, and starts a daemon at its end
+            // if that is needed.
             (None, Some(who)) => (0, msg!("starting domUs now: {}", who), None),
             _ if boot_state.version == 0 => match autostart_files::names(context.system) {
                 Ok(files) if files.is_empty() => {
@@ -396,6 +401,7 @@ impl StatusInput {
         (code, text, fix)
     }
 
+    /// The line for a daemon that has finished, with the domUs that need an admin.
     fn finished(&self) -> Message {
         let is_well = |file: &String, domu: &DomuDecisions| match self
             .changed
@@ -432,7 +438,8 @@ fn began(entry: &DecisionEntry) -> Moment {
 /// Whether the daemon has missed its planned check. A round that creates many domUs may take long,
 /// so that does not count while a round is running, unless its process is suspended (SIGSTOP).
 fn is_late(due: Moment, now: Moment, round: Option<HolderState>) -> bool {
-    now.0.saturating_sub(due.0) > LATE && round.is_none_or(|state| state == HolderState::Stopped)
+    now.0.saturating_sub(due.0) > LATE_AFTER_SECONDS
+        && round.is_none_or(|state| state == HolderState::Stopped)
 }
 
 /// Shows every decision about one domU.
@@ -469,7 +476,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
         return Err(Failure::of_note(Exit::Usage, note).advise(advice));
     };
-    // That of a domU that was taken over is a whole path.
+    // For a domU that was taken over, `file` is an absolute path, which `join` leaves as it is.
     let path = Path::new(FOLDER).join(file).display().to_string();
     context
         .console
@@ -477,7 +484,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     for entry in &known.entries {
         context.console.say(To::Out, &line(context, entry));
     }
-    // Advice of earlier times no longer helps.
+    // Print only the advice for the present state, and not that of earlier decisions.
     let input = StatusInput::inspect(system);
     let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
@@ -527,8 +534,8 @@ mod tests {
     fn the_daemon_is_late_unless_a_round_is_running() {
         let (running, suspended) = (Some(HolderState::Awake), Some(HolderState::Stopped));
         for (now, round, late) in [
-            (1000 + LATE, None, false),
-            (1000 + LATE + 1, None, true),
+            (1000 + LATE_AFTER_SECONDS, None, false),
+            (1000 + LATE_AFTER_SECONDS + 1, None, true),
             (9000, running, false),
             (9000, suspended, true),
             (1000, suspended, false),

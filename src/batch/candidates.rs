@@ -43,9 +43,14 @@ impl Candidates {
         plan
     }
 
-    /// Takes the migrations out of the plan that cannot end before the deadline, as long as a domU
-    /// that can is to be migrated or waited for. `given_up`: what is not tried again.
-    pub(super) fn put_off_late(&self, plan: &mut Plan, given_up: &BTreeSet<(DomuName, HostName)>) {
+    /// Removes the migrations that cannot end before the deadline from the plan, as long as any
+    /// that can is still to come, now or after a delay. `given_up` has the migrations that are not
+    /// tried again.
+    pub(super) fn postpone_too_slow(
+        &self,
+        plan: &mut Plan,
+        given_up: &BTreeSet<(DomuName, HostName)>,
+    ) {
         let possible = self.plan(given_up).moves;
         if possible.iter().any(|it| !it.drawbacks.is_too_slow)
             || self.delays.iter().any(|delay| !delay.is_too_slow)
@@ -55,6 +60,7 @@ impl Candidates {
     }
 }
 
+/// A domU that cannot migrate because of one objection to one host.
 pub(super) fn left(domu: &DomuName, host: &HostName, objection: Objection) -> Left {
     Left {
         domu: domu.clone(),

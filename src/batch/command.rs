@@ -6,7 +6,7 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
-use crate::batch::run::{Run, inspection_failure, patiently};
+use crate::batch::run::{Run, inspection_failure, retry_inspection};
 use crate::batch::setbacks::Setbacks;
 use crate::batch::{lock, remaining};
 use crate::core::batch::{Left, Plan};
@@ -20,13 +20,14 @@ use crate::host::observe::conflicts::ClusterDomus;
 use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::store::shutdown_list::{self, Sent};
 use crate::host::store::{shutdown_mark, status_file};
-use crate::migration::{migrate as migrate_one, not_cancelled, session};
+use crate::migration::{fail_if_cancelled, migrate as migrate_one, session};
 use crate::msg;
 use crate::system::To;
 use std::collections::BTreeSet;
 
-/// How often the domUs that a host has refused are planned again, each time for another host.
-const ROUNDS: usize = 3;
+/// How many plans a run makes at most. Each further one tries other hosts for the domUs that a host
+/// has refused.
+const MOST_PLANS: usize = 3;
 
 /// Migrates the domUs of `request`, or refuses to.
 pub(crate) fn run(
@@ -37,15 +38,15 @@ pub(crate) fn run(
     let _lock = lock::take(context, request)?;
     let mut run = Run::new(context, request, first_inspection(context, request)?);
     run.given_up = setbacks.given_up();
-    // However many errors there are in one line.
-    let lines: BTreeSet<u32> = run
+    // Count the faulty lines of the table, not the errors: one line can have several.
+    let faulty_lines: BTreeSet<u32> = run
         .here
         .table
         .faults
         .iter()
         .map(|fault| fault.line)
         .collect();
-    migrate_one::print_other_faults(context, lines.len());
+    migrate_one::print_other_faults(context, faulty_lines.len());
     run.check_names()?;
     if request.is_shutdown() && !request.is_dry_run() {
         shutdown_mark::mark(context.system, context.console);
@@ -70,6 +71,7 @@ pub(crate) fn run(
 
     let (recovery, candidates) = run.recover_and_inspect()?;
     let mut plan = candidates.plan(&run.tried);
+    // Under a deadline the smallest domUs go first, so print the plan in that order.
     if run.deadline().is_some() {
         plan.moves.sort_by_key(|planned| planned.size);
     }
@@ -79,11 +81,11 @@ pub(crate) fn run(
     if request.is_dry_run() {
         return run.end_dry_run(&candidates, &plan, &not_tried);
     }
-    not_cancelled(context)?;
+    fail_if_cancelled(context)?;
 
     run.begin_evacuated(&plan);
     if request.is_shutdown() {
-        candidates.put_off_late(&mut plan, &run.tried);
+        candidates.postpone_too_slow(&mut plan, &run.tried);
     }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
     let ran = if request.is_shutdown() {
@@ -91,7 +93,7 @@ pub(crate) fn run(
     } else {
         run.migrate(&plan, &mut progress)
     };
-    progress.result.count_in(setbacks);
+    progress.result.add_to_setbacks(setbacks);
     ran?;
     run.given_up = setbacks.given_up();
     run.finish(&recovery, progress)
@@ -103,7 +105,7 @@ fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> Command
     if !request.is_shutdown() || request.is_dry_run() {
         return session::host_state(context);
     }
-    let inspected = patiently(context, || session::host_state(context));
+    let inspected = retry_inspection(context, || session::host_state(context));
     inspected.inspect_err(|_| shutdown_mark::mark(context.system, context.console))
 }
 
@@ -150,6 +152,7 @@ impl Run<'_> {
         let mut candidates = self.inspect(&domus)?;
         let skipped = &mut candidates.skipped;
         let requests = &mut candidates.planner.requests;
+        // Skip the domUs that `--wait` has given up, and report those that Pacemaker runs here.
         for wanted in requests.extract_if(.., |it| self.given_up.contains(&it.domu)) {
             let see = OwnCommand::History(&wanted.domu).see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
@@ -213,7 +216,8 @@ impl Run<'_> {
     fn begin_evacuated(&mut self, plan: &Plan) {
         let system = self.context.system;
         let domus = plan.moves.iter().map(|m| m.domu.clone());
-        // The domUs migrate without the list, too. `end_evacuated` reports a failure.
+        // Errors are ignored here, because the domUs can migrate without the list. `end_evacuated`
+        // writes it again, and warns if that fails.
         if self.request.is_shutdown() {
             let entries = &self.here.status_file.state_entries;
             let _ = self.evacuated.begin(system, entries, domus);
@@ -252,7 +256,7 @@ impl Run<'_> {
     /// Runs the plan, and then plans what did not migrate for hosts that have not refused it yet.
     fn migrate(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) -> Result<(), Failure> {
         self.run_plan(plan, progress);
-        for _ in 1..ROUNDS {
+        for _ in 1..MOST_PLANS {
             let result = &progress.result;
             if self.context.stopping() || result.is_given_up || result.again.is_empty() {
                 break;
@@ -277,8 +281,8 @@ impl Run<'_> {
         mut progress: BatchProgress<'_>,
     ) -> CommandResult<BatchEnd> {
         let (context, request) = (self.context, self.request);
-        // Before the inspection: a domU that arrives later finds the mark, and fails its own
-        // `migrate ALL`.
+        // Set the mark "emptied" before the last inspection. A domU that arrives too late for that
+        // inspection then finds the mark, and the `migrate ALL` that sent it fails.
         if !request.is_shutdown() && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
@@ -292,12 +296,14 @@ impl Run<'_> {
             }
         }
         self.here = inspected.map_err(inspection_failure)?;
-        // The list is complete now, and the host may be switched off while it waits.
+        // Save the list of evacuated domUs before the wait below, during which the host may be
+        // switched off.
         self.end_evacuated();
         let mut holds = Holds::default();
         if request.is_shutdown() {
             holds = self.wait_while_needed()?;
-            // The interrupted migration of such a domU to this host has been rolled back.
+            // A domU whose recovery failed at first may be elsewhere by now, because its migration
+            // to this host was rolled back. That is no failure of the evacuation.
             for domu in recovery.domus.iter().filter(|domu| self.is_elsewhere(domu)) {
                 progress.result.forget_failure(domu);
             }
@@ -331,7 +337,7 @@ impl Run<'_> {
         let context = self.context;
         let inspect = || inspect::host_state(context.system, context.toolstack);
         if self.request.is_shutdown() {
-            patiently(context, inspect)
+            retry_inspection(context, inspect)
         } else {
             inspect()
         }

@@ -4,7 +4,7 @@
 use crate::batch::candidates::{Candidates, Delay};
 use crate::batch::progress::BatchProgress;
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{PAUSE, Run, inspection_failure, patiently};
+use crate::batch::run::{PAUSE, Run, inspection_failure, retry_inspection};
 use crate::core::batch::Plan;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::names::{DomuName, HostName};
@@ -16,13 +16,15 @@ use crate::msg;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a migration to one host may fail although nothing is seen to be in its way.
-const ATTEMPTS: u32 = 3;
+const MOST_ATTEMPTS: u32 = 3;
 
 /// How often each migration has failed.
 #[derive(Default)]
 struct FailedAttempts(BTreeMap<(DomuName, HostName), u32>);
 
 impl FailedAttempts {
+    /// Counts the migrations of this plan that have failed or were refused. An unreachable target
+    /// does not count.
     fn count(&mut self, plan: &Plan, progress: &BatchProgress<'_>) {
         for planned in &plan.moves {
             let exit = progress.result.exit_of(&planned.domu);
@@ -41,7 +43,7 @@ impl FailedAttempts {
     fn given_up(&self) -> BTreeSet<(DomuName, HostName)> {
         self.0
             .iter()
-            .filter(|(_, count)| **count >= ATTEMPTS)
+            .filter(|(_, count)| **count >= MOST_ATTEMPTS)
             .map(|(migration, _)| migration.clone())
             .collect()
     }
@@ -66,7 +68,8 @@ impl Run<'_> {
         shutdown_mark::wait_for_arrivals(context, &self.here.host, context.until);
         while let Some(plan) = self.wait_for_plan(quiet, &mut failed, progress)? {
             let domus = plan.moves.iter().map(|m| m.domu.clone());
-            // The list is written again at the end, which reports a failure.
+            // An error is ignored here: the list is written again at the end, with a warning if
+            // that fails.
             let _ = self.evacuated.add(context.system, domus);
             self.run_further_plan(&plan, progress);
             failed.count(&plan, progress);
@@ -85,15 +88,17 @@ impl Run<'_> {
         let mut has_paused = false;
         let mut was_hopeless = false;
         while !context.stopping() {
-            let Some(candidates) = patiently(context, || self.inspect_remaining(context))? else {
+            let Some(candidates) = retry_inspection(context, || self.inspect_remaining(context))?
+            else {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
             let mut plan = candidates.plan(&self.tried);
-            candidates.put_off_late(&mut plan, &failed.given_up());
+            candidates.postpone_too_slow(&mut plan, &failed.given_up());
             if !plan.moves.is_empty() {
                 return Ok(Some(plan));
             }
+            // Second attempts and waiting need a deadline to end them.
             if context.until.is_none() {
                 break;
             }
@@ -106,13 +111,13 @@ impl Run<'_> {
                 ));
             }
             let mut plan = candidates.plan(&failed.given_up());
-            candidates.put_off_late(&mut plan, &failed.given_up());
+            candidates.postpone_too_slow(&mut plan, &failed.given_up());
             if has_paused && !plan.moves.is_empty() {
                 return Ok(Some(plan));
             }
             progress.result.update_reasons(&plan.left);
-            // Two hosts are not seen in the same moment, so a second inspection has to confirm
-            // this.
+            // Give up only if two inspections in a row find nothing to do or to wait for. One can
+            // be wrong, because the hosts are not inspected at the same moment.
             let is_hopeless = plan.moves.is_empty() && candidates.delays.is_empty();
             if is_hopeless && was_hopeless {
                 break;

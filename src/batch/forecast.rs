@@ -103,7 +103,7 @@ fn print(context: Context<'_>, us: &HostName, visitor: &Visitor, left: &Left) {
         .iter()
         .flat_map(|(_, objections)| objections)
     {
-        let advice = objection.advice.clone().on(&visitor.host).read_on(us);
+        let advice = objection.advice.clone().on(&visitor.host).as_seen_from(us);
         let note = Note::new(objection.what.clone(), [advice]);
         session::print_note(context, &visitor.domu, &note);
     }

@@ -1,7 +1,7 @@
 //! The end of `migrate ALL`: this host may go down only if no domU elsewhere depends on it.
 
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{PAUSE, Run, inspection_failure, patiently};
+use crate::batch::run::{PAUSE, Run, inspection_failure, retry_inspection};
 use crate::core::batch::Plan;
 use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
@@ -40,7 +40,8 @@ impl Holds {
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
     }
 
-    /// Whether this result still sees every domU that needed this host before.
+    /// Whether this result may replace the earlier one. It may not if DRBD could not be read, or if
+    /// a domU that needed this host has become a mere doubt because its host is silent.
     fn can_replace(&self, before: &Holds) -> bool {
         let was_needed = |doubt: &Dependent| {
             doubt.certainty == Certainty::IfSilentHostIsUp
@@ -91,8 +92,8 @@ impl Run<'_> {
         }
     }
 
-    /// Finds what keeps this host up, and removes the mark "emptied" if anything does. `is_empty`:
-    /// no domU is left here.
+    /// Finds what keeps this host up, and removes the mark "emptied" if anything does. It also
+    /// removes the mark unless `is_empty`, which says that no domU is left here.
     pub(super) fn find_holds(&self, is_empty: bool) -> CommandResult<Holds> {
         let context = self.context;
         if !self.request.empties_host() {
@@ -134,7 +135,8 @@ impl Run<'_> {
             if context.sleep(PAUSE) == SleepEnd::Stopped {
                 break;
             }
-            // An inspection that fails does not show that they have stopped needing this host.
+            // Keep the earlier holds if the inspection fails: that does not show that the domUs
+            // have stopped needing this host.
             match self.inspect_here_again().and_then(|()| self.holds_now()) {
                 Ok(now) if now.can_replace(&holds) => holds = now,
                 Ok(_) => {}
@@ -152,14 +154,15 @@ impl Run<'_> {
         if first.as_ref().is_ok_and(is_seen) {
             return first;
         }
-        let later = patiently(self.context, || {
+        let later = retry_inspection(self.context, || {
             let holds = self.inspect_here_again().and_then(|()| self.holds_now());
             holds.ok().filter(is_seen).ok_or(())
         });
         later.or(first)
     }
 
-    /// No running domU needs this host, but until a resync ends, its data is on one disk fewer.
+    /// Warns of running resyncs. No running domU needs this host for them, but until they end, the
+    /// data is on one disk fewer.
     fn warn_of_resyncs(&self) {
         let replicas = self.here.drbd.replicas.iter();
         let resyncing = replicas.filter(|replica| is_resyncing(replica));

@@ -12,8 +12,10 @@ use std::time::Duration;
 /// How long a shutdown waits for another command.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Takes the lock, or refuses. `migrate --shutdown --deadline` waits for another evacuation, but
-/// soon goes on beside any other command, which may hang: each domU has a lock of its own.
+/// Takes the lock, or refuses. `None`: the command goes on without it. A dry run always does, and a
+/// shutdown does if the lock cannot be created. `migrate --shutdown --deadline` waits for another
+/// evacuation, but only briefly for any other command, which may hang. Going on is safe, because
+/// each domU has a lock of its own.
 pub(super) fn take<'a>(
     context: Context<'a>,
     request: &BatchRequest<'_>,

@@ -66,7 +66,7 @@ impl Run<'_> {
         });
         let mut peers = Peers::new(context.system, us);
         peers.ask_each(context.system, wanted);
-        let declared = signs_of_life::note_from_drbd(context.system, &here.drbd);
+        let declared = signs_of_life::end_declarations_by_drbd(context.system, &here.drbd);
         let dead = targets::called_dead(&peers, &declared);
         let mut inquiries = Inquiries::default();
         for (source, (hosts, _)) in &leaving {
@@ -83,7 +83,7 @@ impl Run<'_> {
             for host in &hosts {
                 choices.push(match targets::snapshot(&peers, host, &source.domu) {
                     _ if host.same_host(us) => {
-                        planner.ruled_out(&source, host, precheck::this_very_host(host))
+                        planner.ruled_out(&source, host, precheck::target_is_this_host(host))
                     }
                     Ok(mut there) => {
                         let mut source = source.clone();
@@ -109,6 +109,7 @@ impl Run<'_> {
     }
 }
 
+/// The migrations of a domU whose objections may all go away by themselves.
 fn delays(
     source: &DomuSnapshot,
     choices: &[Choice],
@@ -131,15 +132,15 @@ fn delays(
     delays
 }
 
-/// Why a domU needs no migration. `all`: it was not named. If it was, its objections are printed
-/// instead, unless it is away already.
-fn nothing_to_do(source: &DomuSnapshot, all: bool) -> Option<String> {
+/// Why a domU needs no migration. One that is away never does. One that does not run here needs
+/// none with `ALL` (`is_all`); if it was named, its objections are printed instead.
+fn nothing_to_do(source: &DomuSnapshot, is_all: bool) -> Option<String> {
     match &source.state_entry {
         _ if !source.copies.is_empty() => None,
         Some(entry) if entry.state == MigrationState::Away => {
             Some(format!("is already on {}", entry.host))
         }
         Some(entry) if entry.state.in_flight() => None,
-        _ => all.then(|| "is not running here".to_string()),
+        _ => is_all.then(|| "is not running here".to_string()),
     }
 }

@@ -17,12 +17,12 @@ use std::time::Duration;
 pub(super) struct BatchProgress<'a> {
     context: Context<'a>,
     /// How many migrations are planned.
-    all: usize,
+    planned_count: usize,
     ended: usize,
     pub began: Duration,
     running: Vec<Worker>,
     /// The memory of the domUs that have migrated, in MiB.
-    moved: u64,
+    moved_mib: u64,
     pub result: BatchResult,
     /// What the failed migrations have printed, for the summary.
     pub failed: Vec<(DomuName, String)>,
@@ -43,17 +43,21 @@ struct Worker {
 }
 
 impl<'a> BatchProgress<'a> {
-    pub(super) fn new(context: Context<'a>, all: usize, not_tried: Vec<Left>) -> BatchProgress<'a> {
+    pub(super) fn new(
+        context: Context<'a>,
+        planned_count: usize,
+        not_tried: Vec<Left>,
+    ) -> BatchProgress<'a> {
         let bars = MultiProgress::with_draw_target(context.draw_target());
         // The first bar, so that it stays visible on a terminal with few lines.
         let total = bars.add(progress_bar::total());
         BatchProgress {
             context,
-            all,
+            planned_count,
             ended: 0,
             began: context.system.clock(),
             running: vec![],
-            moved: 0,
+            moved_mib: 0,
             result: BatchResult::new(not_tried),
             failed: vec![],
             bars,
@@ -62,7 +66,7 @@ impl<'a> BatchProgress<'a> {
     }
 
     pub(crate) fn expect_more(&mut self, count: usize) {
-        self.all += count;
+        self.planned_count += count;
     }
 
     pub(super) fn begin(&mut self, planned: &Move) {
@@ -82,16 +86,18 @@ impl<'a> BatchProgress<'a> {
         self.draw();
     }
 
+    /// Takes a line that the process of a migration has printed. With `--json` it is passed on.
+    /// Otherwise it moves the bar, or is kept until the migration ends.
     pub(super) fn line(&mut self, planned: &Move, to: To, line: &str) {
         let event = Event::of_line(line);
-        // The run of several domUs has its own plan and end.
+        // Drop the worker's events about its plan, begin and end: this run reports those itself.
         if let Some(
             Event::Plan { .. } | Event::Begin { .. } | Event::End { .. } | Event::Done { .. },
         ) = event
         {
             return;
         }
-        // What a crash prints, say, is no event.
+        // A line that is no event, such as the output of a crash, is wrapped in one.
         let event = event.unwrap_or_else(|| json::line_event(Some(&planned.domu), to, line));
         if let Some(events) = self.context.events {
             return events(&event);
@@ -137,16 +143,17 @@ impl<'a> BatchProgress<'a> {
                 _ => failure.push((domu.clone(), line)),
             }
         }
-        // Several attempts often fail in the same way.
+        // Keep the lines only if they say something new: several attempts often fail in the same
+        // way.
         if !failure.iter().all(|line| self.failed.contains(line)) {
             self.failed.extend(failure);
         }
         if exit == Exit::Done {
-            self.moved += planned.memory;
-            // An earlier attempt, to another host, has failed.
+            self.moved_mib += planned.memory;
+            // Forget what an earlier, failed attempt has printed.
             self.failed.retain(|(failed, _)| failed != domu);
         } else if matches!(exit, Exit::Failed | Exit::Undecided) {
-            // It may have arrived all the same, and crashed there.
+            // Do not say "not migrated": it may have arrived all the same, and crashed there.
             self.say(To::Err, &format!("{domu}: failed"));
         } else {
             self.say(To::Err, &format!("{domu}: not migrated"));
@@ -181,13 +188,14 @@ impl<'a> BatchProgress<'a> {
             worker.bar.set_position(worker.sent);
         }
         let under_way: u64 = self.running.iter().map(|w| w.sent.min(w.memory)).sum();
-        let known: u64 = (self.moved << 20) + self.running.iter().map(|w| w.memory).sum::<u64>();
+        let known: u64 =
+            (self.moved_mib << 20) + self.running.iter().map(|w| w.memory).sum::<u64>();
         let begun = (self.ended + self.running.len()).max(1) as u64;
         // Assumes that the domUs that have not begun are as large as the others. If more domUs are
         // planned later, the bar stays where it is until the share has caught up.
-        let all = (known / begun * self.all as u64).max(1);
-        let share = ((self.moved << 20) + under_way).saturating_mul(1000) / all;
-        let count = msg!("{} of {}", self.ended, self.all);
+        let total_bytes = (known / begun * self.planned_count as u64).max(1);
+        let share = ((self.moved_mib << 20) + under_way).saturating_mul(1000) / total_bytes;
+        let count = msg!("{} of {}", self.ended, self.planned_count);
         let count = self.context.console.language().text(&count);
         self.total.set_prefix(count);
         let position = share.min(1000).max(self.total.position());

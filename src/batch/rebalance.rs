@@ -34,7 +34,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         away_from_home(&fleet.domu(domu)).is_some()
     })?;
     if !args.dry_run {
-        marks::repeat_in(context, &fleet);
+        marks::repeat_marks_in(context, &fleet);
     }
     let unsettled = unsettled(context, &fleet, args);
     for (domu, host) in &unsettled {
@@ -168,7 +168,8 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a H
         hosts.push(on.host);
     }
     hosts.push(first);
-    // It tells the others where the domU is, once their own migration is over.
+    // The host that runs the domU comes last. It tells the others where the domU is, once their own
+    // migration is over.
     if domu.hosts.len() > 2
         && runner.has_state(MigrationState::Here)
         && !hosts.contains(&runner.host)
@@ -178,8 +179,8 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a H
     hosts
 }
 
-/// Whether a problem means that the domU may be running twice. That warning must not wait behind a
-/// question.
+/// Whether a problem means that the domU may be running twice. Such a domU is not listed for
+/// recovery, because the warning would then come only after the question whether to recover.
 fn may_run_twice(problem: &Problem) -> bool {
     matches!(
         problem,
@@ -224,13 +225,13 @@ fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
     })
 }
 
-/// Migrates each domU to its home. `recovered` has the domUs for which `recover` has run, with its
-/// exit code.
+/// Migrates each domU to its home. With `must_confirm` it asks the operator first. `recovered` has
+/// the domUs for which `recover` has run, with its exit code.
 fn migrate_all(
     context: Context<'_>,
     fleet: &Fleet,
     args: &RebalanceArgs,
-    asks: bool,
+    must_confirm: bool,
     recovered: &[(DomuName, Exit)],
 ) -> CommandResult {
     let us = &fleet.here.host;
@@ -244,7 +245,7 @@ fn migrate_all(
     let cluster = ClusterDomus::read(context.system);
     let mut visitors: Vec<Visitor> = Vec::new();
     for domu in fleet.domus() {
-        // `recover` has said what is left to do.
+        // Skip a domU whose recovery has failed: `recover` has said what is left to do.
         let recovery = recovered.iter().rfind(|(name, _)| *name == domu.name);
         if let Some((_, exit)) = recovery.filter(|(_, exit)| *exit != Exit::Done) {
             let is_undecided = *exit == Exit::Undecided;
@@ -285,9 +286,9 @@ fn migrate_all(
         context.out(msg!("No changes made (dry run)."));
         return Ok(recover::of_several(&exits));
     }
-    if asks && repairs.is_empty() {
+    if must_confirm && repairs.is_empty() {
         context.confirm(&msg!("Migrate them? [y/N]"))?;
-    } else if asks {
+    } else if must_confirm {
         context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
     }
     for (domu, host) in repairs.iter().take_while(|_| !context.stopping()) {
@@ -320,7 +321,9 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         );
         let recover = OwnCommand::Recover(&domu.name).when(msg!("you do not keep it as a backup"));
         let found = problems.iter().find(|found| found.problem.is_for_recover());
-        let recover = recover.on(found.map_or(standby, |it| &it.host)).read_on(us);
+        let recover = recover
+            .on(found.map_or(standby, |it| &it.host))
+            .as_seen_from(us);
         session::print_note(context, &domu.name, &Note::new(what, [recover]));
         problems.retain(|found| found.problem != Problem::StandAlone);
         let is_down = domu.location == Location::Stopped && !domu.is_kept_off();
@@ -331,7 +334,10 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         let away = away_from_home(domu);
         if let Some((host, home)) = away {
             let reverse = OwnCommand::Reverse(&domu.name).when(msg!("it should go home"));
-            let note = Note::new(msg!("stays on {}", host), [reverse.on(home).read_on(us)]);
+            let note = Note::new(
+                msg!("stays on {}", host),
+                [reverse.on(home).as_seen_from(us)],
+            );
             session::print_note(context, &domu.name, &note);
         }
         if is_down || away.is_some() {
@@ -357,7 +363,7 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
 fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
     let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
     let mut problems = domu.problems();
-    // That was reported with the standby.
+    // `obstacles` has reported a disconnected standby already.
     problems.retain(|found| found.problem != Problem::StandAlone);
     problems.retain(|found| !is_up || found.problem.is_hang());
     let mut exit = None;
@@ -383,7 +389,8 @@ fn away_from_home<'a>(domu: &'a Domu<'_>) -> Option<(&'a HostName, &'a HostName)
     (is_away && domu.reach(home) == Reach::Answered).then_some((host, home))
 }
 
-/// Prints where a domU will migrate, if it is away from its home.
+/// Returns the domU as a visitor if it is away from its home, and prints where it will migrate. For
+/// one that Pacemaker runs it prints why it stays.
 fn visitor(context: Context<'_>, cluster: &ClusterDomus, domu: &Domu<'_>) -> Option<Visitor> {
     let (host, home) = away_from_home(domu)?;
     if let Some((why, advice)) = cluster.refusal(&domu.name) {

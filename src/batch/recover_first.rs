@@ -31,6 +31,7 @@ pub(super) struct Recovery {
     pub undecided: Vec<DomuName>,
     /// The domUs that are not recovered, and do not migrate in this run.
     pub domus: Vec<DomuName>,
+    /// Why they could not be recovered. Empty in a dry run.
     pub left: Vec<Left>,
     /// What `--dry-run` prints of them.
     pub notes: Vec<String>,
@@ -84,10 +85,11 @@ impl Run<'_> {
     }
 
     /// Recovers a migration as soon as no other process works on it: neither one that migrates the
-    /// domU, nor a program that a killed one has started, nor one on the other host. The error is
-    /// who still does when the time is over.
+    /// domU, nor a program that a killed one has started, nor one on the other host. The error says
+    /// who is still working on it when the time is over.
     fn recover(&self, context: Context<'_>, entry: &StateEntry) -> Result<Exit, Message> {
-        // A host that shuts down migrates the other domUs meanwhile, and waits after that.
+        // A host that shuts down does not wait here. It migrates the other domUs first, and comes
+        // back to this one later.
         let patience = if self.request.is_shutdown() {
             Duration::ZERO
         } else {
@@ -97,19 +99,21 @@ impl Run<'_> {
         let until = context.system.clock() + deadline.min(patience);
         let mut reported = false;
         loop {
-            let busy = match holder(context, entry) {
+            // `Err`: another process is at work. `Ok`: the recovery was tried, and has not worked.
+            let setback = match holder(context, entry) {
                 Some(holder) => Err(holder),
                 None => match recover::interrupted(context, &entry.domu) {
                     Ok(exit) => return Ok(exit),
                     Err(failure) => Ok(failure),
                 },
             };
-            let may_pass = busy.as_ref().map_or(true, |it| it.exit == Exit::Refused);
+            // Waiting helps only if another process is at work, or the recovery was refused.
+            let may_pass = setback.as_ref().map_or(true, |it| it.exit == Exit::Refused);
             if !may_pass
                 || context.system.clock() >= until
                 || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
             {
-                let failure = busy?;
+                let failure = setback?;
                 context.err(failure.text());
                 return Ok(failure.exit);
             }
@@ -120,6 +124,7 @@ impl Run<'_> {
     }
 }
 
+/// Describes the process that is working on this migration, here or on its source.
 fn holder(context: Context<'_>, entry: &StateEntry) -> Option<Message> {
     let (holder, source) = shutdown_mark::at_work(context, entry)?;
     Some(match source {

@@ -51,9 +51,10 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
     let domains = host_state.domains.iter();
     let mut found: Vec<Here> = domains
         .filter(|d| d.id != 0 && !d.state.dying && d.name != "(null)")
-        .filter_map(|domain| here(domain, state_entries, &listed))
+        .filter_map(|domain| remaining_domain(domain, state_entries, &listed))
         .filter(|here| here.is_selected || !is_stub_domain(&here.name, &host_state.domains))
         .collect();
+    // A domU that is on its way here counts even before it has a domain.
     for state_entry in state_entries {
         let is_arriving = matches!(
             state_entry.state,
@@ -72,7 +73,7 @@ pub(super) fn all(system: &dyn System, host_state: &HostState, except: &[DomuNam
 }
 
 /// Describes a domain. `None` for the old domain of a domU that migrates or has migrated away.
-fn here(domain: &Domain, entries: &[StateEntry], listed: &[DomuName]) -> Option<Here> {
+fn remaining_domain(domain: &Domain, entries: &[StateEntry], listed: &[DomuName]) -> Option<Here> {
     let mut known = entries.iter().map(|entry| &entry.domu).chain(listed);
     let copy = known.find_map(|domu| Some((domu, copy_name(domu, &domain.name)?)));
     match copy {

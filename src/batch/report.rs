@@ -81,7 +81,7 @@ impl Run<'_> {
     /// Prints how many domUs migrate, and the memory that they need on each target.
     fn print_totals(&self, plan: &Plan, jobs: usize) {
         let (context, us, count) = (self.context, &self.here.host, domus(plan.moves.len()));
-        let at_once = match (plan.moves.len(), jobs) {
+        let manner = match (plan.moves.len(), jobs) {
             (0, _) => return,
             _ if self.request.flags().cold => msg!(", cold: each is shut down and started again"),
             (1, _) => Message::default(),
@@ -89,9 +89,9 @@ impl Run<'_> {
             _ => msg!(", {} in parallel", jobs),
         };
         if matches!(self.request, BatchRequest::Reverse(_)) {
-            return context.out(msg!("Migrating {} to {}{}", count, us, at_once));
+            return context.out(msg!("Migrating {} to {}{}", count, us, manner));
         }
-        context.out(msg!("Migrating {} from {}{}", count, us, at_once));
+        context.out(msg!("Migrating {} from {}{}", count, us, manner));
         for (target, count, memory) in plan.loads() {
             if let Some(free) = target.free {
                 context.out(msg!(
@@ -128,16 +128,16 @@ impl Run<'_> {
         if context.events.is_some() {
             return;
         }
-        let all = result.ends.len() + result.not_begun.len();
+        let total = result.ends.len() + result.not_begun.len();
         let migrated = result.ends.iter().filter(|(_, e)| *e == Exit::Done).count();
-        let count = if migrated == all {
-            domus(all)
+        let count = if migrated == total {
+            domus(total)
         } else {
-            msg!("{} of {}", migrated, domus(all))
+            msg!("{} of {}", migrated, domus(total))
         };
         let time = progress::time(context.system.clock().saturating_sub(progress.began));
         context.out(match self.request {
-            _ if all == 0 => msg!("Nothing to migrate."),
+            _ if total == 0 => msg!("Nothing to migrate."),
             _ if migrated == 0 && result.may_have_moved_any(still_here) => {
                 msg!("No migration ended without an error.")
             }
@@ -224,8 +224,8 @@ impl Run<'_> {
         let mut text = match (&plan.left[..], others) {
             ([one], 0) => msg!("Cannot migrate {} ({}):", one.domu, so_far),
             _ => {
-                let all = domus(refused + others);
-                msg!("Cannot migrate {} of {} ({}):", refused, all, so_far)
+                let total = domus(refused + others);
+                msg!("Cannot migrate {} of {} ({}):", refused, total, so_far)
             }
         };
         text += self.objections(&plan.left);

@@ -37,8 +37,8 @@ pub(super) struct BatchResult {
     pub ends: Vec<(DomuName, Exit)>,
     /// What was planned and not begun.
     pub not_begun: Vec<DomuName>,
-    /// What another host may accept: refused by one host, or not begun because that host is
-    /// unreachable.
+    /// The domUs to plan again for another host: those whose target refused them or was
+    /// unreachable, and those that were not begun.
     pub again: Vec<DomuName>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
@@ -96,7 +96,8 @@ impl BatchResult {
         }
     }
 
-    pub(super) fn count_in(&self, setbacks: &mut Setbacks) {
+    /// Adds the ends of this run to what `--wait` remembers for its next attempt.
+    pub(super) fn add_to_setbacks(&self, setbacks: &mut Setbacks) {
         for (domu, exit) in &self.ends {
             setbacks.note_end(domu, *exit);
             if *exit == Exit::Failed {
@@ -144,7 +145,8 @@ impl BatchResult {
         let mut ends: Vec<Exit> = self.ends.iter().map(|(_, exit)| *exit).collect();
         ends.extend(self.not_begun.iter().map(|_| Exit::Failed));
         match recover::of_several(&ends) {
-            // One that has crashed has left this host.
+            // A domU that crashed on its target has left this host all the same. So if there were
+            // other domUs too, the run counts as partly done.
             Exit::Failed if ends.len() > self.crashes.len() && !self.crashes.is_empty() => {
                 Exit::Partly
             }

@@ -72,9 +72,9 @@ pub(crate) fn retry_for(
         if end.as_ref().is_ok_and(|end| end.exit == Exit::Done) {
             return setbacks.check_healed(context);
         }
-        let left = until.saturating_sub(context.system.clock());
-        if !is_worth_a_retry(&end, &setbacks) || left.is_zero() || context.stopping() {
-            return after_all(end, &setbacks);
+        let time_left = until.saturating_sub(context.system.clock());
+        if !is_worth_a_retry(&end, &setbacks) || time_left.is_zero() || context.stopping() {
+            return result_of_all_attempts(end, &setbacks);
         }
         if let Err(failure) = &end {
             context.err(failure.text());
@@ -82,17 +82,17 @@ pub(crate) fn retry_for(
         let time = humantime::format_duration(time);
         context.warn(msg!("Retrying every minute for {} ...", time));
         let is_reverse = matches!(request, BatchRequest::Reverse(_));
-        if is_reverse && maintenance::outlasts(context.system, left) {
+        if is_reverse && maintenance::outlasts(context.system, time_left) {
             context.warn(msg!("The maintenance of this host lasts longer than that."));
         }
-        if context.sleep(PAUSE.min(left)) == SleepEnd::Stopped {
+        if context.sleep(PAUSE.min(time_left)) == SleepEnd::Stopped {
             let cancelled = |failure: Failure| Failure::new(failure.exit, msg!("Cancelled."));
-            return after_all(end, &setbacks).map_err(cancelled);
+            return result_of_all_attempts(end, &setbacks).map_err(cancelled);
         }
     }
 }
 
-fn after_all(last: CommandResult<BatchEnd>, setbacks: &Setbacks) -> CommandResult {
+fn result_of_all_attempts(last: CommandResult<BatchEnd>, setbacks: &Setbacks) -> CommandResult {
     match last {
         Ok(end) => Ok(setbacks.exit_after(end.exit)),
         Err(failure) => Err(Failure::new(
@@ -121,11 +121,14 @@ pub(crate) fn attempt_one(
     if exit != Exit::Failed || request.wait().is_none() {
         return result.map(BatchEnd::of_one);
     }
+    // The attempt has failed, and `--wait` may repeat it. It must not if the domU has moved all the
+    // same.
     let is_wanted_here = matches!(request, BatchRequest::Reverse(_));
     let here = session::host_state(context);
     let has_moved = here.is_ok_and(|here| here.has_domain(domu) == is_wanted_here);
     match result {
-        // Nothing was begun.
+        // An error that has left the domU in place means that no migration was begun, so it does
+        // not count as a setback.
         Err(failure) if !has_moved => return Err(failure),
         Err(failure) => context.err(failure.text()),
         Ok(_) => {}

@@ -52,14 +52,14 @@ impl Run<'_> {
         };
         let mut searches = Vec::new();
         for domu in domus {
-            let what = here.snapshot(system, domu, &[], Purpose::General)?;
-            let entry = what.state_entry.as_ref();
+            let snapshot = here.snapshot(system, domu, &[], Purpose::General)?;
+            let entry = snapshot.state_entry.as_ref();
             match entry.filter(|entry| entry.state == MigrationState::Away) {
-                Some(entry) if what.copies.is_empty() => {
+                Some(entry) if snapshot.copies.is_empty() => {
                     searches.push(DomuSearch {
                         domu: domu.clone(),
                         trail: Trail::new(
-                            &what,
+                            &snapshot,
                             std::slice::from_ref(&entry.host),
                             Leads::StateFiles,
                         ),
@@ -68,12 +68,12 @@ impl Run<'_> {
                     });
                 }
                 Some(entry) => {
-                    let copies = what.describe_domains();
+                    let copies = snapshot.describe_domains();
                     let what = msg!("{}, but saved as away on {}", copies, entry.host);
                     let o = Objection::new(Check::Domu, what, Advice::recover(domu));
                     candidates.skipped.push(left(domu, us, o));
                 }
-                None if what.running().is_some() => {
+                None if snapshot.running().is_some() => {
                     let why = format!("is already running on {us}");
                     candidates.nothing_to_do.push((domu.clone(), why));
                 }
@@ -133,7 +133,8 @@ impl Run<'_> {
         sources
     }
 
-    /// Each domU on its host, with its migration to this one.
+    /// Checks the migration of each domU to this host. Returns the snapshot of its source, and this
+    /// host as its only choice.
     fn ways_back(
         &self,
         sources: Vec<(HostName, DomuSnapshot)>,
@@ -157,7 +158,8 @@ impl Run<'_> {
             answers.fill(&mut source, &mut here);
             let migration = Migration::planned(&source, us, true, transfer, now);
             let mut choice = planner.choice(&source, &here, &migration);
-            // This host is where the command is typed, so the domUs are wanted here.
+            // It is no drawback if this host was emptied: the command is typed here, so the domUs
+            // are wanted here.
             choice.drawbacks.may_go_down = false;
             choice
                 .objections
@@ -181,7 +183,8 @@ impl Run<'_> {
             let domu = &entry.domu;
             let mut domains = here.domains.iter();
             let is_here = domains.any(|domain| copy_name(domu, &domain.name).is_some());
-            // An entry that names this host was copied from the home of the domU.
+            // An entry that names this host as a target was copied from the domU's real home, so
+            // the domU does not belong here.
             let is_copied = entry.hosts.iter().any(|host| host.same_host(us));
             let has_entry = here.status_file.state_entry(domu).is_some();
             if is_here || is_copied || has_entry || except.contains(domu) {
@@ -196,7 +199,8 @@ impl Run<'_> {
             {
                 elsewhere.push(domu);
             } else if snapshot.is_shared_only() && is_connected {
-                let fleet = fleet::ask_closely(self.context, here, &snapshot);
+                // The roles of a shared resource do not show where a domU runs, so ask the hosts.
+                let fleet = fleet::ask_for_snapshots(self.context, here, &snapshot);
                 let hosts = snapshot.hosts_with_all_disks();
                 match fleet {
                     Ok(fleet) if fleet.domu(domu).runner().is_some() => elsewhere.push(domu),
@@ -209,10 +213,10 @@ impl Run<'_> {
         }
         let taken_over = self.add_taken_over(&elsewhere, candidates)?;
         elsewhere.retain(|domu| !taken_over.contains(domu));
-        let all = msg!("they should run at home");
+        let condition = msg!("they should run at home");
         let advice = match &elsewhere[..] {
             [only] => reverse(only),
-            _ => Advice::If(all, OwnCommand::Rebalance.to_string()),
+            _ => Advice::If(condition, OwnCommand::Rebalance.to_string()),
         };
         for domu in elsewhere {
             let what = msg!("running elsewhere, but not migrated from here");

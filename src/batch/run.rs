@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
 
 /// Calls `inspect`, and retries if it fails. A host that shuts down is busy, and one program that
 /// fails must not strand the remaining domUs.
-pub(super) fn patiently<T, E>(
+pub(super) fn retry_inspection<T, E>(
     context: Context<'_>,
     mut inspect: impl FnMut() -> Result<T, E>,
 ) -> Result<T, E> {

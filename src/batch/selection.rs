@@ -52,7 +52,8 @@ impl Run<'_> {
         let named = which.meant([]);
         let mut names = named.iter();
         if let Some(domu) = names.find(|domu| !self.here.knows(context.system, domu)) {
-            // `migrate web dom0-beta` without a table.
+            // In `migrate web dom0-beta` the unknown name is a DRBD peer, and was meant as the
+            // target. If `web` has no entry in the table, report that instead.
             let listed = |domu: &&DomuName| self.here.table.entry(domu).is_some();
             let known = named.iter().find(|domu| self.here.has_domain(domu));
             return Err(match known.filter(|domu| !listed(domu)) {
@@ -69,9 +70,11 @@ impl Run<'_> {
             });
         }
         let selected = self.selected();
-        // `migrate ALL` says of each running domU that it stays.
+        // `--except` may name the selected domUs, and two more kinds. With `migrate ALL` it may
+        // name any domU that runs here, because the command reports each one that stays.
         let is_all = which.all() && matches!(self.request, BatchRequest::Migrate(_));
-        // `reverse ALL` looks for each domU of the table that is not here.
+        // With `reverse ALL` it may name any domU of the table that is not here, because the
+        // command looks for those.
         let is_sought = |domu: &DomuName| {
             matches!(self.request, BatchRequest::Reverse(args) if which.all() && !args.evacuated)
                 && self.here.table.entry(domu).is_some()

@@ -9,13 +9,14 @@ use crate::{fleet, msg};
 use std::collections::BTreeMap;
 
 /// How often a domU's migration may fail. Each attempt can slow and suspend the guest.
-const ATTEMPTS: u32 = 3;
+const MOST_ATTEMPTS: u32 = 3;
 
 /// What has gone wrong in the attempts so far. A refusal does not count.
 #[derive(Default)]
 pub(crate) struct Setbacks {
     failures: BTreeMap<DomuName, u32>,
-    /// The domUs whose last migration has ended badly. Later attempts skip those that have left.
+    /// The domUs whose last migration has ended badly. They are remembered because a later attempt
+    /// skips a domU that has left this host, and would not report it again.
     bad_ends: BTreeMap<DomuName, Exit>,
     has_moved_any: bool,
 }
@@ -24,7 +25,7 @@ impl Setbacks {
     /// Counts a failed migration. With `is_final` the domU is not tried again: another attempt
     /// would be cancelled too, or would hide that the guest has crashed.
     pub(super) fn add(&mut self, domu: &DomuName, is_final: bool) {
-        *self.failures.entry(domu.clone()).or_default() += if is_final { ATTEMPTS } else { 1 };
+        *self.failures.entry(domu.clone()).or_default() += if is_final { MOST_ATTEMPTS } else { 1 };
     }
 
     pub(super) fn note_end(&mut self, domu: &DomuName, exit: Exit) {
@@ -36,7 +37,9 @@ impl Setbacks {
         }
     }
 
-    /// The exit code of all attempts, from that of the last. 3 and 4 say that nothing has changed.
+    /// The exit code of all attempts, from that of the last. "Refused" and "unreachable" promise
+    /// that nothing has changed, so they become "partly failed" if an earlier attempt has moved a
+    /// domU.
     pub(super) fn exit_after(&self, last: Exit) -> Exit {
         match last {
             Exit::Refused | Exit::Unreachable if self.has_moved_any => Exit::Partly,
@@ -77,7 +80,7 @@ impl Setbacks {
         let spent = self
             .failures
             .iter()
-            .filter(|(_, count)| **count >= ATTEMPTS);
+            .filter(|(_, count)| **count >= MOST_ATTEMPTS);
         spent.map(|(domu, _)| domu.clone()).collect()
     }
 }

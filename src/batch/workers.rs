@@ -32,6 +32,8 @@ impl Run<'_> {
         let deadline = context.until.map(|until| (until, self.speeds()));
         // The indices in `plan.moves`, in the order of the workers.
         let mut begun: Vec<usize> = Vec::new();
+        // The answer to `Free` is the command line of the next worker, or `None` if no migration
+        // may begin now. The other events always get `None`.
         let mut on_event = |event: WorkerEvent<'_>| match event {
             WorkerEvent::Free => {
                 if context.stopping() {
@@ -40,10 +42,10 @@ impl Run<'_> {
                 }
                 let next = match &deadline {
                     Some((until, speeds)) => {
-                        let left = until.saturating_sub(context.system.clock());
+                        let time_left = until.saturating_sub(context.system.clock());
                         queues.begin_smallest(|next| {
                             let planned = &plan.moves[next];
-                            speeds.time_for(&planned.to, planned.size) <= left
+                            speeds.time_for(&planned.to, planned.size) <= time_left
                         })?
                     }
                     None => queues.begin()?,
@@ -78,16 +80,16 @@ impl Run<'_> {
             WorkerEvent::Ended { who, code } => {
                 let planned = &plan.moves[begun[who]];
                 queues.ended(begun[who]);
-                // A killed process leaves its entry in the state file, and `recover` decides by
-                // that.
+                // A process without an exit code was killed, so where its domU is counts as
+                // undecided. Its entry stays in the state file for `recover`.
                 let exit = code.map_or(Exit::Undecided, Exit::of_code);
                 progress.ended(planned, exit, code.is_none());
                 if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
                     queues.give_up(planned.target);
                 }
                 let result = &mut progress.result;
-                // This guest may be down, or still be shutting down, and the next may fare the
-                // same.
+                // After a failed cold move, begin no other. This guest may be down, or still be
+                // shutting down, and the next may fare the same.
                 if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
                     queues.give_up_all();
                     result.is_given_up = true;
@@ -146,8 +148,8 @@ impl Run<'_> {
         }
         let mut option = |name: &str, value: String| words.extend([name.to_string(), value]);
         if let Some(until) = context.until {
-            let left = until.saturating_sub(context.system.clock()).as_secs();
-            option("--deadline", format!("{}s", left.max(1)));
+            let time_left = until.saturating_sub(context.system.clock()).as_secs();
+            option("--deadline", format!("{}s", time_left.max(1)));
         }
         if let BatchRequest::Migrate(args) = request {
             option("--to", planned.to.to_string());

@@ -35,7 +35,7 @@ pub struct Everywhere {
 #[error("{}", .0.english())]
 pub(crate) struct BadValue(pub Message);
 
-/// Of `--reason`, in characters.
+/// The greatest length of `--reason`, in characters.
 pub(crate) const LONGEST_REASON: usize = 1000;
 
 /// The text of `--reason`, which is logged, stored and shown on other hosts.
@@ -58,7 +58,7 @@ pub(crate) fn reason(text: &str) -> Result<String, BadValue> {
     Ok(text.to_string())
 }
 
-/// For clap.
+/// Parses a time such as `90s`. One above [`LONGEST_TIME`] is shortened to that.
 pub(crate) fn time(word: &str) -> Result<Duration, BadValue> {
     humantime::parse_duration(word)
         .map(|time| time.min(LONGEST_TIME))
@@ -77,7 +77,7 @@ pub(crate) fn all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Fa
     }
 }
 
-/// For clap.
+/// Parses the name of one domU, and refuses `ALL`.
 pub(crate) fn domu(word: &str) -> Result<DomuName, BadValue> {
     if word == "ALL" {
         return Err(BadValue(msg!("name one domU, not ALL")));
@@ -85,7 +85,7 @@ pub(crate) fn domu(word: &str) -> Result<DomuName, BadValue> {
     word.parse().map_err(|bad: BadName| BadValue(bad.why))
 }
 
-/// For clap.
+/// Parses the name of a host.
 pub(crate) fn host(word: &str) -> Result<HostName, BadValue> {
     word.parse().map_err(|bad: BadName| BadValue(bad.why))
 }
@@ -124,7 +124,7 @@ impl From<WireFlags> for WireOptions {
     }
 }
 
-/// For clap, where the error of a type says what is expected.
+/// Parses a value of a type whose error says what is expected, such as a [`Rate`].
 pub(crate) fn expected<T: FromStr<Err = Message>>(word: &str) -> Result<T, BadValue> {
     word.parse()
         .map_err(|what: Message| BadValue(msg!("expected {}", what)))

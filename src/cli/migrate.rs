@@ -98,7 +98,7 @@ pub enum DomuArgument {
     Domu(DomuName),
 }
 
-/// For clap.
+/// Parses `ALL` or the name of a domU.
 pub(crate) fn word(text: &str) -> Result<DomuArgument, BadValue> {
     if text == "ALL" {
         Ok(DomuArgument::All)
@@ -120,7 +120,7 @@ impl DomuSelection {
         }
     }
 
-    pub(crate) fn makes_sense(&self) -> Result<(), Failure> {
+    pub(crate) fn check_usage(&self) -> Result<(), Failure> {
         all_or_names(
             self.all(),
             self.words.len(),

@@ -243,9 +243,9 @@ pub enum XenMigrateVerb {
 
 impl XenMigrateVerb {
     /// Checks what clap cannot.
-    pub(crate) fn makes_sense(&self) -> Result<(), Failure> {
+    pub(crate) fn check_usage(&self) -> Result<(), Failure> {
         match self {
-            XenMigrateVerb::Reverse(migrate::Reverse { which, .. }) => which.makes_sense(),
+            XenMigrateVerb::Reverse(migrate::Reverse { which, .. }) => which.check_usage(),
             XenMigrateVerb::Status(StatusArgs { domus, .. })
             | XenMigrateVerb::Check(CheckArgs { domus, .. }) => {
                 all_or_names(domus.iter().any(|word| word == "ALL"), domus.len(), "")

@@ -46,7 +46,8 @@ pub(crate) struct AbsentPeer {
 }
 
 impl AbsentPeer {
-    /// The generation since which the peer has been away, whatever resyncs have made of it.
+    /// The generation since which the peer has been away. If a resync has rewritten the bitmap
+    /// UUIDs here, these are the original ones from the note.
     pub(crate) fn since(&self) -> Option<BitmapUuids> {
         self.original()
             .cloned()
@@ -67,7 +68,9 @@ impl AbsentPeer {
         }
     }
 
-    /// What to note here, now that a connected survivor has told its view of the same peer.
+    /// The note to save here after a connected survivor has told its view of the same peer. There
+    /// is one only if that view is backed by a declaration, this host lacks the proof, the peer has
+    /// not been back here, and both survivors have the same data generation.
     pub(crate) fn learn(
         &self,
         told: &PeerAbsence,
@@ -81,7 +84,9 @@ impl AbsentPeer {
             .then(|| self.standing_for(since))
     }
 
-    /// What to note after a promotion that has begun a generation without the peer.
+    /// The note to save after a promotion that has begun a generation without the peer. `before` is
+    /// the metadata from before it. The old note is renewed if only the new generation has made it
+    /// invalid.
     pub(crate) fn carry_over(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
         let original = before.original()?;
         (self.original().is_none() && self.bitmap() == before.bitmap())
@@ -98,6 +103,7 @@ impl AbsentPeer {
         volumes.map(|volume| volume.bitmap & !ROLE_BIT).collect()
     }
 
+    /// The bitmap UUIDs from before a resync rewrote them, if the note about that still applies.
     fn original(&self) -> Option<&BitmapUuids> {
         let noted = self.rewritten.as_ref()?;
         // A peer that returns and is lost again leaves the generation of that time as its bitmap
@@ -109,6 +115,7 @@ impl AbsentPeer {
         holds.then_some(&noted.original)
     }
 
+    /// A note that the present UUIDs stand for `original`.
     fn standing_for(&self, original: &BitmapUuids) -> RewrittenUuids {
         RewrittenUuids {
             resource: self.resource.clone(),

@@ -38,7 +38,8 @@ pub enum Action {
     WriteStatus(StateEntry),
     /// Remove the domU's entry from the state file here.
     ClearStatus,
-    /// There: save that the domU is coming, and whose options will be changed for it.
+    /// There: save that the domU is coming. `open` has the resources whose DRBD options will be
+    /// changed for it.
     ExpectIncoming {
         open: Vec<ResourceName>,
         /// The domU's home, if it is not the source.
@@ -201,7 +202,8 @@ impl Action {
                     msg!("saving that {} is on {}", entry.domu, entry.host)
                 }
                 MigrationState::Visiting => msg!("saving that {} is here", entry.domu),
-                // Also `Here`, which a host that the domU has left writes for DRBD's options.
+                // This includes `Here`, which does not always mean that the domU is here: a host
+                // that it has left also writes that state, to keep track of DRBD's options.
                 _ => msg!("saving migration state"),
             },
             Action::ExpectIncoming { .. } => msg!("saving migration state"),

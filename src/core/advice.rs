@@ -121,8 +121,9 @@ impl Advice {
         }
     }
 
-    /// Returns this advice for a user on `host`, who can paste a command for that host.
-    pub fn read_on(&self, host: &HostName) -> Advice {
+    /// Returns this advice as a user on `host` should read it: a command for that very host loses
+    /// its "(on HOST)".
+    pub fn as_seen_from(&self, host: &HostName) -> Advice {
         match self {
             Advice::On(on, advice) if on.same_host(host) => (**advice).clone(),
             other => other.clone(),
@@ -211,9 +212,9 @@ pub(crate) fn just_died(host: &str) -> Advice {
 
 /// Formats each advice on a line of its own, to be put below a message.
 pub(crate) fn lines(advice: &[Advice]) -> Message {
-    let mut all = Message::default();
+    let mut text = Message::default();
     for one in advice {
-        all += msg!("\n  {}", one.to_message());
+        text += msg!("\n  {}", one.to_message());
     }
-    all
+    text
 }

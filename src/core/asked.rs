@@ -66,7 +66,7 @@ impl<T> Asked<Option<T>> {
     }
 }
 
-/// For a key that an older release does not send.
+/// A key that an older release does not send counts as asked for, and empty.
 impl<T: Default> Default for Asked<T> {
     fn default() -> Self {
         Asked::Yes(T::default())

@@ -41,7 +41,7 @@ pub struct BootOutlook {
     /// Whether qemu is in one of its usual places. `None`: the domU does not need it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_qemu: Option<bool>,
-    /// No disk of it is one that two hosts can use in turn.
+    /// The domU is meant to stay on its host: it has no disk that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_left_out: bool,
 }

@@ -52,7 +52,7 @@ const EXTENDED: u32 = 0x8000_0000;
 /// The leaves whose eax is the highest basic leaf, subleaf of 7, and extended leaf.
 const LIMITS: [u32; 3] = [0, 7, EXTENDED];
 
-/// The register `IA32_ARCH_CAPABILITIES`. It is kept like a leaf, of which none has this number:
+/// The register `IA32_ARCH_CAPABILITIES`. No CPUID leaf has this number, so it is stored as one:
 /// the low half in eax, the high half in edx.
 pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
@@ -192,10 +192,10 @@ impl Cpuid {
             if !host.tells_of(features) {
                 continue;
             }
-            let ours = self.registers(features.leaf, features.subleaf)[features.register];
-            let theirs = host.registers(features.leaf, features.subleaf)[features.register];
+            let domu_bits = self.registers(features.leaf, features.subleaf)[features.register];
+            let host_bits = host.registers(features.leaf, features.subleaf)[features.register];
             for (bit, name) in features.bits {
-                if (ours & !theirs) & (1 << bit) != 0 {
+                if (domu_bits & !host_bits) & (1 << bit) != 0 {
                     names.push(*name);
                 }
             }
@@ -214,6 +214,7 @@ impl Cpuid {
             .collect()
     }
 
+    /// Whether these bits are known. They are not if an older version has left out their leaf.
     fn tells_of(&self, features: &Features) -> bool {
         let (leaf, subleaf) = (features.leaf, features.subleaf);
         !OPTIONAL.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()

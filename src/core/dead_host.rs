@@ -40,7 +40,7 @@ pub struct BitmapUuids(pub(super) Vec<u64>);
 const JUST_CREATED: u64 = 4;
 
 impl BitmapUuids {
-    /// Whether a volume is back at the generation that it had left behind.
+    /// Whether any of these volumes has the absent peer's last generation as its current one.
     pub(crate) fn is_current_in(&self, volumes: &[VolumeUuids]) -> bool {
         let mut pairs = self.0.iter().zip(volumes);
         pairs.any(|(old, volume)| *old == volume.current & !ROLE_BIT)

@@ -519,7 +519,7 @@ impl Configured {
         self.peers.iter().any(is_unnamed)
     }
 
-    /// The section of the file that names this host.
+    /// The section of the file that names `host`.
     pub(crate) fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         self.peers.iter().find(|peer| {
             peer.hosts
@@ -529,8 +529,8 @@ impl Configured {
         })
     }
 
-    /// The section of the file that names this host, or else that of the only other host, whatever
-    /// the file calls it.
+    /// The section of the file that names `host`, or else that of the only other host, whatever the
+    /// file calls it.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         match self.peers.as_slice() {
             [only] => Some(only),
@@ -594,6 +594,7 @@ impl Configured {
     /// (`floating`) or in the kernel (DRBD 8), can only be counted.
     pub(crate) fn unshown_peers(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
         let mut shown: Vec<&Peer> = replica.peers.iter().collect();
+        // Removes the first matching peer from `shown`, and tells whether there was one.
         let mut take = |is: &dyn Fn(&Peer) -> bool| {
             shown
                 .iter()
@@ -607,6 +608,7 @@ impl Configured {
             .iter()
             .filter(|peer| !take(&|p| called(peer, p)))
             .collect();
+        // Pair the rest with the kernel's remaining peers, where either side has no name.
         unshown.retain(|peer| !(peer.connected && take(&|p| peer.name.is_none() || !p.is_named())));
         unshown
     }
@@ -712,7 +714,8 @@ impl ConfiguredPeer {
         self.hosts.len() == 1
     }
 
-    /// Whether this is the kernel's connection to it. DRBD 8 has only one.
+    /// Whether `peer` is the kernel's connection to this host of the file. On DRBD 8 it always is,
+    /// because there is only one.
     pub fn is(&self, peer: &Peer) -> bool {
         !peer.is_named() || self.name.as_ref() == Some(&peer.name)
     }

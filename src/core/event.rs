@@ -44,12 +44,12 @@ pub enum Event {
         sent_mib: u64,
         wire_mib: u64,
     },
-    /// The target has the whole memory, and both hosts have confirmed it. The rest needs no
-    /// connection.
+    /// The handover: the target has the whole memory, and both hosts have confirmed it. The rest of
+    /// the migration needs no connection.
     Handed {
         domu: DomuName,
     },
-    /// The guest runs on the target, and has stood still for so long.
+    /// The guest runs on the target, after it has stood still for `pause_ms`.
     Paused {
         domu: DomuName,
         pause_ms: u32,
@@ -78,6 +78,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         cancelled: bool,
     },
+    /// One migration has ended.
     End {
         domu: DomuName,
         to: HostName,

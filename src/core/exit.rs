@@ -62,7 +62,7 @@ impl Failure {
 
     /// A failure whose text begins with its subject, like a problem in `status`.
     pub(crate) fn about(exit: Exit, subject: impl Into<Subject>, note: Note) -> Failure {
-        // Whatever has ended the command, monitoring has not learnt what it wanted to know.
+        // For monitoring, every failure is UNKNOWN: the command has ended without a result.
         let diagnostic = Box::new(Diagnostic::new(subject, Severity::Unknown, note));
         Failure { exit, diagnostic }
     }

@@ -51,7 +51,8 @@ pub(crate) fn data_state(
             Diskless | Attaching | Detaching | Failed | Negotiating | Inconsistent
         )
     };
-    let knows_older = links(replica, file)
+    // DRBD here has recorded that the asker's disk is older than this one.
+    let is_asker_older = links(replica, file)
         .iter()
         .filter(|link| link.is_to_partner(asker) && !link.is_connected())
         .filter_map(|link| link.peer)
@@ -63,7 +64,7 @@ pub(crate) fn data_state(
         DataState::Inconsistent
     } else if disks().any(|disk| *disk == Disk::Outdated) {
         DataState::Outdated
-    } else if knows_older {
+    } else if is_asker_older {
         DataState::Newer
     } else {
         DataState::Good
@@ -121,20 +122,19 @@ pub(crate) enum FenceStep {
     Wait,
 }
 
-/// How long the others may take to notice a lost link. Corosync may notice a lost link later than
-/// DRBD, and shows the peer online and a quorum until then. DRBD on the peer may notice it later,
-/// too, and then shows its data as equal.
-const NOTICED: Duration = Duration::from_secs(20);
+/// How long Corosync and the peer may take to notice a link that DRBD here has lost. Until then
+/// Corosync shows the peer online and a quorum, and DRBD on the peer shows its data as equal.
+const TIME_TO_NOTICE: Duration = Duration::from_secs(20);
 
-/// How long the handler waits at most. drbdadm ends the handler after ten minutes, and a guest
-/// whose writes are suspended stands still.
-const LONGEST: Duration = Duration::from_secs(300);
+/// How long the handler waits for the peer or the cluster at most. A guest whose writes are
+/// suspended stands still meanwhile, and drbdadm ends the handler after ten minutes.
+const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
 /// How long a note takes to reach every host that is still in the cluster.
-const SPREAD: Duration = Duration::from_secs(10);
+const TIME_TO_SPREAD: Duration = Duration::from_secs(10);
 
-/// When the attempts to write the note end.
-const GIVEN_UP: Duration = Duration::from_secs(360);
+/// After this time the handler stops trying to write the note.
+const NOTE_DEADLINE: Duration = Duration::from_secs(360);
 
 /// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
@@ -144,7 +144,8 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     if !lost.is_primary && peer_goes_on {
         return Answer(OutdatedHere);
     }
-    // After any other answer DRBD would treat Consistent data as UpToDate (`drbd_set_role`).
+    // After any answer but `Unknown`, DRBD would treat Consistent data as UpToDate
+    // (`drbd_set_role`).
     if !lost.is_up_to_date {
         return Answer(Unknown);
     }
@@ -155,31 +156,36 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     }
     let is_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
     if !lost.is_primary {
-        // DRBD asks before it promotes. The promotion can be tried again.
+        // DRBD asks because it is about to promote. There is no need to wait: a promotion that is
+        // refused can be tried again.
         return Answer(if is_down && !lost.is_noted_old {
             PeerFenced
         } else {
             Unknown
         });
     }
-    let is_late = lost.waited >= LONGEST;
+    // From here on, this host is a Primary with UpToDate disks.
+    let is_late = lost.waited >= LONGEST_WAIT;
     match lost.cluster {
-        // Both hosts are Primary for a migration, which ends on one of them.
+        // Two Primaries are in a migration. It ends on one of them, so wait for that.
         _ if peer_goes_on && !is_late => Wait,
         _ if peer_goes_on => Answer(Unknown),
-        // The peer may only have left the cluster. Then its DRBD goes on to show UpToDate.
-        _ if is_down && lost.noted.is_none() && lost.waited < GIVEN_UP => Note,
+        // A peer that is down for the cluster may only have left it, and then its DRBD still shows
+        // UpToDate. So the note is written before DRBD gets its answer.
+        _ if is_down && lost.noted.is_none() && lost.waited < NOTE_DEADLINE => Note,
         ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
         ClusterView::NoCluster => Answer(Unknown),
         ClusterView::Unknown if is_late => Answer(Unknown),
         ClusterView::Unknown => Wait,
-        ClusterView::Quorum(_) if lost.waited >= GIVEN_UP => Answer(Unknown),
+        ClusterView::Quorum(_) if lost.waited >= NOTE_DEADLINE => Answer(Unknown),
         ClusterView::Quorum(peer) => {
-            let is_due = is_late || peer == PeerInCluster::Online && lost.waited >= NOTICED;
+            // The peer may be up. This host goes on without it only when the others have had time
+            // to notice the lost link, and after that time to get the note.
+            let is_due = is_late || peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE;
             match lost.noted {
                 None if is_due => Note,
-                Some(noted) if is_due && noted >= SPREAD => Answer(PeerDown),
+                Some(noted) if is_due && noted >= TIME_TO_SPREAD => Answer(PeerDown),
                 _ => Wait,
             }
         }
@@ -214,8 +220,8 @@ mod tests {
         for flags in 0..16 {
             for peer in peers {
                 for cluster in clusters {
-                    for waited in [Duration::ZERO, NOTICED, LONGEST, GIVEN_UP] {
-                        for noted in [None, Some(SECOND), Some(SPREAD)] {
+                    for waited in [Duration::ZERO, TIME_TO_NOTICE, LONGEST_WAIT, NOTE_DEADLINE] {
+                        for noted in [None, Some(SECOND), Some(TIME_TO_SPREAD)] {
                             all.push(LostPeer {
                                 is_primary: flags & 1 != 0,
                                 is_up_to_date: flags & 2 != 0,
@@ -251,7 +257,7 @@ mod tests {
             let peer_goes_on = matches!(lost.peer, Some(DataState::Primary | DataState::Newer));
             match step {
                 FenceStep::Answer(FenceExit::PeerDown) => {
-                    let is_noted = has_quorum && lost.noted == Some(SPREAD);
+                    let is_noted = has_quorum && lost.noted == Some(TIME_TO_SPREAD);
                     let no_cluster = lost.cluster == ClusterView::NoCluster && lost.is_suspended;
                     assert!(lost.is_primary && (is_noted || no_cluster), "{lost:?}");
                     assert!(!peer_goes_on, "{lost:?}");
@@ -283,7 +289,7 @@ mod tests {
 
     #[test]
     fn it_ends_in_time() {
-        for lost in all().iter().filter(|lost| lost.waited == GIVEN_UP) {
+        for lost in all().iter().filter(|lost| lost.waited == NOTE_DEADLINE) {
             assert!(matches!(next_step(lost), FenceStep::Answer(_)), "{lost:?}");
         }
     }

@@ -66,7 +66,12 @@ impl Fault {
             .saturating_sub(1)
             .min(line.chars().count());
         let from = at.saturating_sub(WINDOW / 2);
-        let shown: Vec<char> = line.chars().skip(from).take(WINDOW).map(harmless).collect();
+        let shown: Vec<char> = line
+            .chars()
+            .skip(from)
+            .take(WINDOW)
+            .map(printable_char)
+            .collect();
         let marked = word_length(&shown[at - from..]);
         let part: String = shown.iter().collect();
         let tildes = "~".repeat(marked.saturating_sub(1));
@@ -100,6 +105,7 @@ pub(crate) fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<Messag
         .collect()
 }
 
+/// Sorts the faults by their place in the file.
 pub(crate) fn in_order(faults: &mut [Fault]) {
     faults.sort_by_key(|fault| (fault.line, fault.column));
 }
@@ -107,7 +113,7 @@ pub(crate) fn in_order(faults: &mut [Fault]) {
 /// Quotes text from a file for a message: on one line, shortened, and without control characters.
 pub(crate) fn quoted(text: impl AsRef<[u8]>) -> String {
     let text = String::from_utf8_lossy(text.as_ref());
-    let mut short: String = text.chars().take(60).map(harmless).collect();
+    let mut short: String = text.chars().take(60).map(printable_char).collect();
     if text.chars().nth(60).is_some() {
         short.push('…');
     }
@@ -117,7 +123,7 @@ pub(crate) fn quoted(text: impl AsRef<[u8]>) -> String {
 /// How many characters of a long line are shown.
 const WINDOW: usize = 110;
 
-fn harmless(c: char) -> char {
+fn printable_char(c: char) -> char {
     match c {
         '\t' => ' ',
         // Not control characters, but they change the direction of writing.
@@ -132,7 +138,7 @@ fn harmless(c: char) -> char {
 
 /// The text without characters that control a terminal.
 pub(crate) fn printable(text: &str) -> String {
-    text.chars().map(harmless).collect()
+    text.chars().map(printable_char).collect()
 }
 
 /// The length of the mark: a quoted string as a whole, else up to the next space.

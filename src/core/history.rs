@@ -7,7 +7,7 @@ use crate::core::status_file::Moment;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The size of the file in bytes, which is about 3,000 entries. The oldest go first.
+/// The largest size of the file in bytes, which is about 3,000 entries. The oldest go first.
 pub(crate) const LARGEST: usize = 512 * 1024;
 
 /// What was done to a domU.
@@ -112,7 +112,7 @@ impl fmt::Display for HistoryRecord {
     }
 }
 
-/// The entries of the file, oldest first, and the number of lines that are none.
+/// The entries of the file, oldest first, and the number of lines that cannot be read.
 pub(crate) fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
     let mut records = Vec::new();
     let mut damaged = 0;

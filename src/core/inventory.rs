@@ -81,7 +81,7 @@ pub struct Inventory {
     /// The domUs that `xen-drbd-auto` here waits to start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<DomuName>,
-    /// The domUs with which `status` finds something wrong.
+    /// The snapshots of the domUs with which `status` finds something wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ends: Vec<DomuSnapshot>,
     /// The other problems that `status` finds.
@@ -126,8 +126,9 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// Why the gate would refuse to start a domU here in a `failover ALL`. It is asked about those
-    /// that are down while a host with their disks is absent. Releases before 0.4.0 do not send it.
+    /// Why the gate would refuse to start a domU here in a `failover ALL`. The gate is asked only
+    /// about domUs that are down while a host with their disks is absent. Releases before 0.4.0 do
+    /// not send this.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failover_refusals: BTreeMap<DomuName, StoredNote>,
     /// The domains here that `status` does not list.
@@ -200,7 +201,7 @@ pub struct Config {
     pub also: Vec<String>,
 }
 
-/// How a host sees another host that does not answer a third.
+/// What a witness sees of a host that does not answer the one who asks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reachability {
@@ -296,7 +297,7 @@ pub struct Health {
     /// The hosts that drbd.conf names, if this one is not among them.
     #[serde(default)]
     pub other_names: Vec<String>,
-    /// The domUs in question.
+    /// The snapshots of the domUs in question.
     pub ends: Vec<DomuSnapshot>,
 }
 
@@ -378,7 +379,7 @@ impl Inventory {
         self.replicas.iter().find(|r| &r.resource == name)
     }
 
-    pub(crate) fn calls_dead(&self, host: &HostName) -> bool {
+    pub(crate) fn has_declared_dead(&self, host: &HostName) -> bool {
         self.dead_hosts.iter().any(|dead| dead.host.same_host(host))
     }
 

@@ -35,6 +35,7 @@ pub(crate) const SHUTDOWN: &str = "for the shutdown of this Dom0";
 const GONE: &str = ", gone); a program it started still runs";
 
 impl Holder {
+    /// A holder that runs, and of which only the purpose is known.
     pub fn awake(purpose: impl Into<String>) -> Holder {
         Holder {
             purpose: purpose.into(),

@@ -145,14 +145,14 @@ impl Message {
 
     /// Joins several messages with a separator.
     pub fn join(messages: impl IntoIterator<Item = Message>, between: &str) -> Message {
-        let mut all = Message::default();
+        let mut joined = Message::default();
         for message in messages {
-            if !all.0.is_empty() {
-                all.push(between);
+            if !joined.0.is_empty() {
+                joined.push(between);
             }
-            all.0.extend(message.0);
+            joined.0.extend(message.0);
         }
-        all
+        joined
     }
 
     pub fn push(&mut self, more: impl ToMessage) {

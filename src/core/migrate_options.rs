@@ -44,7 +44,8 @@ pub(crate) struct BadOption {
     pub text: Message,
 }
 
-/// What follows an option, for messages, and whether a word is that.
+/// The value that an option takes: a function that describes it for messages, and one that checks a
+/// word.
 type OptionValue = (fn() -> Message, fn(&str) -> bool);
 
 /// An option of `xl migrate` or `xm migrate`.
@@ -53,14 +54,14 @@ struct KnownOption {
     value: Option<OptionValue>,
     /// A peer may send this option. Such an option may change how memory is copied, but must not
     /// name a command or a file here, or leave the domU paused.
-    peer: bool,
+    is_for_peers: bool,
 }
 
-const fn flag(names: &'static [&'static str], peer: bool) -> KnownOption {
+const fn flag(names: &'static [&'static str], is_for_peers: bool) -> KnownOption {
     KnownOption {
         names,
         value: None,
-        peer,
+        is_for_peers,
     }
 }
 
@@ -81,7 +82,7 @@ const XL: &[KnownOption] = &[
             || msg!("the full path of a file"),
             |word| word.starts_with('/'),
         )),
-        peer: false,
+        is_for_peers: false,
     },
     KnownOption {
         names: &["-s"],
@@ -92,7 +93,7 @@ const XL: &[KnownOption] = &[
                 !word.is_empty() && !word.starts_with('-') && !word.contains(char::is_whitespace)
             },
         )),
-        peer: false,
+        is_for_peers: false,
     },
 ];
 
@@ -105,17 +106,17 @@ const XM: &[KnownOption] = &[
     KnownOption {
         names: &["-p", "--port", "-n", "--node"],
         value: NUMBER,
-        peer: true,
+        is_for_peers: true,
     },
     KnownOption {
         names: &["-r", "--resource"],
         value: NUMBER,
-        peer: false,
+        is_for_peers: false,
     },
 ];
 
-/// The options where no entry gives any. Without `--live`, `xm` freezes the domU for the whole
-/// copy.
+/// The options for a domU whose entry gives none. Without `--live`, `xm` freezes the domU for the
+/// whole copy.
 pub(crate) fn live(toolstack: Toolstack) -> Vec<String> {
     match toolstack {
         Toolstack::Xl => vec![],
@@ -136,8 +137,8 @@ pub(crate) fn check_from_peer(
     read(toolstack, words, true)
 }
 
-/// Checks and reads the options. With `peer`, only those that a peer may send are accepted.
-fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, BadOption> {
+/// Checks and reads the options. With `is_from_peer`, only those that a peer may send are accepted.
+fn read(toolstack: Toolstack, words: &[String], is_from_peer: bool) -> Result<Checked, BadOption> {
     let mut checked = Checked {
         words: Vec::new(),
         ignored: Vec::new(),
@@ -147,7 +148,7 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
         config: None,
         live: toolstack == Toolstack::Xl,
     };
-    let all = match toolstack {
+    let known = match toolstack {
         Toolstack::Xl => XL,
         Toolstack::Xm => XM,
     };
@@ -180,9 +181,9 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
             }
             continue;
         }
-        for (name, inline) in options_in(all, word) {
-            let Some(option) = find(all, &name) else {
-                let names = all.iter().flat_map(|option| option.names);
+        for (name, inline) in options_in(known, word) {
+            let Some(option) = find(known, &name) else {
+                let names = known.iter().flat_map(|option| option.names);
                 let names: Vec<&str> = names.copied().collect();
                 let own = format!("{IGNORE} {MAX_PAUSE}");
                 return Err(bad(msg!(
@@ -191,7 +192,7 @@ fn read(toolstack: Toolstack, words: &[String], peer: bool) -> Result<Checked, B
                     own
                 )));
             };
-            if peer && !option.peer {
+            if is_from_peer && !option.is_for_peers {
                 return Err(bad(msg!("a peer may not ask for it")));
             }
             let value = match (option.value, inline) {
@@ -247,13 +248,13 @@ pub(crate) fn ignore_word(check: Check) -> String {
     format!("{IGNORE}={check}")
 }
 
-fn find(all: &'static [KnownOption], name: &str) -> Option<&'static KnownOption> {
-    all.iter().find(|option| option.names.contains(&name))
+fn find(known: &'static [KnownOption], name: &str) -> Option<&'static KnownOption> {
+    known.iter().find(|option| option.names.contains(&name))
 }
 
 /// The options in a word, each with the value that is in the same word: `-eD` is two, `-p8002` and
 /// `--port=8002` are one.
-fn options_in(all: &'static [KnownOption], word: &str) -> Vec<(String, Option<String>)> {
+fn options_in(known: &'static [KnownOption], word: &str) -> Vec<(String, Option<String>)> {
     let letters = match word.strip_prefix('-') {
         Some(long) if long.starts_with('-') => {
             let (name, value) = word.split_once('=').unzip();
@@ -266,7 +267,7 @@ fn options_in(all: &'static [KnownOption], word: &str) -> Vec<(String, Option<St
     for (at, letter) in letters.char_indices() {
         let name = format!("-{letter}");
         let rest = &letters[at + letter.len_utf8()..];
-        if !rest.is_empty() && find(all, &name).is_some_and(|option| option.value.is_some()) {
+        if !rest.is_empty() && find(known, &name).is_some_and(|option| option.value.is_some()) {
             found.push((name, Some(rest.to_string())));
             break;
         }

@@ -69,7 +69,7 @@ impl Table {
         self.missing || self.text.trim().is_empty()
     }
 
-    /// The host of the table that may be meant by a name that it does not have.
+    /// A "did you mean" for a host name that the table does not have, if it has a similar one.
     pub(crate) fn meant_host(&self, typed: &HostName) -> Option<Advice> {
         let hosts: Vec<&HostName> = self.entries.iter().flat_map(|e| &e.hosts).collect();
         let is_listed = hosts.iter().any(|host| host.same_host(typed));
@@ -110,8 +110,9 @@ impl Table {
     }
 
     fn faulty_lines(&self, domu: &DomuName) -> impl Iterator<Item = u32> {
-        let rows = self.faulty.iter();
-        rows.filter(|(name, _)| name == domu.as_str())
+        let faulty = self.faulty.iter();
+        faulty
+            .filter(|(name, _)| name == domu.as_str())
             .map(|(_, line)| *line)
     }
 }
@@ -220,14 +221,15 @@ fn hosts<'a>(
         fault(end, msg!("there is no second column"), expected);
         return (vec![], &[]);
     };
-    // `a, b` and `a ,b` are one list.
+    // The list may span several words: `a, b` and `a ,b` are one list.
     let goes_on = |pair: &[(u32, &str)]| {
         let (this, next) = (pair[0].1, pair[1].1);
         next.starts_with(',') || (this.ends_with(',') && !next.starts_with('-'))
     };
     let end = 2 + words[1..].windows(2).take_while(|p| goes_on(p)).count();
-    let (last, word) = words[end - 1];
-    let length = last - column + word.chars().count() as u32;
+    let (last_column, word) = words[end - 1];
+    let length = last_column - column + word.chars().count() as u32;
+    // Cut the list out of the line with its spaces, so that each host's column can be counted.
     let list = text.chars().skip(column as usize - 1);
     let list: String = list.take(length as usize).collect();
     if list.split(',').nth(MOST_HOSTS).is_some() {
@@ -245,8 +247,8 @@ fn hosts<'a>(
                 let what = msg!("host {} is listed twice", host);
                 fault(at, what, msg!("each host once, the preferred first"));
             }
-            // The state file and the peer know the host by its name, and a domU does not return
-            // from a host that is unknown there.
+            // An address is refused, because the state file and the peer know a host by its name. A
+            // domU would not return from a host that is unknown there.
             Ok(host) if host.is_address() => {
                 let expected = msg!(
                     "the Dom0's name, as its own `hostname` says it; set its address in {}",

@@ -14,13 +14,15 @@
 //!   have been changed.
 //! * **snapshot**: what one host shows of one domU. **inventory**: what it shows of all of them.
 //!   **here**, **there**: this host and the other one, or their snapshots.
-//! * **gate**: [`start::may_start`], which decides every start. **round**: one check of all domUs
-//!   by `xen-drbd-auto`, whose results are the **boot state**.
+//! * **gate**: [`start::may_start`], which decides every start.
+//! * **round** has two meanings. In `xen-drbd-auto` it is one check of all domUs, whose results are
+//!   the **boot state**. In a live migration it is one pass over the guest's memory.
 //! * **mark**: the record of the last `stop` or `start`. **takeover**: the record that a host keeps
 //!   a domU in place of its dead home. **list**: what a host tells its standbys about its domUs.
 //! * **declaration**: an operator's statement that a host is dead. **witness**: another host that
 //!   is asked whether it can reach that one. **third**: a host with a replica that takes no part in
 //!   a migration.
+//! * **orphan**: a domU that is down after its host's death.
 //! * **copies** of a domU: its domains on one host, of which a migration makes more than one. In
 //!   messages, a copy is always a config that a peer has sent.
 

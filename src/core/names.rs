@@ -153,7 +153,7 @@ pub fn join<T: fmt::Display>(names: impl IntoIterator<Item = T>, between: &str) 
     names.join(between)
 }
 
-/// Each name once, in the order of its first place.
+/// Each name once, in the order in which they first appear.
 pub fn unique<T: PartialEq>(names: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut found = Vec::new();
     for name in names {
@@ -170,13 +170,13 @@ fn is_made_of(word: &str, others: &str) -> bool {
     word.chars().all(is_allowed)
 }
 
-fn begins_well(word: &str) -> bool {
+fn has_valid_first_character(word: &str) -> bool {
     word.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
 }
 
 fn check_domu(word: &str) -> Result<(), Message> {
     let is_number = || word.bytes().all(|b| b.is_ascii_digit());
-    let is_copy = word.ends_with("--incoming")
+    let is_migration_name = word.ends_with("--incoming")
         || word.ends_with("--migratedaway")
         || word.starts_with("migrating-");
     Err(match word {
@@ -184,10 +184,12 @@ fn check_domu(word: &str) -> Result<(), Message> {
         "Domain-0" => msg!("Domain-0 is this host itself"),
         _ if word.len() > 100 => msg!("it is longer than 100 characters"),
         _ if word.eq_ignore_ascii_case("all") => msg!("to mean every domU, write ALL"),
-        _ if !begins_well(word) => msg!("it must begin with a letter, a digit or _"),
+        _ if !has_valid_first_character(word) => msg!("it must begin with a letter, a digit or _"),
         _ if !is_made_of(word, "_-.:+") => msg!("use letters, digits, _ - . : +"),
         _ if is_number() => msg!("xl takes a name of digits only for a domain id"),
-        _ if is_copy => msg!("the toolstack gives such a name to the domains of a migration"),
+        _ if is_migration_name => {
+            msg!("the toolstack gives such a name to the domains of a migration")
+        }
         _ => return Ok(()),
     })
 }
@@ -214,7 +216,7 @@ fn check_resource(word: &str) -> Result<(), Message> {
         "" => msg!("it is empty"),
         "all" => msg!("drbdadm takes it for every resource"),
         _ if word.len() > 127 => msg!("it is longer than 127 characters"),
-        _ if !begins_well(word) => msg!("it must begin with a letter, a digit or _"),
+        _ if !has_valid_first_character(word) => msg!("it must begin with a letter, a digit or _"),
         _ if !is_made_of(word, "_-.+") => msg!("only letters, digits and _ - . + are allowed"),
         _ if word.starts_with("minor-") => msg!("drbdadm takes it for a minor number"),
         _ => return Ok(()),

@@ -1,8 +1,8 @@
 //! What a running domU needs on another host, and what a host offers.
 //!
-//! Every snapshot has the part that costs no program. The rest is asked for only if it matters: an
-//! [`Inquiry`], answered by [`Details`]. Older versions send none of this, and what is not known
-//! refuses nothing.
+//! Every snapshot has the part that can be read without running another program. The rest is asked
+//! for only if it matters: an [`Inquiry`], answered by [`Details`]. Older versions send none of
+//! this, and what is not known never refuses a migration.
 
 use crate::core::contact::Ability;
 use crate::core::cpu::{Cpuid, HostCpuid};
@@ -36,7 +36,7 @@ pub struct Needs {
     pub qemu: bool,
     /// The guest's CPU pool, if that is not the default one.
     pub pool: Option<String>,
-    /// One of its vCPUs is pinned to no CPU below this one.
+    /// The CPU number that a host must reach: one of the vCPUs is pinned to no CPU below this one.
     pub pinned_from: u32,
     /// The addresses of the host's PCI devices that it owns.
     pub pci: Vec<String>,
@@ -131,7 +131,7 @@ impl Inquiry {
     /// Adds what the source of a migration has to tell.
     pub(crate) fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         self.root_ssh |= needs_root_ssh(source);
-        if source.running().is_some() && may_differ_in_cpu(source, target) {
+        if source.running().is_some() && known_to_differ_in_cpu(source, target) {
             self.domus.insert(source.domu.clone());
         }
         if source.running().is_some() && source.contact().has(Ability::SharedDisks) {
@@ -145,12 +145,12 @@ impl Inquiry {
         if source.running().is_none() || !target.contact().has(Ability::Inquiry) {
             return;
         }
-        // For the way back.
+        // The target may have to send the domU back later.
         self.root_ssh |= needs_root_ssh(target);
-        self.cpuid |= may_differ_in_cpu(source, target);
+        self.cpuid |= known_to_differ_in_cpu(source, target);
         let of_configs = [source, target].into_iter().filter_map(DomuSnapshot::boot);
-        let mut all = of_configs.map(|boot| &boot.needs).chain([&source.needs]);
-        self.pools |= all.any(|needs| needs.pool.is_some());
+        let mut all_needs = of_configs.map(|boot| &boot.needs).chain([&source.needs]);
+        self.pools |= all_needs.any(|needs| needs.pool.is_some());
         self.files.extend(source.needs.all_files().cloned());
         if target.contact().has(Ability::SharedDisks) {
             let disks = source.disks_by_path().chain(target.disks_by_path());
@@ -213,7 +213,7 @@ fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
 
 /// Whether the two hosts are known to have different CPUs, or different versions of Xen, which
 /// decides what a domU gets of a CPU.
-pub(crate) fn may_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+pub(crate) fn known_to_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     match (one.cpu_digest(), other.cpu_digest()) {
         (Some(ours), Some(theirs)) => ours != theirs || one.xen != other.xen,
         _ => false,
@@ -228,13 +228,15 @@ impl DomuSnapshot {
             .flat_map(|boot| boot.needs.all_files())
     }
 
-    /// The disks, in use or in its config, of which only the kernel tells what they are.
+    /// The disks, in use or in the config, that are given by a path which does not name a DRBD
+    /// device. Only the kernel can tell what lies below them. A read-only one counts only if it is
+    /// known to be on DRBD.
     fn disks_by_path(&self) -> impl Iterator<Item = &DiskSnapshot> {
         let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
         self.disks.iter().chain(of_config).filter(|disk| {
-            let is_named = disk.resource.is_some() && disk.stack.is_none();
+            let names_drbd = disk.resource.is_some() && disk.stack.is_none();
             let is_wanted = disk.is_written() || disk.stack.is_some();
-            is_wanted && disk.target.starts_with('/') && !is_named
+            is_wanted && disk.target.starts_with('/') && !names_drbd
         })
     }
 

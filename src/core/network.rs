@@ -1,7 +1,8 @@
 //! Whether the clients of a domU can reach it on a host: the uplinks of the bridges, and the
 //! settings that interrupt a guest's network after a move.
 //!
-//! Only Linux bridges are known. Open vSwitch, and a host with an older version, refuse nothing.
+//! Only Linux bridges are known. With Open vSwitch, or a host with an older version, these checks
+//! find nothing.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::message::Message;
@@ -158,7 +159,7 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
             notes.push(Note::new(what, [Advice::Do(advice)]));
         }
         let ours = source.bridges().and_then(|bridges| bridges.get(name));
-        if let (Some(larger), Some(smaller)) = (ours.and_then(|it| it.mtu), theirs.mtu)
+        if let (Some(larger), Some(smaller)) = (ours.and_then(|bridge| bridge.mtu), theirs.mtu)
             && smaller < larger
         {
             let what = msg!(
@@ -181,8 +182,8 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
     notes
 }
 
-/// A warning for each card of a running domU whose config has no `mac=`. `xl` draws another address
-/// at each start, and a router goes on sending to the old one.
+/// A warning for each card of a running domU whose config has no `mac=`. `xl` picks a random
+/// address at each start, and a router goes on sending to the old one.
 pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
     let (Some(config), Some(boot)) = (with_config.config.found(), with_config.boot()) else {
         return Vec::new();

@@ -67,11 +67,11 @@ pub fn words(line: &str) -> Vec<(u32, &str)> {
 pub fn oddity(bytes: &[u8]) -> Option<Fault> {
     let text = String::from_utf8_lossy(bytes);
     for (line, number) in text.split('\n').zip(1..) {
-        let comment = line.chars().position(|c| c == '#').unwrap_or(usize::MAX);
+        let comment_start = line.chars().position(|c| c == '#').unwrap_or(usize::MAX);
         let is_odd = |(at, c): &(usize, char)| {
             let is_blank = c.is_whitespace() && !c.is_ascii();
             let is_utf16 = *c == '\0' && number == 1 && *at < 4;
-            *c == '\r' || is_utf16 || *at < comment && (is_invisible(*c) || is_blank)
+            *c == '\r' || is_utf16 || *at < comment_start && (is_invisible(*c) || is_blank)
         };
         if let Some((at, c)) = line.chars().enumerate().find(is_odd) {
             let what = format!("U+{:04X}, which an editor has left", u32::from(c));
@@ -79,6 +79,7 @@ pub fn oddity(bytes: &[u8]) -> Option<Fault> {
             return Some(Fault::new(number, at as u32 + 1, what, expected));
         }
     }
+    // `xl` also fails on a comment in a last line that has no line end.
     let last = text.lines().last()?;
     let column = last.chars().position(|c| c == '#')? as u32 + 1;
     let what = "a comment without a line end";

@@ -13,9 +13,9 @@ pub(crate) struct HostRename<'a> {
 }
 
 impl HostRename<'_> {
-    /// What shows that these are two hosts. `configured`: the hosts of drbd.conf, which has no
-    /// names if its sections are `floating`. `keyless`: those of them that have a disk and no key
-    /// here.
+    /// Why this cannot be a rename: the names are equal, or something shows that they are two
+    /// hosts. `configured`: the hosts of drbd.conf, which has no names if its sections are
+    /// `floating`. `keyless`: those of them that have a disk and no key here.
     pub(crate) fn objection(
         self,
         us: &HostName,
@@ -29,7 +29,7 @@ impl HostRename<'_> {
                 None,
             ));
         }
-        // A name that only gains or loses its domain.
+        // A name that only gains or loses its domain is the same host.
         if old.same_host(new) {
             return None;
         }
@@ -40,7 +40,9 @@ impl HostRename<'_> {
                 [advice],
             ));
         }
-        // A peer that has its key here under its name is not the renamed host.
+        // A peer that has its key here under its name is not the renamed host. If that is true of
+        // all hosts of drbd.conf with a disk, the renamed one shares no resource, and need not be
+        // there.
         let shares_no_resource = !new.same_host(us) && keyless.is_empty();
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
@@ -54,7 +56,7 @@ impl HostRename<'_> {
     }
 
     /// Replaces the old name in the state file of a peer of the renamed host.
-    pub(crate) fn in_entries(self, file: &mut StatusFile) {
+    pub(crate) fn rename_in_entries(self, file: &mut StatusFile) {
         for entry in &mut file.state_entries {
             let hosts = [
                 Some(&mut entry.host),
@@ -69,8 +71,8 @@ impl HostRename<'_> {
         }
     }
 
-    /// Whether the renamed host wrote this state file. One that names it as the other host of a
-    /// migration is that of a peer.
+    /// Whether the renamed host wrote this state file under its old name. A file that has the new
+    /// name as the other host of a migration belongs to a peer.
     pub(crate) fn is_own(self, file: &StatusFile) -> bool {
         file.of.as_ref().is_some_and(|of| of.same_host(self.old))
             && !file
@@ -160,7 +162,7 @@ mod tests {
             status_file::parse(&text).unwrap()
         };
         let mut renamed = file("a.example.org");
-        rename.in_entries(&mut renamed);
+        rename.rename_in_entries(&mut renamed);
         assert_eq!(renamed, file("z"));
     }
 }

@@ -41,6 +41,7 @@ pub(crate) enum CommandIntent {
 }
 
 impl TypedCommand {
+    /// The command as it was typed, for use in advice.
     pub(crate) fn again(&self) -> OwnCommand<'_> {
         OwnCommand::Typed(&self.line)
     }
@@ -49,13 +50,14 @@ impl TypedCommand {
     /// `None`: the command belongs on this host.
     pub(crate) fn redirection(&self, domu: &Domu<'_>, named: &[Domu<'_>]) -> Option<Note> {
         let (name, us) = (&domu.name, domu.here().host);
-        let right = self.host_for(domu);
-        if right == Some(us) || domu.location.host() == Some(us) {
+        let right_host = self.host_for(domu);
+        if right_host == Some(us) || domu.location.host() == Some(us) {
             return None;
         }
-        let advice = match right {
+        let advice = match right_host {
             _ if self.intent == CommandIntent::Failover => None,
-            // Without an entry on any host, this one may be its home.
+            // If no host that answers is known as its home, this one may be, and `reverse` belongs
+            // here.
             None if self.intent == CommandIntent::BringHere && domu.runner().is_some() => {
                 return None;
             }
@@ -63,7 +65,8 @@ impl TypedCommand {
                 let migrate = OwnCommand::Migrate { domu: name, to: us };
                 Some(migrate.when(msg!("it should run here")).on(home))
             }
-            Some(host) if named.iter().all(|other| self.host_for(other) == right) => {
+            // The command can be repeated on another host only if all its domUs belong there.
+            Some(host) if named.iter().all(|other| self.host_for(other) == right_host) => {
                 Some(self.advice_on(host, domu, named))
             }
             _ => Some(OwnCommand::StatusOfFleet.see()),

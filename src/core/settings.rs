@@ -13,8 +13,8 @@ use crate::core::wire::options::WireOptions;
 use crate::msg;
 use std::time::Duration;
 
-/// The longest pause between two starts at boot. Other commands wait for those starts, and not for
-/// ever.
+/// The longest pause between two starts at boot. It is limited because other commands wait for
+/// those starts only for a limited time.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
 /// The longest time in a setting, 10,000 years. A longer one is cut to this, because it would
@@ -102,6 +102,7 @@ impl SettingsFile {
         let Some(assignment) = Assignment::of(line) else {
             return Ok(());
         };
+        // A name may also be written like an option: `--max-pause` is `MAX_PAUSE`.
         let name = assignment.name.trim_start_matches('-').replace('-', "_");
         let name = name.to_ascii_uppercase();
         if !self.names().contains(&name.as_str()) {
@@ -190,9 +191,9 @@ fn is_separator(c: char) -> bool {
     c.is_whitespace() || c == '=' || c == ':'
 }
 
-/// Where this end of the line begins.
-fn column(line: &str, end: &str) -> u32 {
-    (line.chars().count() - end.chars().count()) as u32 + 1
+/// The column at which `suffix`, an end of the line, begins.
+fn column(line: &str, suffix: &str) -> u32 {
+    (line.chars().count() - suffix.chars().count()) as u32 + 1
 }
 
 /// Parses a time. It needs a unit: `DEADLINE=4` is hardly meant as seconds, nor 0 as no time at

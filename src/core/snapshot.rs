@@ -53,7 +53,7 @@ pub struct DomuSnapshot {
     pub copies: Vec<DomainSnapshot>,
     /// Domains without a name in `xl list`: they are being created or destroyed.
     pub nameless: u32,
-    /// The disks of the domain there, else those of the config file.
+    /// The disks of the domU's domain on this host. If it has none, those of its config file.
     pub disks: Asked<Vec<DiskSnapshot>>,
     /// The resources that only this domU uses.
     pub replicas: Vec<ResourceSnapshot>,
@@ -65,8 +65,8 @@ pub struct DomuSnapshot {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// The domUs here that may write to its shared disks. A host that is about to start it gets
-    /// all.
+    /// The domUs here that may write to its shared disks. A host that is about to start the domU is
+    /// sent all users of disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<storage::DiskUser>,
     /// The toolstack has not reported the disks of some domU.
@@ -131,7 +131,7 @@ pub struct DomuSnapshot {
     /// The notes that the host keeps about the domU. `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,
-    /// Of the abandoned data in these notes, what a disk here has again.
+    /// The abandoned data in these notes that a disk here holds again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<AbandonedData>,
     /// This host is its home and has run it since the boot, and it has ended without a migration.
@@ -368,7 +368,7 @@ impl DomuSnapshot {
             .is_some_and(|entry| entry.state.in_flight())
     }
 
-    /// Whether the state file says that the domU came from another host, where its home is.
+    /// Whether the domU is visiting this host, by the state file.
     pub(crate) fn is_visited(&self) -> bool {
         let visits = |entry: &StateEntry| entry.state == MigrationState::Visiting;
         self.state_entry.as_ref().is_some_and(visits)
@@ -385,7 +385,7 @@ impl DomuSnapshot {
 
     /// Whether both hosts have a domain of this name, and the one on `there` uses the domU's disks.
     /// So it is not just another domU with the same name.
-    pub(crate) fn is_twice_with(&self, there: &DomuSnapshot) -> bool {
+    pub(crate) fn exists_twice_with(&self, there: &DomuSnapshot) -> bool {
         let both = [self, there]
             .iter()
             .all(|end| end.copy(CopyName::Plain).is_some());
@@ -395,15 +395,16 @@ impl DomuSnapshot {
             || shared.any(|name| there.shared_resources().contains(&name)))
     }
 
-    /// For a name that is none of the hosts that drbd.conf has for the disks: the one that may be
-    /// meant.
+    /// The advice "Did you mean …?", if `name` is no host of the disks in drbd.conf but is similar
+    /// to one.
     pub(crate) fn host_of_disks_meant_by(&self, name: &HostName) -> Option<Advice> {
         let files = || self.all_replicas().map(|resource| &resource.configured);
         let hosts: Vec<&String> = files().flat_map(Configured::hosts).collect();
-        let is_one = files().any(|file| file.has_host(name));
-        did_you_mean(name.as_str(), &hosts).filter(|_| !is_one)
+        let is_known = files().any(|file| file.has_host(name));
+        did_you_mean(name.as_str(), &hosts).filter(|_| !is_known)
     }
 
+    /// What a start from the domU's config on this host would use, if that is known.
     pub(crate) fn boot(&self) -> Option<&BootSnapshot> {
         self.config.found()?.boot.as_ref()
     }
@@ -447,7 +448,8 @@ impl DomuSnapshot {
         storage::shared_resources_of(&self.disks)
     }
 
-    /// For a domU that runs on DRBD, and is left out because one host at a time can use its disks.
+    /// Why a running domU is left out although it is on DRBD: only one host at a time can use its
+    /// disks. `None` for any other domU.
     pub(crate) fn why_only_here(&self) -> Option<Message> {
         let disks = self.disks.iter().as_slice();
         let runs_on_drbd = self.running().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
@@ -500,7 +502,7 @@ impl DomuSnapshot {
 
     /// The other hosts that have a replica of each of the disks, by drbd.conf.
     pub(crate) fn hosts_with_all_disks(&self) -> Vec<HostName> {
-        let of = |resource: &ResourceSnapshot| -> Vec<HostName> {
+        let hosts_with_disk = |resource: &ResourceSnapshot| -> Vec<HostName> {
             resource
                 .configured
                 .peers
@@ -510,7 +512,7 @@ impl DomuSnapshot {
                 .filter_map(|name| name.parse().ok())
                 .collect()
         };
-        let mut disks = self.all_replicas().map(of);
+        let mut disks = self.all_replicas().map(hosts_with_disk);
         let mut hosts = disks.next().unwrap_or_default();
         for others in disks {
             hosts.retain(|host| others.iter().any(|other| other.same_host(host)));
@@ -532,7 +534,7 @@ impl DomuSnapshot {
         )
     }
 
-    /// Lists the domains: `web is running (id 3), web--incoming is paused (id 4)`, or `no copy of
+    /// Lists the domains: `web is running (id 3), web--incoming is paused (id 4)`, or `no domain of
     /// web`.
     pub(crate) fn describe_domains(&self) -> Message {
         if self.copies.is_empty() {
@@ -542,8 +544,8 @@ impl DomuSnapshot {
         Message::join(copies.map(Domain::describe), ", ")
     }
 
-    /// The command that creates the domU. It promotes `phy:` disks first that nothing else
-    /// promotes: `xl create` succeeds without that, but the domU has no disk.
+    /// The command that creates the domU. It first promotes the `phy:` disks that nothing else
+    /// promotes: `xl create` would succeed without that, but the domU would have no disk.
     pub(crate) fn create_command(&self) -> String {
         let by_hand = self.disks.iter().filter(|d| d.promoter == Promoter::Nobody);
         let promote = resources_of(by_hand)

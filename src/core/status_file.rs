@@ -63,7 +63,7 @@ impl MigrationState {
         )
     }
 
-    /// Whether a migration is under way whose target is this host.
+    /// Whether the domU is migrating to this host.
     pub fn comes(self) -> bool {
         matches!(self, MigrationState::Returning | MigrationState::Arriving)
     }
@@ -213,7 +213,7 @@ impl StatusFile {
     /// Replaces the entry of the domU, or appends it.
     pub fn put(&mut self, entry: StateEntry) {
         match self.state_entries.iter_mut().find(|r| r.domu == entry.domu) {
-            Some(there) => *there = entry,
+            Some(existing) => *existing = entry,
             None => self.state_entries.push(entry),
         }
     }
@@ -267,13 +267,13 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
     let mut status_file = StatusFile::default();
     // 0: a file without a version line, written by hand or by an old script.
     let mut version = 0;
-    let mut count = None;
+    let mut declared_rows = None;
     let mut faults = Vec::new();
-    let mut last = 1;
+    let mut last_line = 1;
     let mut domus = BTreeSet::new();
     for (line, number) in text.lines().zip(1..) {
         if !line.trim().is_empty() {
-            last = number;
+            last_line = number;
         }
         let mut fault = |what: &str, expected: &str| {
             faults.push(Fault::new(number, 1, what, expected));
@@ -292,7 +292,7 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
                     fault("this is no host", "the Dom0 whose record this is");
                 }
             } else if let Some(word) = comment.strip_prefix("EOF rows=") {
-                count = word.parse::<usize>().ok();
+                declared_rows = word.parse::<usize>().ok();
             }
         } else if !line.trim().is_empty() {
             match state_entry(line) {
@@ -308,15 +308,16 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
         }
     }
     let entries = &status_file.state_entries;
-    // Without an entry it may also be a file of this program that was cut off in its header.
+    // A file without a version needs at least one entry. Otherwise it may be a file of this program
+    // that was cut off in its header.
     let is_whole = match version {
         0 => !entries.is_empty(),
-        _ => count == Some(entries.len()),
+        _ => declared_rows == Some(entries.len()),
     };
     if faults.is_empty() && !is_whole {
         let what = "the record is empty or cut off";
         faults.push(Fault::new(
-            last,
+            last_line,
             1,
             what,
             "as many rows as `# EOF rows=…` says",

@@ -165,6 +165,7 @@ impl StoredAdvice {
         }
     }
 
+    /// `None` for a kind that this release does not know.
     fn advice(&self) -> Option<Advice> {
         let (command, text) = (self.command.clone(), self.text.message());
         let advice = match self.kind.as_str() {

@@ -104,8 +104,8 @@ impl DomainState {
     }
 }
 
-/// A domain as the toolstack lists it. A managed `xm` domain that does not run (no id, no state) is
-/// none: the parser leaves it out.
+/// A domain as the toolstack lists it. The parser leaves out a managed `xm` domain that does not
+/// run, which has no id and no state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Domain {
     /// The domain's name. It is `(null)` while the domain is being created or destroyed.
@@ -116,7 +116,7 @@ pub struct Domain {
     pub state: DomainState,
     /// The domain's UUID. `None`: it was not asked for.
     pub uuid: Option<String>,
-    /// How many vCPUs are online. `None`: a peer's domain.
+    /// How many vCPUs are online. `None` for a peer's domain, because this is not sent.
     #[serde(skip)]
     pub vcpus: Option<u32>,
 }
@@ -130,11 +130,11 @@ pub(crate) fn is_stub_domain(name: &str, domains: &[Domain]) -> bool {
 
 impl Domain {
     /// Whether the domain is not Dom0, no stub domain, and not being created or destroyed.
-    pub(crate) fn is_guest(&self, all: &[Domain]) -> bool {
+    pub(crate) fn is_guest(&self, domains: &[Domain]) -> bool {
         self.id != 0
             && !self.state.dying
             && self.name != "(null)"
-            && !is_stub_domain(&self.name, all)
+            && !is_stub_domain(&self.name, domains)
     }
 
     /// The domain in a few words: `web is paused (id 4)`.

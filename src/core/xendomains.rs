@@ -27,7 +27,7 @@ pub(crate) const USUAL_AUTO_FOLDER: &str = "/etc/xen/auto";
 pub struct XendomainsSnapshot {
     /// The file that makes it save the domUs at shutdown.
     pub saving_set_in: Option<String>,
-    /// The domUs that it starts at boot.
+    /// The domUs that it starts at boot, each with the way to prevent that.
     pub starts: BTreeMap<DomuName, AutoFix>,
     /// Why it does not shut the domUs down with the host. Older releases do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,11 +55,11 @@ pub(crate) struct StopSettings<'a> {
 }
 
 impl StopSettings<'_> {
-    /// Whether a domU that is not in the folder of xendomains goes on running (`stop` in
-    /// `xendomains.in`). A file with none of these settings is Debian's.
+    /// Whether these settings leave a domU running that is not in the folder of xendomains (`stop`
+    /// in `xendomains.in`). False for a file with none of them, which is Debian's.
     pub(crate) fn leave_domus_out(&self) -> bool {
-        let is_last_step_off = self.shutdown_all.is_none_or(str::is_empty);
-        is_last_step_off && (self.auto_only == Some("true") || self.shutdown == Some(""))
+        let skips_shutdown_all = self.shutdown_all.is_none_or(str::is_empty);
+        skips_shutdown_all && (self.auto_only == Some("true") || self.shutdown == Some(""))
     }
 }
 
@@ -92,6 +92,7 @@ impl NoShutdown {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AutoFix {
+    /// This command takes the config out of the folder of xendomains.
     Command(String),
     /// The config is where it belongs, and the setting in this file is wrong.
     ClearSetting(String),

@@ -1,4 +1,4 @@
-//! Commands of `drbdadm` and `drbdsetup`, with the time limits of all.
+//! The commands of `drbdadm` and `drbdsetup`, and their time limits.
 //!
 //! drbdadm has limits of its own, but waits 121 s for a promotion on 8.3, and up to 600 s in later
 //! versions.
@@ -92,7 +92,7 @@ pub fn set_options(
         DrbdVersion::V84 => {
             let mut calls = vec![];
             if wanted.fencing != present.fencing {
-                // Of all volumes, on this host only.
+                // This sets it for all volumes, on this host only.
                 calls.push(change(&["disk-options", &fencing, name], CHANGE));
             }
             if wanted.two_primaries != present.two_primaries {

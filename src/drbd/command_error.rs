@@ -33,6 +33,7 @@ pub enum Why {
 }
 
 impl DrbdCommandError {
+    /// The error of a command that could not be started, or did not end in time.
     pub(crate) fn not_run(error: &CallError) -> DrbdCommandError {
         let detail = match error {
             CallError::TimedOut { detail, .. } => lines(detail),
@@ -45,6 +46,7 @@ impl DrbdCommandError {
     }
 }
 
+/// Whether a command has succeeded, and if not, why.
 pub(crate) fn judge(call: &Call, output: &Output) -> Result<(), DrbdCommandError> {
     // `secondary`, `disconnect`, `detach` and `down` exit 0 when there is no module (drbdsetup.c,
     // `drbdsetup_main`).

@@ -91,25 +91,26 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
         option.attribute("name") == Some("wfc-timeout") && option.attribute("value") != Some("0")
     });
     for resource in resources {
+        // A closure, so that an error leaves out only this resource.
         let mut read = || {
-            if let Some(ours) = OurResource::find(resource, common, host)? {
-                let configured = ours.configured(host)?;
-                let policies = ours.after_split_brain(&configured.resource);
+            if let Some(our_resource) = OurResource::find(resource, common, host)? {
+                let configured = our_resource.configured(host)?;
+                let policies = our_resource.after_split_brain(&configured.resource);
                 found.after_split_brain.extend(policies);
-                if ours.is_promoted_at_boot() {
+                if our_resource.is_promoted_at_boot() {
                     found.promoted_at_boot.push(configured.resource.clone());
                 }
                 let file = resource.attribute("conf-file-line");
                 if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
                     found.managed_by_linstor.push(configured.resource.clone());
                 }
-                if ours.has_our_handler() {
+                if our_resource.has_our_handler() {
                     found.with_our_handler.push(configured.resource.clone());
                 }
-                if ours.fence_peer_handler().is_none() {
+                if our_resource.fence_peer_handler().is_none() {
                     found.without_handler.push(configured.resource.clone());
                 }
-                found.addresses.extend(ours.peer_addresses());
+                found.addresses.extend(our_resource.peer_addresses());
                 found.resources.push(configured);
             }
             Ok(())
@@ -176,23 +177,24 @@ impl<'a, 'i> OurResource<'a, 'i> {
     fn configured(&self, host: &str) -> Result<Configured, String> {
         let name = self.resource.attribute("name").ok_or("it has no name")?;
         let name = name.parse().map_err(|e| format!("{e}"))?;
-        let mut places: Vec<Node<'a, 'i>> = elements(self.section, "volume").collect();
-        if places.is_empty() {
-            places = vec![self.section];
+        let mut volume_nodes: Vec<Node<'a, 'i>> = elements(self.section, "volume").collect();
+        if volume_nodes.is_empty() {
+            // 8.3 has its one volume directly in the host's section.
+            volume_nodes = vec![self.section];
         }
-        let is_only = places.len() == 1;
-        let volumes = places.iter().map(|place| volume(*place, is_only));
+        let is_only = volume_nodes.len() == 1;
+        let volumes = volume_nodes.iter().map(|place| volume(*place, is_only));
         let volumes: Option<Vec<ConfiguredVolume>> = volumes.collect();
         let volumes = volumes.ok_or("one of its volumes is not understood")?;
         if volumes.iter().any(|volume| is_drbd_device(&volume.disk)) {
             return Err("it is stacked upon another DRBD resource".to_string());
         }
         let word = |name| self.option(&[self.section], "options", name);
-        let options = self.options(&places);
+        let options = self.options(&volume_nodes);
         Ok(Configured {
             resource: name,
             volumes,
-            peers: self.peers(host, &places, &options),
+            peers: self.peers(host, &volume_nodes, &options),
             options,
             auto_promote: word("auto-promote").is_none_or(|word| word != "no"),
             quorum: word("quorum").is_some_and(|word| self.is_majority(word)),
@@ -223,7 +225,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
         match (&self.our_connections[..], &self.connections[..]) {
             // 8.x has the net options in the resource.
             ([], []) => std::slice::from_ref(&self.resource),
-            // Any of them may be ours.
+            // No connection names this host, as with `floating`, so any of them may be ours.
             ([], all) => all,
             (ours, _) => ours,
         }
@@ -231,20 +233,21 @@ impl<'a, 'i> OurResource<'a, 'i> {
 
     /// The options of the resource as a whole.
     fn options(&self, volumes: &[Node<'a, 'i>]) -> Options {
-        let all: Vec<Options> = self
+        let of_connections: Vec<Options> = self
             .net_places()
             .iter()
             .map(|connection| self.options_of(*connection, volumes))
             .collect();
-        let fencings = all.iter().map(|options| options.fencing.clone());
-        // Connections without names can only be set all together, which must weaken none of them.
+        let fencings = of_connections.iter().map(|options| options.fencing.clone());
+        // The weakest connection counts. But connections without names can only be set all
+        // together, and that must weaken none of them, so there the strongest counts.
         let fencing = if self.names.is_empty() {
             fencings.max_by_key(strength).unwrap_or(Fencing::DontCare)
         } else {
             weakest(fencings)
         };
         Options {
-            two_primaries: all.iter().any(|options| options.two_primaries),
+            two_primaries: of_connections.iter().any(|options| options.two_primaries),
             fencing,
         }
     }
@@ -287,7 +290,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
         for section in elements(self.resource, "host").chain(ends) {
             if let [name] = names_of(section)[..]
                 && !self.names.contains(&name)
-                && let Some(address) = elements(section, "address").find_map(|it| it.text())
+                && let Some(address) = elements(section, "address").find_map(|node| node.text())
                 && let (Ok(host), Ok(address)) = (name.parse(), address.trim().parse())
             {
                 found.push((host, address));
@@ -310,7 +313,12 @@ impl<'a, 'i> OurResource<'a, 'i> {
     /// The other hosts that have the resource. Their names are those that drbdadm gives to the
     /// connections (`create_implicit_net_options`): the name in drbd.conf, else the names of the
     /// host's section joined by `_`.
-    fn peers(&self, host: &str, volumes: &[Node<'a, 'i>], whole: &Options) -> Vec<ConfiguredPeer> {
+    fn peers(
+        &self,
+        host: &str,
+        volumes: &[Node<'a, 'i>],
+        resource_options: &Options,
+    ) -> Vec<ConfiguredPeer> {
         let peer = |section| {
             let names = names_of(section);
             // With `floating` sections it is not known which connection leads where.
@@ -338,7 +346,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 connected: self.connections.is_empty() || connection.is_some(),
                 options: connection
                     .map(|connection| self.options_of(connection, volumes))
-                    .filter(|options| options != whole),
+                    .filter(|options| options != resource_options),
                 has_no_verify_alg: self
                     .option(connection.as_slice(), "net", "verify-alg")
                     .is_none(),
@@ -362,8 +370,8 @@ impl<'a, 'i> OurResource<'a, 'i> {
         others.map(peer).chain(same_section).collect()
     }
 
-    /// How DRBD resolves a split brain by itself, without `disconnect`, which does not
-    /// (drbd.conf(5)).
+    /// The policies by which DRBD resolves a split brain by itself. `disconnect` is left out,
+    /// because it resolves nothing (drbd.conf(5)).
     fn after_split_brain(&self, name: &ResourceName) -> Vec<AfterSplitBrain> {
         let policy = |option: &str| {
             let policy = self.option(&self.our_connections, "net", option)?;
@@ -395,7 +403,7 @@ fn short_name(name: &str) -> String {
 }
 
 /// The section of this host: the one with exactly its name, else the only one whose name agrees up
-/// to the first dot.
+/// to the first dot, else the first one if all are `floating`.
 fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node<'a, 'i>>, String> {
     let hosts: Vec<Node<'a, 'i>> = elements(resource, "host").collect();
     // drbdadm accepts `on _this_host` as well (`set_me_in_resource`).
@@ -492,6 +500,7 @@ fn within<'a, 'i>(node: Node<'a, 'i>, name: &'static str) -> impl Iterator<Item 
         .filter(move |inner| inner.has_tag_name(name))
 }
 
+/// The direct children of this name.
 fn elements<'a, 'i>(node: Node<'a, 'i>, name: &'static str) -> impl Iterator<Item = Node<'a, 'i>> {
     node.children()
         .filter(move |child| child.has_tag_name(name))

@@ -16,16 +16,19 @@ use crate::drbd::hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
-/// Stands for a state that no line has named. It is no word of DRBD, so nothing is permitted
-/// because of it.
+/// Stands for a state that no line has named. DRBD has no such state, so no check takes it for a
+/// good one.
 const NOT_REPORTED: &str = "(not said)";
 
-/// The key of a line of an unknown kind among the words of its resource. DRBD's keys have no blank.
+/// The key under which a line of an unknown kind is kept with its resource. It has a blank, so it
+/// cannot be a key of DRBD.
 const STRANGE: &str = "strange line";
 
-/// The words of a resource's objects, each by its key: of the resource itself, of its volumes, of
-/// its peers by node id (always 0 on 8.4; a connection may have no name yet), and of a peer's
-/// volumes.
+/// What the lines have said about the objects of one resource, as `key:value` pairs.
+///
+/// An object is identified by its peer and its volume. The resource itself has neither, and a
+/// peer's volume has both. A peer is given by its node id, because a connection may have no name
+/// yet. On 8.4 that id is always 0.
 type Objects = BTreeMap<(Option<String>, Option<u32>), BTreeMap<String, String>>;
 
 /// All resources that are up on this host, by the lines read so far. Those whose name
@@ -69,6 +72,7 @@ impl Events2State {
             "path" | "helper" if is_known => {}
             _ if verb == "destroy" => {}
             _ => {
+                // A line of an unknown kind. The first one is kept with its resource.
                 if let Some(Ok(name)) = keys.get("name").map(|name| name.parse()) {
                     let objects = self.resources.entry(name).or_default();
                     let words = objects.entry((None, None)).or_default();
@@ -92,7 +96,9 @@ impl Events2State {
     /// The resources by name.
     pub(crate) fn replicas(&self) -> Vec<Replica> {
         let resources = self.resources.iter();
-        resources.map(|(name, of)| replica(name, of)).collect()
+        resources
+            .map(|(name, objects)| replica(name, objects))
+            .collect()
     }
 
     /// Applies the keys of one line to its object. `None`: the line was not understood.
@@ -106,6 +112,7 @@ impl Events2State {
         if matches!(object, "device" | "peer-device") {
             volume = Some(keys.get("volume")?.parse().ok()?);
         }
+        // A resource with a name that is not allowed is left out, which is no error.
         let Ok(name) = name.parse::<ResourceName>() else {
             return Some(());
         };
@@ -116,11 +123,12 @@ impl Events2State {
             }
             return Some(());
         }
+        // `create` also removes the object first, so that nothing of an earlier one stays.
         if matches!(verb, "destroy" | "create") {
             if object == "resource" {
                 self.resources.remove(&name);
             } else if let Some(objects) = self.resources.get_mut(&name) {
-                // With a peer go its volumes.
+                // Removing a peer also removes its volumes.
                 objects.retain(|(p, v), _| *p != peer || (volume.is_some() && *v != volume));
             }
         }
@@ -144,7 +152,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
         let get = |key: &str| words.get(key).map(String::as_str);
         let word = |key: &str| get(key).unwrap_or(NOT_REPORTED);
         // A word that is neither yes nor no counts as unknown.
-        let is = |key: &str| match get(key) {
+        let flag = |key: &str| match get(key) {
             Some("yes") => Some(true),
             Some("no") => Some(false),
             _ => None,
@@ -166,7 +174,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
         match (peer, *volume) {
             (None, None) => {
                 replica.role = role;
-                replica.may_promote = is("may_promote");
+                replica.may_promote = flag("may_promote");
                 replica.suspended = get("suspended").map(suspensions).unwrap_or_default();
                 replica.strange = get(STRANGE).map(String::from);
             }
@@ -174,7 +182,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 number,
                 minor: get("minor").and_then(|minor| minor.parse().ok()),
                 disk: word("disk").into(),
-                quorum: is("quorum"),
+                quorum: flag("quorum"),
             }),
             (Some(peer), None) => {
                 peer.connection = word("connection").into();
@@ -184,7 +192,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 number,
                 disk: word("peer-disk").into(),
                 replication: word("replication").into(),
-                client: is("peer-client") == Some(true),
+                client: flag("peer-client") == Some(true),
                 unsent: match get("out-of-sync") {
                     Some(kib) => kib.parse().ok(),
                     // Among the statistics, a zero is left out.

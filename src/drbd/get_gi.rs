@@ -17,7 +17,7 @@ const PEER_CONNECTED: usize = 11;
 /// How many resources are read at the same time.
 const AT_ONCE: usize = 8;
 
-/// What the metadata here has about this peer (8.4 and 9).
+/// The UUIDs of each volume that the metadata here has for this peer (8.4 and 9).
 pub(crate) fn uuids(
     system: &dyn System,
     file: &Configured,
@@ -98,8 +98,8 @@ fn generation(call: &Call, output: Result<Output, CallError>) -> Result<DataGene
     }
 }
 
-/// Reads a line, without the bitmap UUID if the peer is connected. After a cut between two
-/// Primaries, a third host has the newer generation there.
+/// Reads a line, and clears the bitmap UUID if the peer is connected. It can be set even then:
+/// after a cut between two Primaries, a third host has the newer generation in that field.
 fn volume_for_generation(line: &str) -> Option<VolumeUuids> {
     let mut volume = volume(line)?;
     if line.split(':').nth(PEER_CONNECTED) == Some("1") {
@@ -114,6 +114,7 @@ fn volume(line: &str) -> Option<VolumeUuids> {
     let [current, bitmap, younger, older, flags @ ..] = &fields[..] else {
         return None;
     };
+    // The history is not used, but must be well-formed.
     uuid(younger)?;
     uuid(older)?;
     if flags.len() < FEWEST_FLAGS || !flags.iter().all(|flag| matches!(*flag, "0" | "1")) {
@@ -132,8 +133,8 @@ fn uuid(field: &str) -> Option<u64> {
     u64::from_str_radix(field, 16).ok()
 }
 
-/// Reads a block of each volume of a Primary. DRBD 9 begins a data generation without an absent
-/// peer only at the first request.
+/// Makes a Primary begin a new data generation, by reading a block of each volume. While a peer is
+/// absent, DRBD 9 does not begin one before the first I/O request.
 pub(crate) fn begin_generation(system: &dyn System, file: &Configured) -> Result<(), DrbdError> {
     for volume in &file.volumes {
         let input = format!("if=/dev/drbd{}", volume.minor);

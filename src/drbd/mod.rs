@@ -82,7 +82,7 @@ pub(crate) fn resync_done(system: &dyn System, resource: &ResourceName) -> Optio
     done.map(|percent| percent as u8).min()
 }
 
-/// Reads a percentage such as `14.07`.
+/// Reads a percentage such as `14.07`, in hundredths of a percent.
 fn hundredths(percent: &str) -> Option<u16> {
     let percent: f32 = percent.parse().ok()?;
     (0.0..=100.0)
@@ -92,8 +92,8 @@ fn hundredths(percent: &str) -> Option<u16> {
 
 /// Every resource that is up.
 ///
-/// On 8.x they come from `/proc/drbd`, which costs no process. It has only minors; `configured`
-/// tells to which resource a minor belongs.
+/// On 8.x they come from `/proc/drbd`, so no program has to be run. It has only minors;
+/// `configured` tells to which resource a minor belongs.
 pub fn replicas(
     system: &dyn System,
     version: DrbdVersion,
@@ -106,7 +106,8 @@ pub fn replicas(
     let text = proc_drbd(system)?;
     let text = text.ok_or_else(|| DrbdError("there is no DRBD module".to_string()))?;
     let minors = proc_drbd::minors(&text).map_err(|line| not_understood(PROC_DRBD, &line))?;
-    // No device at all is rare enough to ask twice before a resource counts as down.
+    // It is rare that `/proc/drbd` shows no device at all. So `drbdsetup` is asked too, before all
+    // resources count as down.
     if minors.is_empty() && version == DrbdVersion::V84 && !configured.is_empty() {
         return replicas_by_events(system, &["events2", "--now"]);
     }
@@ -189,9 +190,9 @@ pub(crate) fn running_options(
         let minors = configured.volumes.iter().map(|volume| volume.minor);
         let show = |minor: u32| query(&[&minor.to_string(), "show"]);
         let texts = minors.map(|minor| answer(system, &show(minor)).ok());
-        let by_file = configured.options.two_primaries;
+        let two_primaries_in_file = configured.options.two_primaries;
         return Some(RunningOptions {
-            options: show::of_minors(&texts.collect::<Option<Vec<_>>>()?, by_file)?,
+            options: show::of_minors(&texts.collect::<Option<Vec<_>>>()?, two_primaries_in_file)?,
             connections: BTreeMap::new(),
             policies: Vec::new(),
         });
@@ -238,7 +239,7 @@ pub(crate) fn promote_by_force(
     resource: &ResourceName,
 ) -> Result<(), DrbdCommandError> {
     let words: &[&str] = match version {
-        // It ignores `--force` silently, and its own option must come first (`drbdadm -d`).
+        // 8.3 ignores `--force` silently, and its own option must come first (`drbdadm -d`).
         DrbdVersion::V83 => &["--", "--overwrite-data-of-peer", "primary"],
         DrbdVersion::V84 | DrbdVersion::V9 => &["primary", "--force"],
     };
@@ -394,6 +395,7 @@ fn answer(system: &dyn System, call: &Call) -> Result<String, DrbdError> {
     checked(call, system.run(call)?)
 }
 
+/// The standard output of a query that has succeeded. The error has the first lines of its stderr.
 fn checked(call: &Call, output: Output) -> Result<String, DrbdError> {
     if output.ok() {
         return Ok(output.stdout);

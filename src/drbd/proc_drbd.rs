@@ -136,6 +136,7 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
     let find = |volume: &ConfiguredVolume| minors.iter().find(|m| m.minor == volume.minor);
     let up: Vec<&Minor> = configured.volumes.iter().filter_map(find).collect();
     let mut connections = up.iter().map(|m| &m.connection);
+    // If no minor is up, there is no connection either, and the `?` returns `None`.
     let mut peer = Peer {
         name: UNNAMED.to_string(),
         connection: connections
@@ -174,8 +175,8 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
     })
 }
 
-/// The role that counts for several volumes: Primary if any is, else an unknown word, else Unknown;
-/// Secondary only when all are.
+/// The role that counts for several volumes: Primary if any is, else a role that this version does
+/// not know, else Unknown. It is Secondary only when all are.
 fn most_dangerous<'a>(roles: impl Iterator<Item = &'a Role>) -> Role {
     let danger = |role: &Role| match role {
         Role::Primary => 3,

@@ -29,8 +29,8 @@ impl Shown {
     /// The options of one resource. Of several connections (9) or volumes (8.4) the weakest
     /// `fencing` counts, and two Primaries are allowed if any connection allows them.
     ///
-    /// `by_file`: whether drbd.conf allows them. DRBD 8.x drops that option with the connection,
-    /// and reads drbd.conf again when it connects.
+    /// `by_file` is whether drbd.conf allows two Primaries. It counts if the kernel has no net
+    /// options: DRBD 8.x drops them with the connection, and reads drbd.conf when it connects.
     pub fn resource(&self, resource: &str, by_file: bool) -> Option<Options> {
         let resource = self.section(resource)?;
         let connections: Vec<&Section> = resource.inner("connection").collect();
@@ -41,6 +41,7 @@ impl Shown {
                 fencing: weakest(connections.iter().map(|c| fencing_of(c.inner("net")))),
             });
         }
+        // Without connections, as on 8.4, `fencing` is an option of each volume.
         let hosts = resource.inner("_this_host");
         let volumes = hosts.flat_map(|host| host.inner("volume"));
         let mut nets = resource.inner("net").map(Section::two_primaries);
@@ -101,6 +102,7 @@ pub(crate) fn of_minors(texts: &[String], by_file: bool) -> Option<Options> {
             sections,
             ..Section::default()
         };
+        // A minor without this section is not up.
         minor.inner("_this_host").next()?;
         let two_primaries = minor.inner("net").next().map(Section::two_primaries);
         Some((two_primaries, fencing_of(minor.inner("disk"))))
@@ -173,6 +175,7 @@ const DEEPEST: usize = 20;
 /// The outermost sections. `None` if the text ends inside a section, because an option may be
 /// missing.
 fn sections(text: &str) -> Option<Vec<Section>> {
+    // The sections that have begun and not ended. The first stands for the whole text.
     let mut open = vec![Section::default()];
     let mut words = vec![];
     let mut chars = text.chars().peekable();

@@ -17,24 +17,24 @@ pub(super) fn note(context: Context<'_>, dead: &DeadHost, owners: &[(ResourceNam
         let Some(uuids) = dead.disks.get(resource) else {
             continue;
         };
-        let old = AbandonedData {
+        let abandoned = AbandonedData {
             resource: resource.clone(),
             host: dead.host.clone(),
             uuids: uuids.clone(),
         };
-        if let Err(why) = domu_notes::abandon(context.system, domu, old) {
+        if let Err(why) = domu_notes::abandon(context.system, domu, abandoned) {
             context.warn(msg!("Warning: {}", why));
         }
     }
 }
 
 /// Removes the notes on all hosts, after the domU was started here on the old data.
-pub(super) fn accept(context: Context<'_>, whole: &Domu<'_>) {
-    let (us, domu) = (whole.here().host, &whole.name);
+pub(super) fn accept(context: Context<'_>, in_fleet: &Domu<'_>) {
+    let (us, domu) = (in_fleet.here().host, &in_fleet.name);
     if let Err(why) = domu_notes::accept_old_data(context.system, domu) {
         context.warn(msg!("Warning: {}", why));
     }
-    for there in &whole.hosts[1..] {
+    for there in &in_fleet.hosts[1..] {
         if !there.release.has(Ability::DataGenerations) || there.disks.is_empty() {
             continue;
         }

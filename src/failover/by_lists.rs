@@ -38,7 +38,8 @@ pub(super) fn guess_warning(
     })
 }
 
-/// The warning for a failover by name, which starts the domU all the same.
+/// The warning for a domU whose config has other disks than the lists show it last used. A failover
+/// by name starts it all the same.
 pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
     let reason = domu.other_disks(None)?;
     Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))

@@ -19,13 +19,15 @@ use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
 use crate::start::procedure::Starter;
-use crate::start::promotion::read_if_primary;
+use crate::start::promotion::begin_generation_if_primary;
 use crate::start::single;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 
-/// Saves the declaration. Returns [`Exit::Failed`] after a warning if it cannot: later starts then
-/// wait.
+/// Saves the declaration and its takeovers. The disks of stopped domUs first begin a new data
+/// generation, because it counts only for disks that are ahead of the dead host.
+///
+/// Returns [`Exit::Failed`] after a warning if it cannot be saved: later starts then wait.
 pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declaration) -> Exit {
     let system = context.system;
     for domu in &declaration.stopped {
@@ -53,11 +55,14 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
     let drbd = inspect::drbd_state(system, us);
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
-        let (disks, mut unproved) = uuids_of(system, &drbd, &declaration.disks, host);
+        // `unproved` collects the disks for which the host will not count as dead.
+        let (disks, mut unproved) = prove_ahead(system, &drbd, &declaration.disks, host);
         unproved.extend(not_yet_declared(system, &drbd, &declaration.doubtful, host));
         let tiebreakers = declaration.without_metadata.iter();
-        unproved.extend(tiebreakers.filter_map(|(it, name)| it.same_host(host).then_some(name)));
-        // Two domUs may read the same disk.
+        unproved.extend(
+            tiebreakers.filter_map(|(diskless, name)| diskless.same_host(host).then_some(name)),
+        );
+        // Two domUs may read the same disk, so it can be in both lists. Then its proof counts.
         unproved.retain(|name| !disks.contains_key(name));
         let dead = DeadHost {
             host: host.clone(),
@@ -91,7 +96,8 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
     exit
 }
 
-/// The disks among these that are shared with the host, and for which it does not count as dead.
+/// The disks among these of which the absent host has a replica, and for which it does not count as
+/// dead.
 fn not_yet_declared<'a>(
     system: &dyn System,
     drbd: &DrbdState,
@@ -100,7 +106,7 @@ fn not_yet_declared<'a>(
 ) -> Vec<&'a ResourceName> {
     let mut names: Vec<&ResourceName> = names.iter().collect();
     names.retain(|name| {
-        drbd.absent_disks(name)
+        drbd.absent_links(name)
             .iter()
             .any(|link| link.leads_to(host))
     });
@@ -112,8 +118,10 @@ fn not_yet_declared<'a>(
     names
 }
 
-/// The disks that are ahead of the host, and the other ones that are shared with it.
-fn uuids_of<'a>(
+/// Sorts the disks of which the absent host has a replica: those that are ahead of it, with their
+/// bitmap UUIDs, and the others. On DRBD 9, a Primary that is not ahead yet is first made to begin
+/// a new data generation.
+fn prove_ahead<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
@@ -122,14 +130,14 @@ fn uuids_of<'a>(
     let mut ahead = drbd.bitmap_uuids_of_each(system, names, host);
     let mut others = Vec::new();
     for name in names {
-        let is_shared = drbd
-            .absent_disks(name)
+        let has_replica_there = drbd
+            .absent_links(name)
             .iter()
             .any(|link| link.leads_to(host));
-        if !is_shared || ahead.contains_key(name) {
+        if !has_replica_there || ahead.contains_key(name) {
             continue;
         }
-        if read_if_primary(system, drbd, name)
+        if begin_generation_if_primary(system, drbd, name)
             && let Some(uuids) = drbd.bitmap_uuids(system, name, host)
         {
             ahead.insert(name.clone(), uuids);
@@ -140,8 +148,8 @@ fn uuids_of<'a>(
     (ahead, others)
 }
 
-/// Makes the disks of a stopped domU Primary for a moment, unless they are ahead of the hosts
-/// already.
+/// Makes the disks of a stopped domU Primary for a moment, so that they begin a new data
+/// generation. Does nothing if they are ahead of the hosts already, or on DRBD 8.3.
 fn begin_generations(
     context: Context<'_>,
     us: &HostName,
@@ -162,7 +170,7 @@ fn begin_generations(
     let inquiry = &mut StartInquiry::new(system, &host_state).only_connected(&host_state, &planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
-    let is_ahead = |host| uuids_of(system, drbd, disks, host).1.is_empty();
+    let is_ahead = |host| prove_ahead(system, drbd, disks, host).1.is_empty();
     if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
         return Ok(());
     }
@@ -173,7 +181,7 @@ fn begin_generations(
     if let Ok(claim) = &claim {
         let drbd = inspect::drbd_state(system, us);
         for name in claim.resources() {
-            read_if_primary(system, &drbd, name);
+            begin_generation_if_primary(system, &drbd, name);
         }
     }
     starter.give_up(claim).map_err(failed)
@@ -181,7 +189,7 @@ fn begin_generations(
 
 /// Whether the disk is UpToDate, and only the dead hosts are absent.
 fn is_current(drbd: &DrbdState, name: &ResourceName, dead: &[HostName]) -> bool {
-    let mut absent = drbd.absent_disks(name).into_iter();
+    let mut absent = drbd.absent_links(name).into_iter();
     drbd.shown(name)
         .is_some_and(|replica| replica.is_up_to_date())
         && absent.all(|link| dead.iter().any(|host| link.leads_only_to(host)))

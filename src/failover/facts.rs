@@ -22,6 +22,7 @@ pub(super) fn local_facts(
     let disks = check.wanted.own_resources();
     let mut ahead = disks.clone();
     let is_for_cluster = check.wanted.cause.is_for_cluster();
+    // For a start by the cluster, no disk counts as ahead.
     ahead.retain(|name| !is_for_cluster && check.host_state.drbd.is_newest(system, name));
     LocalFacts {
         disks,
@@ -57,17 +58,19 @@ pub(super) fn plan(
         without_key: WithoutKey::CallAnyway,
         failed: Vec::new(),
     };
-    let mut hosts = args.dead.clone();
+    let mut to_ask = args.dead.clone();
     for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
         // A tiebreaker may have no xen-drbd, and DRBD shows that it does not run the domU.
         if !(link.is_diskless && link.is_secondary()) {
-            hosts.extend(link.hosts);
+            to_ask.extend(link.hosts);
         }
     }
-    // A tiebreaker that sees the dead host prevents a promotion, but a shared resource needs none.
+    // A tiebreaker that sees the dead host prevents a promotion. A shared resource needs no
+    // promotion, so its tiebreakers are asked as witnesses instead.
     let links = shared.flat_map(ResourceSnapshot::links);
     let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
-    let mut fleet = fleet::ask_with_strangers(context.system, here, &request, &hosts, &witnesses);
+    let mut fleet = fleet::ask_with_strangers(context.system, here, &request, &to_ask, &witnesses);
+    // The decision may first ask for witnesses. It is then made again with their answers.
     loop {
         silence::share_responses(context.system, &fleet, &args.dead);
         let decision = failover::decide(&FailoverFacts {

@@ -10,6 +10,7 @@ mod facts;
 mod one;
 mod overlooked;
 mod queue;
+mod report;
 mod running;
 mod silence;
 mod start;
@@ -75,6 +76,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         }
         (DomuArgument::Domu(domu), None) => {
             refuse_if_clustered(context, domu)?;
+            // `failover ALL` passes this hidden option to the process that it runs for each domU.
             let cause = if args.only_up_to_date {
                 StartCause::FailoverOfHost
             } else {

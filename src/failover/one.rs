@@ -91,6 +91,8 @@ pub(super) fn run(
     })
 }
 
+/// Makes all checks, starts the domU and records that. The first pass ends after the checks if the
+/// operator has to confirm.
 fn attempt(
     context: Context<'_>,
     domu: &DomuName,
@@ -109,6 +111,7 @@ fn attempt(
             .configs
             .adopt(parsed_configs::read(system, ConfigCache::Failover));
     }
+    // Check this host, and then ask the others.
     let here = host_state.snapshot_to_permit(system, domu, &[]);
     let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if copies == LocalCopies::AlreadyRunning {
@@ -136,8 +139,8 @@ fn attempt(
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     }
 
-    let whole = fleet.domu(domu);
-    let others: Vec<_> = whole.hosts[1..]
+    let in_fleet = fleet.domu(domu);
+    let others: Vec<_> = in_fleet.hosts[1..]
         .iter()
         .filter_map(|on| on.snapshot)
         .collect();
@@ -149,15 +152,15 @@ fn attempt(
         for warning in local_disks::warnings(&planned.disks) {
             console.print_message(To::Warning, &warning);
         }
-        // `failover ALL` runs this with `--quiet`.
+        // These are printed as errors, because `failover ALL` runs this with `--quiet`.
         for doubt in unique(plan.permit.doubts().iter().chain(&old_data)) {
             console.print_message(To::Err, &doubt.warning());
         }
-        for lost in whole.lost_uplinks(whole.here(), &planned.config.bridges) {
+        for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
             let text = msg!("Warning: {}: {}", domu, lost.describe(&us));
             console.advise(To::Err, &text, &[lost.advice()], 2);
         }
-        if let Some(text) = by_lists::other_disks_warning(&whole) {
+        if let Some(text) = by_lists::other_disks_warning(&in_fleet) {
             console.print_message(To::Err, &text);
         }
         if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
@@ -175,6 +178,7 @@ fn attempt(
         console.print_message(To::Out, &text);
         return Ok(AttemptEnd::Done(Exit::Done));
     }
+    // The operator is asked only if a peer is not connected, and only at a terminal.
     if pass == Pass::First && !args.yes && console.is_attended() && !plan.by_force.is_empty() {
         return Ok(AttemptEnd::Confirm(plan.dead));
     }
@@ -186,6 +190,7 @@ fn attempt(
         recording = recording.source(dead);
     }
     let now = Moment::from(system.now());
+    // At its home, the domU gets the state entry of one that returns.
     let entry = plan
         .returns_from
         .as_ref()
@@ -195,26 +200,31 @@ fn attempt(
         snapshot: &snapshot,
         plan: &plan,
     };
-    let StartResult { result, left, .. } =
-        start::start(context, &session, args, checked, entry.as_ref(), queued)?;
+    // `unrestored` has the resources whose DRBD options still differ from drbd.conf afterwards.
+    let StartResult {
+        result,
+        left: unrestored,
+        ..
+    } = start::start(context, &session, args, checked, entry.as_ref(), queued)?;
     let StartOutcome::Started(warning) = &result else {
         recording.end(Exit::Failed);
         let failure = single::not_started(domu, Exit::Failed, result.evidence().to_message());
         let Some(entry) = &entry else {
             return Err(failure);
         };
-        restore_state_entry(&session, &here, entry, &left)?;
-        if left.is_empty() {
+        restore_state_entry(&session, &here, entry, &unrestored)?;
+        if unrestored.is_empty() {
             return Err(failure);
         }
         return Err(failure.advise(Advice::recover(domu)));
     };
+    // The domU runs. The rest records that, and cleans up.
     recording.end(Exit::Done);
-    reconnect_thirds(&session, &snapshot, &left);
+    reconnect_thirds(&session, &snapshot, &unrestored);
     if old_data.iter().any(DiskDoubt::is_old_data) {
-        abandoned::accept(context, &whole);
+        abandoned::accept(context, &in_fleet);
     }
-    record_placement(context, &whole, &planned, &plan);
+    record_placement(context, &in_fleet, &planned, &plan);
     if !cause.is_for_cluster() && !plan.by_force.is_empty() {
         let declaration = Declaration {
             hosts: plan.dead.clone(),
@@ -230,7 +240,7 @@ fn attempt(
         declare(context, &us, &declaration);
     }
     let reminder = match &entry {
-        Some(entry) => record_at_home(&mut session, &fleet, entry, &left)?,
+        Some(entry) => record_at_home(&mut session, &fleet, entry, &unrestored)?,
         None => record_as_guest(&session, &here, &plan)?,
     };
     if !warning.is_empty() {
@@ -258,12 +268,12 @@ fn attempt(
 
 /// Reconnects the third hosts that an interrupted migration has disconnected. Nothing would do that
 /// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
-fn reconnect_thirds(session: &Session<'_>, before: &DomuSnapshot, left: &[ResourceName]) {
+fn reconnect_thirds(session: &Session<'_>, before: &DomuSnapshot, unrestored: &[ResourceName]) {
     let Some(entry) = &before.state_entry else {
         return;
     };
     for disk in DomuOnHost::of(before).disks {
-        if disk.is_disconnected_for_move && !left.contains(disk.name()) {
+        if disk.is_disconnected_for_move && !unrestored.contains(disk.name()) {
             let restore = Step::here(Action::RestoreOptions(disk.name().clone()));
             if let Err(why) = session.execute(&entry.host, &[restore]) {
                 session.context.warn(msg!("Warning: {}", why));
@@ -286,7 +296,8 @@ fn record_placement(
     if plan.permit.cause().is_for_cluster() {
         return;
     }
-    // A home that answers may have lost its disk.
+    // After a forced promotion the home counts as lost even if it answers: it may have lost its
+    // disk.
     let home = domu.home().filter(|_| !plan.by_force.is_empty());
     let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
     // These warnings must get past the `--quiet` of `failover ALL`.
@@ -338,11 +349,11 @@ fn on_another_host(context: Context<'_>, name: &DomuName) -> Option<Failure> {
     Some(Failure::new(Exit::Usage, text).advise(advice))
 }
 
-/// What is left for `recover` at the domU's home.
-fn pending(entry: &StateEntry, left: &[ResourceName]) -> StateEntry {
+/// The state entry of a domU at its home while `recover` has something left to do.
+fn cleanup_entry(entry: &StateEntry, unrestored: &[ResourceName]) -> StateEntry {
     StateEntry {
         state: MigrationState::Here,
-        open: left.to_vec(),
+        open: unrestored.to_vec(),
         ..entry.clone()
     }
 }
@@ -352,14 +363,14 @@ fn restore_state_entry(
     session: &Session<'_>,
     before: &DomuSnapshot,
     entry: &StateEntry,
-    left: &[ResourceName],
+    unrestored: &[ResourceName],
 ) -> CommandResult<()> {
     let action = match before.state_entry.clone() {
-        None if left.is_empty() => Action::ClearStatus,
-        None => Action::WriteStatus(pending(entry, left)),
-        Some(state_entry) if left.is_empty() => Action::WriteStatus(state_entry),
+        None if unrestored.is_empty() => Action::ClearStatus,
+        None => Action::WriteStatus(cleanup_entry(entry, unrestored)),
+        Some(state_entry) if unrestored.is_empty() => Action::WriteStatus(state_entry),
         Some(state_entry) => Action::WriteStatus(StateEntry {
-            open: left.to_vec(),
+            open: unrestored.to_vec(),
             ..state_entry
         }),
     };
@@ -367,23 +378,29 @@ fn restore_state_entry(
 }
 
 /// Updates the state file of the domU's home after the start. If the host that had the domU does
-/// not answer, the entry stays as a reminder.
+/// not answer, or options are still to be restored, the entry stays. The reminder to run `recover`
+/// is returned then.
 fn record_at_home(
     session: &mut Session<'_>,
     fleet: &Fleet,
     entry: &StateEntry,
-    left: &[ResourceName],
+    unrestored: &[ResourceName],
 ) -> CommandResult<Option<Message>> {
-    if release(session, fleet, entry) && left.is_empty() {
+    if release_from_peers(session, fleet, entry) && unrestored.is_empty() {
         start::save(session, entry, Action::ClearStatus)?;
         return Ok(None);
     }
-    start::save(session, entry, Action::WriteStatus(pending(entry, left)))?;
+    start::save(
+        session,
+        entry,
+        Action::WriteStatus(cleanup_entry(entry, unrestored)),
+    )?;
     Ok(Some(recover_later(entry)))
 }
 
-/// Ends an interrupted migration of a guest to or from this host, which only a failover can do if
-/// the other host is dead.
+/// Updates the state file after a start on a host that is not the domU's home. That ends an
+/// interrupted migration to or from this host, which only a failover can do if the other host is
+/// dead. Returns the reminder to run `rebalance`, if the start went ahead without a dead host.
 fn record_as_guest(
     session: &Session<'_>,
     before: &DomuSnapshot,
@@ -419,19 +436,19 @@ fn record_as_guest(
     )))
 }
 
-/// Removes the entry of the domU on every host that answers and still has it as a guest from here.
-/// Returns whether the host of `entry` answers and has no such entry any more.
-fn release(session: &mut Session<'_>, fleet: &Fleet, entry: &StateEntry) -> bool {
+/// Removes the entry of the domU on every host that answers and still has it as a visitor from
+/// here. Returns whether the host of `entry` answers and has no such entry any more.
+fn release_from_peers(session: &mut Session<'_>, fleet: &Fleet, entry: &StateEntry) -> bool {
     let us = &fleet.here.host;
     let mut is_released = false;
     for there in &fleet.domu(&entry.domu).hosts[1..] {
-        let is_guest = there.state_entry.is_some_and(|state_entry| {
+        let is_our_visitor = there.state_entry.is_some_and(|state_entry| {
             matches!(
                 state_entry.state,
                 MigrationState::Visiting | MigrationState::Passed
             ) && (state_entry.host.same_host(us) || state_entry.home_for(there.host).same_host(us))
         });
-        if is_guest {
+        if is_our_visitor {
             session.connect_peer(there.host);
             let steps = [Step::there(Action::CancelIncoming)];
             if let Err(why) = session.execute(there.host, &steps) {

@@ -42,20 +42,24 @@ pub(super) fn print(
             continue;
         }
         let resources = shared_with(host, dead);
-        // A domU whose disks are all down, and that no table has, is in no list of domUs.
+        // A domU whose disks are all down, and that no table has, is not in `known`. Only its
+        // config shows it.
         for config in &host.configs {
             let domu = &config.domu;
             let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
-            let mut own = config
+            let mut with_dead_host = config
                 .all_resources()
                 .filter(|resource| resources.contains(resource));
-            if let Some(name) = own.find(is_down).filter(|_| !reported.contains(&domu)) {
+            if let Some(name) = with_dead_host
+                .find(is_down)
+                .filter(|_| !reported.contains(&domu))
+            {
                 reported.push(domu);
                 may_be_down |= report_down(context, fleet, domu, name, &host.host);
             }
         }
     }
-    may_be_down |= report_unplaced(context, dead, known);
+    may_be_down |= report_unnamed_peers(context, dead, known);
     warn_of_unused(context, fleet, dead);
     warn_of_unnamed_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
@@ -64,8 +68,8 @@ pub(super) fn print(
 
 /// Names the domUs whose lost peer has no name, and returns whether there is one. That peer may be
 /// the dead host, or one that still runs the domU.
-fn report_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
-    let mut is_any = false;
+fn report_unnamed_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) -> bool {
+    let mut may_be_down = false;
     for domu in domus.iter().filter(|domu| domu.may_be_orphan_of(dead)) {
         let text = msg!(
             "{} may be down, and is not started: drbd.conf does not name the other host of its disk",
@@ -78,33 +82,36 @@ fn report_unplaced(context: Context<'_>, dead: &[HostName], domus: &[Domu<'_>]) 
         };
         let advice = failover.when(msg!("that is {}", join(dead, ", ")));
         context.console.advise(To::Err, &text, &[advice], 2);
-        is_any = true;
+        may_be_down = true;
     }
-    is_any
+    may_be_down
 }
 
-/// Names the hosts that should have reported their domUs and have not. Returns whether there is
-/// one.
+/// Names the hosts that should have reported their domUs and have not, or not completely. Returns
+/// whether a domU may be overlooked because of that.
 fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
     let print = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
-    let mut is_any = false;
+    let mut may_be_down = false;
     for host in fleet.inventories() {
-        let lacks_target = !host.configured.is_empty() && shared_with(host, dead).is_empty();
-        if host.host == fleet.here.host || !lacks_target {
+        // The read errors of another host do not matter if its drbd.conf shows that it has no
+        // resource with the dead hosts.
+        let is_unaffected = !host.configured.is_empty() && shared_with(host, dead).is_empty();
+        if host.host == fleet.here.host || !is_unaffected {
             for what in &host.read_errors {
                 print(msg!("{}: {}", host.host, what));
-                is_any = true;
+                may_be_down = true;
             }
         }
     }
     for (host, no_answer) in fleet.up_without_answer() {
         if !has_host(dead, host) {
             print(no_answer.about(host));
-            // Without a key, a host never speaks for more than itself.
-            is_any |= ssh::has_key(context.system, &fleet.here.host);
+            // A host without a migration key never hears from the others, so for it a missing
+            // answer does not make the result incomplete.
+            may_be_down |= ssh::has_key(context.system, &fleet.here.host);
         }
     }
-    is_any
+    may_be_down
 }
 
 /// The resources that a host shares with the dead ones. A `floating` resource may be shared with
@@ -154,7 +161,7 @@ fn report_down(
     let file = files.find(|file| file.resource == *name);
     let up = connect::checked(up, file, None)
         .on(host)
-        .read_on(&fleet.here.host);
+        .as_seen_from(&fleet.here.host);
     context.console.advise(To::Err, &text, &[up], 2);
     true
 }
@@ -195,8 +202,8 @@ join(dead, ", "),
     }
 }
 
-/// Warns of the volumes on a shared resource that no config names. The images of a file system
-/// cannot be told from other files.
+/// Warns of the logical volumes on a shared resource that no config names. There is no such warning
+/// for disk images, because they cannot be told from other files.
 fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
     let allows_two = |name: &&ResourceName| {
         let mut files = here.configured.iter();
@@ -226,7 +233,7 @@ pub(super) fn report_broken_configs(
     let Ok(here) = known.inspect(context.system) else {
         return false;
     };
-    let mut is_any = false;
+    let mut may_be_down = false;
     for (file, planned) in autostart_files::configs(context.system, &here).unwrap_or_default() {
         if let Err(why) = planned {
             context.err(msg!(
@@ -234,7 +241,7 @@ pub(super) fn report_broken_configs(
                 file,
                 why
             ));
-            is_any = true;
+            may_be_down = true;
         }
     }
     let marks = placement::marks(context.system);
@@ -249,7 +256,8 @@ pub(super) fn report_broken_configs(
         let mut advice = here.how_to_prepare_for(context.system, domu);
         advice.push(see);
         context.console.advise(To::Err, &text, &advice, 2);
-        is_any |= marks.get(domu).is_none_or(|mark| !mark.off);
+        // A domU that was stopped on purpose is named, but does not count.
+        may_be_down |= marks.get(domu).is_none_or(|mark| !mark.off);
     }
-    is_any
+    may_be_down
 }

@@ -1,9 +1,10 @@
 //! Keeps the start order among the failovers of one `failover ALL`, which are processes of their
 //! own.
 //!
-//! Only their `xl create` follow each other. A failover promotes its disks while the domU before it
-//! is being created, and checks and records its domU while the next one is. Each shows how far it
-//! is with two locks, so one that is killed holds nobody up.
+//! Only their calls of `xl create` run one after the other. A failover promotes its disks while the
+//! domU before it is being created, and checks and records its domU while the next one is. Each
+//! shows its progress by releasing two locks in turn. The locks end with the process, so one that
+//! is killed holds nobody up.
 
 use super::silence::Silence;
 use crate::core::message::Message;
@@ -14,13 +15,14 @@ use crate::start::claim::CreationTurn;
 use crate::system::{LockGuard, SleepEnd, System};
 use std::time::Duration;
 
-/// A failover that hangs must not keep the others down for longer.
+/// How long a failover waits for an earlier one. One that hangs must not keep the other domUs down.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
 
 /// How long a new process may take to join the queue.
 const JOINING_TIME: Duration = Duration::from_secs(2);
 
-/// How often a failover checks whether it may go on, if every delay keeps a domU down.
+/// How often a failover checks whether it may go on, when it is about to be its turn. Every delay
+/// then keeps a domU down.
 const POLL: Duration = Duration::from_millis(20);
 
 /// How often a failover checks whether it may go on, while it is further back in the queue.
@@ -47,13 +49,16 @@ pub(super) fn wait_until_joined(system: &dyn System, domu: &DomuName) {
 /// The place of one failover in the queue.
 pub(super) struct QueuePlace<'a> {
     context: Context<'a>,
+    /// The domUs before this one, in their order.
     earlier: &'a [DomuName],
+    /// The guards of [`queued_lock`] and [`uncreated_lock`]. Setting one to `None` releases it.
     queued: Option<Box<dyn LockGuard>>,
     uncreated: Option<Box<dyn LockGuard>>,
 }
 
 impl<'a> QueuePlace<'a> {
-    /// Without its locks the domU is started all the same, and the later ones do not wait for it.
+    /// Takes both locks. If that fails, the domU is started all the same, and the later ones do not
+    /// wait for it.
     pub(super) fn join(context: Context<'a>, domu: &DomuName, earlier: &'a [DomuName]) -> Self {
         let purpose = format!("xen-migrate failover {domu}");
         QueuePlace {
@@ -64,6 +69,7 @@ impl<'a> QueuePlace<'a> {
         }
     }
 
+    /// Waits until nobody holds the lock, but no longer than `until`.
     fn wait_for(&self, lock: &str, poll: Duration, until: Duration) -> SleepEnd {
         let system = self.context.system;
         while system.lock_holder(lock).is_some() && system.clock() < until {
@@ -79,7 +85,7 @@ impl<'a> QueuePlace<'a> {
 pub(super) struct QueuedStart<'a> {
     place: QueuePlace<'a>,
     pub silence: Silence,
-    /// When it stops waiting for the previous one.
+    /// When it stops waiting for the previous failover. Zero until `wait_until_next` sets it.
     until: Duration,
 }
 
@@ -98,7 +104,8 @@ impl<'a> QueuedStart<'a> {
         let Some((previous, others)) = self.place.earlier.split_last() else {
             return SleepEnd::Over;
         };
-        // Each gets the full time, so slow starts, or one that hangs, do not mix up the rest.
+        // Each earlier domU gets the full waiting time, so that slow starts, or one that hangs, do
+        // not change the order of the rest.
         for domu in others {
             let until = system.clock() + LONGEST_WAIT;
             if self.place.wait_for(&uncreated_lock(domu), SLOW_POLL, until) == SleepEnd::Stopped {
@@ -118,10 +125,11 @@ impl CreationTurn for QueuedStart<'_> {
             self.place
                 .wait_for(&uncreated_lock(previous), POLL, self.until);
         }
-        // Also without a wait: the promotion may have taken long.
+        // The dead hosts must still be silent. That is checked even if there was no wait, because
+        // the promotion may have taken long.
         if !system.stopping() {
             self.silence.check_probes(system)?;
-            self.silence.look_at_drbd(system)?;
+            self.silence.check_drbd_now(system)?;
         }
         if system.stopping() {
             return Err(msg!("cancelled"));

@@ -84,6 +84,7 @@ fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) ->
     let mut hosts = Vec::new();
     for domu in fleet.domus().iter().filter(|domu| domu.name != *started) {
         let here = domu.here();
+        // Without a domain here or a Primary peer, the domU does not run.
         if here.copies.is_empty() && !here.links().any(DrbdLink::is_primary) {
             continue;
         }

@@ -1,9 +1,11 @@
 //! Makes sure that the dead hosts are still silent, for a failover that has waited for its turn.
 //!
 //! Each failover of a `failover ALL` probes the dead hosts while earlier domUs are being created,
-//! and shares the result. So the one whose turn it is mostly finds a recent probe of a later one.
+//! and shares the result. So when its turn comes, it can usually rely on a recent probe by a later
+//! failover, and need not wait for one of its own.
 //!
-//! The probe of `failover ALL` itself permits no start: one lost connection must not be enough.
+//! The first probe, by `failover ALL` itself, is not shared: a single failed connection must not be
+//! enough for a start.
 
 use crate::core::drbd::Role;
 use crate::core::failover::{FailoverPlan, is_recent_probe};
@@ -41,8 +43,9 @@ impl<'a> SharedProbes<'a> {
             .replicas
             .iter()
             .filter(|replica| replica.role == Role::Primary);
-        let own: Vec<ResourceName> = primaries.map(|replica| replica.resource.clone()).collect();
-        last_probes::begin(system, hosts, &own);
+        let own_resources: Vec<ResourceName> =
+            primaries.map(|replica| replica.resource.clone()).collect();
+        last_probes::begin(system, hosts, &own_resources);
         Some(SharedProbes {
             system,
             hosts,
@@ -74,7 +77,8 @@ pub(super) struct Silence {
 }
 
 impl Silence {
-    /// For a plan that has just been made. The other failovers learn of its probe.
+    /// Takes the dead hosts of a plan that has just been made. Making it has probed them, so this
+    /// also saves the time of that probe for the other failovers.
     pub(super) fn of(
         system: &dyn System,
         plan: &FailoverPlan,
@@ -118,26 +122,27 @@ impl Silence {
         let mut peers = Peers::new(system, &self.us);
         peers.probe(system, &self.hosts, &self.witnesses);
         if let Some(host) = self.hosts.iter().find(|host| peers.has_responded(host)) {
-            return Err(has_responded(host));
+            return Err(responded_message(host));
         }
         self.note_probe(system);
         self.check_no_response(system)
     }
 
-    /// Fails if DRBD has met a host since the plan, with the disk of any domU.
+    /// Fails if DRBD has met one of the hosts since the plan, with the disk of any domU. That sign
+    /// of life is saved, and ends the declaration that the host is dead.
     pub(super) fn check_drbd(&self, system: &dyn System, now: &DrbdState) -> Result<(), Message> {
         for host in &self.hosts {
             let is_connected = connected_to(&now.replicas, &now.files.resources, host).is_some();
             if is_connected || self.has_failed_handshake(system, now, host) {
                 signs_of_life::note(system, host, "DRBD has met it");
-                return Err(has_responded(host));
+                return Err(responded_message(host));
             }
         }
         Ok(())
     }
 
-    /// Like `check_drbd`, with a look of its own.
-    pub(super) fn look_at_drbd(&self, system: &dyn System) -> Result<(), Message> {
+    /// Like `check_drbd`, but asks the kernel for the present state itself.
+    pub(super) fn check_drbd_now(&self, system: &dyn System) -> Result<(), Message> {
         let now = DrbdState {
             replicas: self.drbd.replicas_now(system)?,
             ..self.drbd.clone()
@@ -145,12 +150,13 @@ impl Silence {
         self.check_drbd(system, &now)
     }
 
-    /// Whether DRBD has stopped calling the host for a disk that a failover has promoted. A host
-    /// that was only cut off is Primary too, so DRBD finds a split brain. The disks of this host's
-    /// own domUs prove nothing: a migration or the operator may have disconnected them.
+    /// Whether a disk that a failover has promoted has become StandAlone towards the host. That
+    /// shows that the host is up: one that was only cut off is Primary too, so DRBD finds a split
+    /// brain when they meet. The disks of this host's own domUs prove nothing: a migration or the
+    /// operator may have disconnected them.
     fn has_failed_handshake(&self, system: &dyn System, now: &DrbdState, host: &HostName) -> bool {
         let is_standalone = |drbd: &DrbdState, name| {
-            let mut links = drbd.absent_disks(name).into_iter();
+            let mut links = drbd.absent_links(name).into_iter();
             links.any(|link| link.is_standalone() && link.may_lead_to(host))
         };
         let own =
@@ -167,7 +173,7 @@ impl Silence {
     fn check_no_response(&self, system: &dyn System) -> Result<(), Message> {
         for host in &self.hosts {
             if last_probes::find(system, host).is_some_and(|probe| probe.has_responded) {
-                return Err(has_responded(host));
+                return Err(responded_message(host));
             }
         }
         Ok(())
@@ -180,6 +186,6 @@ impl Silence {
     }
 }
 
-fn has_responded(host: &HostName) -> Message {
+fn responded_message(host: &HostName) -> Message {
     msg!("{} has responded, so it does not count as dead.", host)
 }

@@ -51,13 +51,13 @@ pub(super) fn start(
         queued.silence.check_probes(system).map_err(refused)?;
     }
     let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
-    // Another start may have held this one up for minutes.
+    // `Starter::begin` may have waited minutes for another start, so the probes are checked again.
     if let Some(queued) = &mut queued {
         queued.silence.check_probes(system).map_err(refused)?;
     }
-    // Waiting for silent hosts takes long, so everything is checked again.
+    // Waiting for the silent hosts has taken long, so this host is inspected and checked again.
     let host_state = checked.check.host_state.known().inspect(system)?;
-    signs_of_life::note_from_drbd(system, &host_state.drbd);
+    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     let inquiry =
         &mut StartInquiry::new(system, &host_state).only_connected(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
@@ -91,6 +91,7 @@ fn cancelled() -> Failure {
     failed(msg!("Cancelled. No changes made."))
 }
 
+/// Does an action that changes the domU's entry in the state file here.
 pub(super) fn save(session: &Session<'_>, entry: &StateEntry, action: Action) -> CommandResult<()> {
     session
         .execute(&entry.host, &[Step::here(action)])
@@ -109,12 +110,13 @@ fn wait_for_reboot(
         .replicas
         .iter()
         .filter(|resource| !plan.by_force.contains(&resource.replica.resource));
-    let may_be_shared = unforced.any(|resource| resource.configured.options.two_primaries);
-    // xend does not tell of a guest that is between two domains of a reboot.
+    let allows_second_primary = unforced.any(|resource| resource.configured.options.two_primaries);
+    // On a shared resource only the peer's toolstack can show the guest, and xend does not while it
+    // is between the two domains of a reboot.
     let mut shared = here.shared_replicas.iter();
-    let is_untold = here.toolstack == Toolstack::Xm
+    let may_hide_reboot = here.toolstack == Toolstack::Xm
         && shared.any(|resource| resource.replica.peer_is_primary());
-    if !may_be_shared && !is_untold {
+    if !allows_second_primary && !may_hide_reboot {
         return Ok(());
     }
     let text = msg!("Waiting a minute, in case it is rebooting on another host ...");

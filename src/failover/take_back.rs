@@ -1,4 +1,4 @@
-//! `failover ALL --host HOST --not-dead`.
+//! `failover ALL --host HOST --not-dead`: takes back the declaration that a host is dead.
 
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, failed};
@@ -42,14 +42,19 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
             return Exit::Partly;
         }
     };
-    let is_third = |other: &HostName| {
+    // A host that does not answer matters only if it has a resource with the one called dead.
+    let shares_a_resource = |other: &HostName| {
         let mut files = fleet.here.configured.iter();
         files.any(|file| file.has_host(host) && file.has_host(other))
     };
     let mut exit = Exit::Done;
-    for other in fleet.others.iter().filter(|it| !it.host.same_host(host)) {
+    for other in fleet
+        .others
+        .iter()
+        .filter(|other| !other.host.same_host(host))
+    {
         let why = match &other.answer {
-            Ok(there) if there.calls_dead(host) => {
+            Ok(there) if there.has_declared_dead(host) => {
                 let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
                 let Err(error) = peer.end_declaration(host) else {
                     context.out(msg!("{} no longer counts as dead on {}.", host, there.host));
@@ -57,7 +62,7 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
                 };
                 error.message()
             }
-            Err(no_answer) if is_third(&other.host) => no_answer.about(&other.host),
+            Err(no_answer) if shares_a_resource(&other.host) => no_answer.about(&other.host),
             _ => continue,
         };
         let text = msg!(

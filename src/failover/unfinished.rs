@@ -12,8 +12,8 @@ use crate::host::start_facts::left_over;
 use crate::msg;
 use crate::system::To;
 
-/// Ends the receiver first, so that it cannot start the domain. Call this only after all checks
-/// that the other host is dead.
+/// Ends the receiver and then destroys the domain, in that order so that the receiver cannot start
+/// it. Call this only after all checks that the other host is dead.
 pub(super) fn remove(
     context: Context<'_>,
     host_state: &HostState,

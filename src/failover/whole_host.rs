@@ -4,41 +4,54 @@
 use super::by_lists;
 use super::declare::declare;
 use super::queue;
+use super::report;
 use super::silence::SharedProbes;
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{Connection, Disk};
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::failover::{
-    Declaration, asynchronous_loss, check_whole_host, doubts, mutual_warning, quorum_warning,
-    unasked_tiebreakers,
-};
-use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
+use crate::core::failover::{Declaration, check_whole_host};
+use crate::core::fleet::{Domu, Fleet, Orphans};
 use crate::core::inventory::Scope;
-use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, join, unique};
-use crate::core::standby::selection::SkipReason;
 use crate::failover::overlooked;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::config_copies;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::migration::recover;
 use crate::migration::replicas;
 use crate::migration::session;
 use crate::msg;
 use crate::standby;
-use crate::system::{To, WorkerEvent, quoted};
+use crate::system::{To, WorkerEvent};
 use std::slice;
 
 /// How many failovers run at the same time. Each failover logs in to every other host, and sshd
 /// there refuses more than ten logins at once (`MaxStartups 10`).
 const AT_ONCE: usize = 8;
+
+/// What the dead hosts leave behind, by the answers of all other hosts.
+pub(super) struct OrphanSelection<'a> {
+    pub fleet: &'a Fleet,
+    /// The host of `--host`, and those of `--dead`.
+    pub all_dead: &'a [HostName],
+    /// All domUs of the fleet, without those of `--except`.
+    pub domus: Vec<Domu<'a>>,
+    /// Those of `domus` that the dead hosts leave down, without Pacemaker's.
+    pub orphans: Orphans,
+    /// The orphans that Pacemaker starts.
+    pub clustered: Orphans,
+    /// At least one of `domus` is not Pacemaker's.
+    pub has_unclustered_domus: bool,
+    /// `--except` names a domU that is an orphan, or may be one.
+    pub has_excepted_orphans: bool,
+    /// What is saved if the operator confirms that the hosts are dead.
+    pub declaration: Declaration,
+}
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let mut host_state = session::host_state(context)?;
@@ -46,7 +59,7 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
         host_state = host_state.known().inspect(context.system)?;
     }
     let known = host_state.known();
-    // Later looks, also those of the workers, need not find out the toolstack again.
+    // Later inspections, also those of the child processes, need not detect the toolstack again.
     let context = Context {
         toolstack: Some(host_state.toolstack),
         ..context
@@ -61,224 +74,212 @@ pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) ->
     )
 }
 
+/// Asks all hosts, selects the domUs that the dead ones leave down, starts them, and declares those
+/// hosts dead.
 fn start_orphans(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     host_state: HostState,
 ) -> CommandResult {
-    let console = context.console;
     let all_dead = named_dead(args, dead);
     let configs = host_state.configs.clone();
     let fleet = ask_from(context, host_state, &all_dead)?;
-    let us = &fleet.here.host;
+    let selection = select(context, args, &fleet, &all_dead)?;
+    let (orphans, declaration) = (&selection.orphans, &selection.declaration);
+    let has_overlooked = report::print_findings(context, args, &selection);
+    let exit = if orphans.is_empty() && selection.clustered.is_empty() {
+        report::print_nothing_to_start(context, &selection, has_overlooked);
+        declare_if_confirmed(context, args, &fleet.here.host, declaration)
+    } else {
+        start_selected(context, args, dead, &selection, &configs)?
+    };
+    report::warn_of_absent(context, args, dead, declaration);
+    report::warn_of_survivors(context, args, dead, declaration, orphans);
+    Ok(if exit == Exit::Done && has_overlooked {
+        Exit::Partly
+    } else {
+        exit
+    })
+}
+
+/// Finds the orphans of the dead hosts. Refuses an `--except` that names no domU, and warns of a
+/// dead host that no host knows.
+fn select<'a>(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    fleet: &'a Fleet,
+    all_dead: &'a [HostName],
+) -> CommandResult<OrphanSelection<'a>> {
     let cluster = ClusterDomus::started_after_fencing(context.system);
-    let left_out = Orphans::of(&fleet.named(&args.except), &all_dead);
-    let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(&all_dead);
-    let has_left_out = !left_out.is_empty() || args.except.iter().any(may_be_orphan);
-    fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
-        left_out.names().any(|name| name == domu)
-            || left_out.has_as_stopped(domu)
+    let excepted = Orphans::of(&fleet.named(&args.except), all_dead);
+    let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(all_dead);
+    let has_excepted_orphans = !excepted.is_empty() || args.except.iter().any(may_be_orphan);
+    fleet::check_except(context, &args.except, KnownNames::InFleet(fleet), |domu| {
+        excepted.names().any(|name| name == domu)
+            || excepted.has_as_stopped(domu)
             || may_be_orphan(domu)
     })?;
+
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
-    let (clustered, ours): (Vec<_>, Vec<_>) =
+    let (clustered, unclustered): (Vec<_>, Vec<_>) =
         domus.iter().partition(|domu| cluster.has(&domu.name));
-    let clustered = Orphans::of(clustered, &all_dead);
-    let orphans = Orphans::of(ours.iter().copied(), &all_dead);
+    let clustered = Orphans::of(clustered, all_dead);
+    let orphans = Orphans::of(unclustered.iter().copied(), all_dead);
+    let has_unclustered_domus = !unclustered.is_empty();
+
     let mut silent = Vec::new();
-    for host in &all_dead {
-        // One of `--dead` may be mistyped, or only known to the other dead hosts.
-        if let Err(unknown) = fleet::check_host(&fleet, host) {
+    for host in all_dead {
+        // One of `--dead` may be mistyped, or only known to the other dead hosts. It is not
+        // declared dead, but the failover goes on.
+        if let Err(unknown) = fleet::check_host(fleet, host) {
             context.warn(msg!("Warning: {}", unknown.text()));
         } else if fleet.may_be_dead(host) {
             silent.push(host.clone());
         }
     }
-    let declaration = Declaration::of_whole_hosts(&fleet, silent, &ours, &orphans);
-    print_kept_off(context, args, &orphans);
-    print_skipped(context, args, us, &orphans);
-    warn_of_stopped(context, &declaration);
-    for doubt in unique(
-        doubts(&fleet, &all_dead)
-            .into_iter()
-            .map(|(_, doubt)| doubt),
-    ) {
-        context.warn(doubt);
-    }
-    let is_overlooked = overlooked::print(context, args, &fleet, &all_dead, &domus)
-        | by_lists::report_without_config(context, args, &fleet, &all_dead);
-    let at_best = if is_overlooked {
-        Exit::Partly
-    } else {
-        Exit::Done
-    };
-    if orphans.is_empty() && clustered.is_empty() {
-        let text = if !has_left_out
-            && orphans.kept_off.is_empty()
-            && orphans.skipped.is_empty()
-            && !is_overlooked
-        {
-            msg!(
-                "Nothing to start: no domU of {} is down.",
-                join(&all_dead, ", ")
-            )
-        } else {
-            msg!(
-                "Nothing to start: no other domU of {} is down.",
-                join(&all_dead, ", ")
-            )
-        };
-        console.print_message(To::Out, &text);
-        let exit = declare_if_confirmed(context, args, us, &declaration);
-        warn_of_absent(context, args, dead, &declaration);
-        warn_of_survivors(context, args, dead, &declaration, &orphans);
-        return Ok(if exit == Exit::Done { at_best } else { exit });
-    }
+    let declaration = Declaration::of_whole_hosts(fleet, silent, &unclustered, &orphans);
+    Ok(OrphanSelection {
+        fleet,
+        all_dead,
+        domus,
+        orphans,
+        clustered,
+        has_unclustered_domus,
+        has_excepted_orphans,
+        declaration,
+    })
+}
 
+/// Starts the orphans that can start here once the operator has confirmed, and reports the others.
+/// The result is [`Exit::Done`] only if every domU that may have been running was started.
+fn start_selected(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    selection: &OrphanSelection<'_>,
+    configs: &ConfigReader,
+) -> CommandResult {
+    let (fleet, orphans) = (selection.fleet, &selection.orphans);
+    let us = &fleet.here.host;
+    // The domUs whose data here may be old are started only with `--accept-old-data`, or if a
+    // person is asked. The one question is then about them as well.
     let uncertain = orphans
         .to_start
         .iter()
         .filter(|orphan| orphan.is_uncertain_on(us));
     let uncertain: Vec<DomuName> = uncertain.map(|orphan| orphan.domu.clone()).collect();
-    // At a terminal, the one question is about these as well.
-    let takes_uncertain = args.accept_old_data || console.is_attended() && !args.yes;
+    let takes_uncertain = args.accept_old_data || context.console.is_attended() && !args.yes;
     let accepted = if takes_uncertain { &uncertain[..] } else { &[] };
-    let mut ready = [&ready_on(&orphans, us), accepted].concat();
-    let all = orphans.missed();
-    by_lists::sort_as_at_boot(&mut ready, &fleet);
-    let mut exit = Exit::Partly;
-    if !ready.is_empty() {
-        if let Some(text) = by_lists::guess_warning(&orphans, &ready, &all_dead) {
-            context.warn(text);
-        }
-        confirm(context, args, dead, &fleet, &ready, accepted)?;
+    let mut ready = [&ready_on(orphans, us), accepted].concat();
+    by_lists::sort_as_at_boot(&mut ready, fleet);
+
+    let exit = if ready.is_empty() {
+        Exit::Partly
+    } else {
+        confirm(context, args, dead, selection, &ready, accepted)?;
         let args = &FailoverArgs {
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
-        parsed_configs::save(context.system, ConfigCache::Failover, &configs.parsed());
-        let probes = if args.dry_run {
-            None
-        } else {
-            SharedProbes::begin(context.system, &fleet, dead, &all_dead)
-        };
-        exit = start(context, args, dead, us, &ready, all);
-        if let Some(probes) = probes {
-            probes.end();
+        let exit = start(context, args, dead, selection, configs, &ready);
+        match declare_after_starts(context, args, us, &selection.declaration, exit) {
+            Exit::Done if ready.len() < orphans.missed() => Exit::Partly,
+            exit => exit,
         }
-        parsed_configs::remove(context.system, ConfigCache::Failover);
-        // A start may have been refused because the host has answered.
-        if exit == Exit::Done || args.dry_run || are_still_silent(context, &declaration.hosts) {
-            let declared = declare_with_reason(context, args, us, &declaration);
-            if exit == Exit::Done {
-                exit = declared;
-            } else if exit == Exit::Refused && !args.dry_run && !declaration.hosts.is_empty() {
-                // A refusal would promise that nothing has changed.
-                exit = Exit::Partly;
-            }
-        }
-        if exit == Exit::Done && ready.len() < all {
-            exit = Exit::Partly;
-        }
-    }
-    if !clustered.is_empty() {
-        let domus = join(clustered.names(), ", ");
-        let text = msg!("Pacemaker starts these when {} is fenced: {}", dead, domus);
-        let advice = Advice::If(
-            msg!("{} is off and cannot be fenced", dead),
-            format!("stonith_admin --confirm {dead}"),
-        );
-        console.advise(To::Out, &text, &[advice], 2);
-    }
+    };
+
+    report::print_clustered(context, dead, &selection.clustered);
     let mut reported = accepted;
     if !takes_uncertain && uncertain.len() > 1 {
-        print_uncertain(context, args, dead, us, &uncertain);
+        report::print_uncertain(context, args, dead, us, &uncertain);
         reported = &uncertain;
     }
-    report_the_rest(context, args, dead, &fleet, &orphans, reported);
-    if ready.is_empty() && !ours.is_empty() {
-        declare_if_confirmed(context, args, us, &declaration);
+    report::print_the_rest(context, args, dead, fleet, orphans, reported);
+    // Without a start, the operator has not been asked yet whether the hosts are dead.
+    if ready.is_empty() && selection.has_unclustered_domus {
+        declare_if_confirmed(context, args, us, &selection.declaration);
     }
-    warn_of_absent(context, args, dead, &declaration);
-    warn_of_survivors(context, args, dead, &declaration, &orphans);
-    Ok(if exit == Exit::Done { at_best } else { exit })
+    Ok(exit)
+}
+
+/// Prints the risks of starting the `ready` domUs, and fails unless the operator agrees.
+/// `uncertain` has those of them whose data here may be old.
+fn confirm(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    selection: &OrphanSelection<'_>,
+    ready: &[DomuName],
+    uncertain: &[DomuName],
+) -> CommandResult<()> {
+    if let Some(text) = by_lists::guess_warning(&selection.orphans, ready, selection.all_dead) {
+        context.warn(text);
+    }
+    report::print_risks(context, args, dead, selection.fleet, ready, uncertain);
+    if args.dry_run || args.yes {
+        return Ok(());
+    }
+    let dead = join(selection.all_dead, ", ");
+    context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
+}
+
+/// Starts the `ready` domUs, each in a process of its own. While those run, they share the configs
+/// that this process has parsed, and their probes of the dead hosts.
+fn start(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    selection: &OrphanSelection<'_>,
+    configs: &ConfigReader,
+    ready: &[DomuName],
+) -> Exit {
+    let fleet = selection.fleet;
+    parsed_configs::save(context.system, ConfigCache::Failover, &configs.parsed());
+    let probes = if args.dry_run {
+        None
+    } else {
+        SharedProbes::begin(context.system, fleet, dead, selection.all_dead)
+    };
+    let missed = selection.orphans.missed();
+    let exit = run_failovers(context, args, dead, &fleet.here.host, ready, missed);
+    if let Some(probes) = probes {
+        probes.end();
+    }
+    parsed_configs::remove(context.system, ConfigCache::Failover);
+    exit
+}
+
+/// Saves the declaration after starts that have ended with `starts`, and returns the exit code of
+/// both together.
+fn declare_after_starts(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    us: &HostName,
+    declaration: &Declaration,
+    starts: Exit,
+) -> Exit {
+    // A start may have been refused because a host has answered. Then none is declared dead.
+    if starts != Exit::Done && !args.dry_run && !are_still_silent(context, &declaration.hosts) {
+        return starts;
+    }
+    let declared = declare_with_reason(context, args, us, declaration);
+    match starts {
+        Exit::Done => declared,
+        // A refusal would promise that nothing has changed, but the declaration is a change.
+        Exit::Refused if !args.dry_run && !declaration.hosts.is_empty() => Exit::Partly,
+        _ => starts,
+    }
 }
 
 /// The host of `--host`, and those of `--dead`.
-fn named_dead(args: &FailoverArgs, dead: &HostName) -> Vec<HostName> {
+pub(super) fn named_dead(args: &FailoverArgs, dead: &HostName) -> Vec<HostName> {
     unique([dead].into_iter().chain(&args.dead).cloned())
 }
 
-fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
-    if declaration.maybe_behind.is_empty() {
-        return;
-    }
-    context.warn(msg!(
-        "Warning: the disks here become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
-        join(&declaration.maybe_behind, ", "),
-        join(&declaration.hosts, ", ")
-    ));
-}
-
-/// Warns of further absent hosts for which starts will wait. Their declaration may have been lost
-/// with the dead host.
-fn warn_of_absent(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-    declaration: &Declaration,
-) {
-    for host in &declaration.also_absent {
-        let text = msg!(
-            "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
-            host
-        );
-        let reason = quoted(args.reason.trim());
-        let again = OwnCommand::FailoverAll {
-            host: dead,
-            dead: &[&args.dead[..], slice::from_ref(host)].concat(),
-            except: &args.except,
-            reason: Some(&reason),
-        };
-        let advice = again.when(msg!("{} is dead", host));
-        context.console.advise(To::Warning, &text, &[advice], 2);
-    }
-}
-
-/// Warns of survivors that need the declaration too. Those that have a domU to start were named by
-/// [`report_the_rest`].
-fn warn_of_survivors(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-    declaration: &Declaration,
-    orphans: &Orphans,
-) {
-    for host in &declaration.also_to_notify {
-        if !ready_on(orphans, host).is_empty() {
-            continue;
-        }
-        let text = msg!(
-            "Warning: {} has other disks with {}. Starts there will wait for it.",
-            host,
-            join(&declaration.hosts, ", ")
-        );
-        let reason = quoted(args.reason.trim());
-        let again = OwnCommand::FailoverAll {
-            host: dead,
-            dead: &args.dead,
-            except: &args.except,
-            reason: Some(&reason),
-        };
-        let advice = again.fix().on(host);
-        context.console.advise(To::Warning, &text, &[advice], 2);
-    }
-}
-
-/// Handles `failover DOMU` for a domU that runs here: its absent hosts are declared dead for all
-/// domUs that run.
+/// Handles `failover DOMU` for a domU that runs here already. If the operator confirms, its absent
+/// hosts are declared dead for all running domUs.
 pub(super) fn declare_for_running(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -330,6 +331,8 @@ fn declare_if_confirmed(
     Exit::Done
 }
 
+/// Saves the declaration with the text of `--reason`. Then it recovers the migrations that were
+/// waiting for the dead hosts, and repairs the data generations of the disks.
 fn declare_with_reason(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -357,6 +360,7 @@ fn declare_with_reason(
     exit.max(replicas::repair_generations(context, us, &disks))
 }
 
+/// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
 fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
     for host in hosts {
         let asked = ask_about(context, slice::from_ref(host));
@@ -386,6 +390,7 @@ fn ask_from(
     own_inventory::add_failover_refusals(context.system, &host_state, &mut here);
     let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
     let mut fleet = fleet::ask(context.system, here, &request, dead);
+    // Only the first host must be known. `select` warns of the others.
     if let Some(host) = dead.first() {
         fleet::check_host(&fleet, host)?;
     }
@@ -398,7 +403,8 @@ fn ask_from(
     Ok(fleet)
 }
 
-fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
+/// The orphans that can start on this host without the risk of old data.
+pub(super) fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
     orphans
         .to_start
         .iter()
@@ -407,228 +413,22 @@ fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
         .collect()
 }
 
-fn confirm(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-    fleet: &Fleet,
-    domus: &[DomuName],
-    uncertain: &[DomuName],
-) -> CommandResult<()> {
-    let us = &fleet.here.host;
-    let dead = join(named_dead(args, dead), ", ");
-    let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
-    context.console.print_message(To::Out, &text);
-    let text = msg!(
-        "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
-        dead
-    );
-    context.console.print_message(To::Err, &text);
-    let named = fleet.named(domus);
-    let disks = named.iter().flat_map(|domu| &domu.here().disks);
-    let unasked = named
-        .iter()
-        .flat_map(|it| unasked_tiebreakers(fleet, it.here()));
-    for text in unique(unasked.chain(disks.clone().filter_map(asynchronous_loss))) {
-        context.console.print_message(To::Err, &text);
-    }
-    if let Some(text) = quorum_warning(disks) {
-        context.console.print_message(To::Err, &text);
-    }
-    if !uncertain.is_empty() {
-        let text = msg!(
-            "WARNING: the data here may be older than on {}: {}",
-            dead,
-            join(uncertain, ", ")
-        );
-        context.console.print_message(To::Err, &text);
-        context.console.print_message(To::Err, &mutual_warning());
-    }
-    if args.dry_run || args.yes {
-        return Ok(());
-    }
-    context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
-}
-
-fn print_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
-    for (domu, mark) in &orphans.kept_off {
-        let text = overlooked::kept_off(context, domu, mark);
-        let advice = failover_of(args, domu, msg!("it should run"));
-        context.console.advise(To::Out, &text, &[advice], 2);
-    }
-}
-
-fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphans: &Orphans) {
-    for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
-        let host = start_on.as_ref().unwrap_or(us);
-        let text = msg!("{} is not started: {}", domu, reason.describe());
-        let mut advice = Vec::new();
-        if let SkipReason::Refused(evidence) = reason {
-            advice.clone_from(&evidence.advice);
-        } else if !matches!(reason, SkipReason::OtherDisks(_)) {
-            advice.push(failover_of(args, domu, msg!("it should run")));
-        } else if host == us && config_copies::has_offer(context.system, domu) {
-            advice.push(OwnCommand::ReplaceConfig(domu).fix());
-            advice.push(Advice::Then(failover_command(args, domu)));
-        } else {
-            advice.push(Advice::Do(msg!(
-                "Put a config with the right disks into /etc/xen."
-            )));
-            advice.push(Advice::Then(failover_command(args, domu)));
-        }
-        let advice: Vec<_> = advice
-            .into_iter()
-            .map(|advice| advice.on(host).read_on(us))
-            .collect();
-        context.console.advise(To::Out, &text, &advice, 2);
-    }
-}
-
-fn failover_of(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
-    Advice::If(condition, failover_command(args, domu))
-}
-
-/// The failover of one domU, with the options that were typed.
-fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
-    // Of several dead hosts, it must name each.
-    let host = args.host.as_ref().filter(|_| !args.dead.is_empty());
-    let reason = quoted(args.reason.trim());
-    let command = OwnCommand::Failover {
-        domu,
-        dead: &host.map_or_else(Vec::new, |host| named_dead(args, host)),
-        reason: Some(&reason),
-    };
-    command.to_string()
-}
-
-/// Names the domUs whose data may be old. They get one command together, because after a power
-/// failure they are all domUs.
-fn print_uncertain(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-    us: &HostName,
-    domus: &[DomuName],
-) {
-    let text = msg!(
-        "Not started, because the data on {} may be old: {}",
-        us,
-        join(domus, ", ")
-    );
-    let reason = quoted(args.reason.trim());
-    let again = OwnCommand::FailoverAll {
-        host: dead,
-        dead: &args.dead,
-        except: &args.except,
-        reason: Some(&reason),
-    };
-    let command = format!("{again} --accept-old-data");
-    let advice = Advice::If(msg!("the last writes may be lost"), command);
-    context.console.advise(To::Out, &text, &[advice], 2);
-}
-
-/// Prints what is left for a person: the domUs that other hosts can start, those whose data may be
-/// old, those that no host can start, and those that may be stopped on purpose or running
-/// elsewhere.
-fn report_the_rest(
-    context: Context<'_>,
-    args: &FailoverArgs,
-    dead: &HostName,
-    fleet: &Fleet,
-    orphans: &Orphans,
-    reported: &[DomuName],
-) {
-    let (console, us) = (context.console, &fleet.here.host);
-    let reason = quoted(args.reason.trim());
-    let failover_all = OwnCommand::FailoverAll {
-        host: dead,
-        dead: &args.dead,
-        except: &args.except,
-        reason: Some(&reason),
-    };
-    for inventory in &fleet.inventories()[1..] {
-        let (host, ready) = (&inventory.host, ready_on(orphans, &inventory.host));
-        if !ready.is_empty() {
-            let text = msg!("Can be started on {}: {}", host, join(ready, ", "));
-            console.advise(To::Out, &text, &[failover_all.fix().on(host)], 2);
-        }
-    }
-    let mut lost = Vec::new();
-    for orphan in &orphans.to_start {
-        match (&orphan.domu, &orphan.start_on, &orphan.disk) {
-            (domu, None, _) => lost.push(domu),
-            (domu, ..) if reported.contains(domu) => {}
-            (domu, Some(host), Some(disk)) => {
-                let disk = match disk {
-                    Disk::UpToDate => Connection::StandAlone.to_string(),
-                    disk => disk.to_string(),
-                };
-                let text = msg!(
-                    "{} is not started: its data on {} may be old (DRBD {}).",
-                    domu,
-                    host,
-                    disk
-                );
-                let advice = failover_of(args, domu, msg!("its last writes may be lost"));
-                console.advise(To::Out, &text, &[advice.on(host).read_on(us)], 2);
-            }
-            (_, Some(_), None) => {}
-        }
-    }
-    if !lost.is_empty() {
-        let text = msg!(
-            "No host that answers has the config and usable disks of: {}",
-            join(&lost, ", ")
-        );
-        console.print_message(To::Err, &text);
-        let mut splits = Vec::new();
-        for found in fleet.named(lost).iter().flat_map(Domu::problems) {
-            if let Problem::SharedSplit(split) = found.problem {
-                splits.push(split.note());
-            }
-        }
-        splits.dedup();
-        for note in splits {
-            console.advise(To::Err, &note.what, &note.advice, 2);
-        }
-    }
-    for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
-        let home = start_on.as_ref().unwrap_or(us);
-        let advice = failover_of(args, domu, msg!("it should run")).on(home);
-        let text = msg!("{} is stopped at its home, {}.", domu, home);
-        console.advise(To::Out, &text, &[advice.read_on(us)], 2);
-    }
-    for (Orphan { domu, start_on, .. }, why) in &orphans.maybe_kept_off {
-        let host = start_on.as_ref().unwrap_or(us);
-        let advice = failover_of(args, domu, msg!("it should run")).on(host);
-        let text = msg!(
-            "{} is not started: cannot read whether it was stopped on purpose ({})",
-            domu,
-            why
-        );
-        console.advise(To::Out, &text, &[advice.read_on(us)], 2);
-    }
-    for (domu, hosts) in &orphans.elsewhere {
-        let hosts = join(hosts, ", ");
-        let text = msg!("{} is not started: it may be running on {}.", domu, hosts);
-        console.advise(To::Out, &text, &[OwnCommand::Where(domu).see()], 2);
-    }
-}
-
 /// Runs one `failover` for each domU, which makes all checks again. They run side by side, and
 /// create their domUs in order (see [`queue`]); xl refuses those for which there is no memory.
-/// `all`: the number of domUs that the dead host has left, also for other hosts.
-fn start(
+/// `missed` is the number of domUs that the dead hosts leave down, including those that cannot
+/// start here.
+fn run_failovers(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     us: &HostName,
     domus: &[DomuName],
-    all: usize,
+    missed: usize,
 ) -> Exit {
     let console = context.console;
     let mut pause = StartPause::read(context);
-    // What a failover has found out must not grow old during the pauses of others.
+    // With a pause between starts they run one at a time. Otherwise the checks of a failover would
+    // be out of date by the end of the pauses before it.
     let at_once = if pause.is_set() && !args.dry_run {
         1
     } else {
@@ -683,13 +483,14 @@ fn start(
     let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
     if !args.dry_run {
         let dead = join(named_dead(args, dead), ", ");
-        let text = msg!("{} of {} domUs of {} were started.", started, all, dead);
+        let text = msg!("{} of {} domUs of {} were started.", started, missed, dead);
         console.print_message(To::Out, &text);
         if started > 0 {
             let later = msg!("When {} is back: {}", dead, OwnCommand::Rebalance);
             console.print_message(To::Err, &later);
         }
     }
+    // A domU whose failover has never begun counts as failed.
     exits.resize(domus.len(), Exit::Failed);
     recover::of_several(&exits)
 }

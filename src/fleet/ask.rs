@@ -65,7 +65,8 @@ impl FleetRequest {
     }
 }
 
-/// What all hosts show of these domUs, or of all domUs if there are no names.
+/// Asks all hosts about these domUs, or about all domUs if there are no names. It also saves what
+/// they know of old data, and ends the declarations of dead hosts that respond.
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
     let scope = Scope {
         domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
@@ -84,14 +85,15 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     Ok(fleet)
 }
 
-/// What all hosts and tiebreakers show of all domUs, after an `earlier` question to some of them.
+/// Asks all hosts and tiebreakers about all domUs, except the hosts that have failed to give an
+/// `earlier` answer. It saves the same as [`ask_all`].
 pub(crate) fn ask_the_rest(
     context: Context<'_>,
     host_state: &HostState,
     earlier: &[HostAnswer],
 ) -> Result<Fleet, InspectError> {
     let here = local::survey(context, &Scope::default(), None)?;
-    let failed = earlier.iter().filter(|it| it.answer.is_err());
+    let failed = earlier.iter().filter(|asked| asked.answer.is_err());
     let request = FleetRequest {
         failed: failed.cloned().collect(),
         ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
@@ -103,7 +105,7 @@ pub(crate) fn ask_the_rest(
 }
 
 /// All hosts with their snapshots of one domU, for a command that holds its lock here.
-pub(crate) fn ask_closely(
+pub(crate) fn ask_for_snapshots(
     context: Context<'_>,
     host_state: &HostState,
     snapshot: &DomuSnapshot,
@@ -125,7 +127,8 @@ pub(crate) fn ask_closely(
     Ok(ask(context.system, here, &request, &[]))
 }
 
-/// Asks the hosts that this one knows, those in `also`, and the peers of all that answer.
+/// Asks the hosts that this one knows, those in `also`, and the peers of all that answer. A host
+/// that responds stops counting as dead, here and on the others.
 pub(crate) fn ask(
     system: &dyn System,
     here: Inventory,
@@ -135,7 +138,8 @@ pub(crate) fn ask(
     ask_with_strangers(system, here, request, also, &[])
 }
 
-/// Like `ask`, with further hosts that are not missed if they give no answer.
+/// Like `ask`, but also asks the `strangers`. One of them that gives no answer does not count as
+/// missing, unless a host depends on it.
 pub(crate) fn ask_with_strangers(
     system: &dyn System,
     here: Inventory,
@@ -143,6 +147,7 @@ pub(crate) fn ask_with_strangers(
     also: &[HostName],
     strangers: &[HostName],
 ) -> Fleet {
+    // `needed` has the hosts whose answers are required. It grows with each answer.
     let mut needed = here.peers.clone();
     for host in hosts_to_follow(&here).iter().chain(also) {
         add_host(&mut needed, host);
@@ -169,7 +174,7 @@ pub(crate) fn ask_with_strangers(
     fleet
 }
 
-/// Keeps what other hosts know of old data, for `xl create`, which asks nobody.
+/// Saves here what other hosts know of old data. `xl create` asks no other host, and relies on it.
 fn note_old_data(system: &dyn System, fleet: &Fleet) {
     let inventories = fleet.others.iter().flat_map(|other| &other.answer);
     for there in inventories.flat_map(|inventory| &inventory.ends) {
@@ -193,6 +198,7 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     let mut still_dead = fleet.here.dead_hosts.clone();
     still_dead.retain(|dead| !has_responded(fleet, &dead.host));
     fleet.here.dead_hosts = still_dead;
+    // The other hosts are told too. A declaration stays in their answer only if that fails.
     let mut alive = Vec::new();
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
         let called_dead = there.dead_hosts.iter().map(|dead| &dead.host);
@@ -238,13 +244,17 @@ pub(crate) fn follow(
     while answers.len() < hosts.len() {
         let mut round = Vec::new();
         for host in &hosts[answers.len()..] {
-            match request.failed.iter().find(|it| it.host.same_host(host)) {
+            match request
+                .failed
+                .iter()
+                .find(|asked| asked.host.same_host(host))
+            {
                 Some(failed) => answers.push(failed.clone()),
                 None => round.push(host.clone()),
             }
         }
         answers.extend(ask_round(system, &mut peers, here, &round, &request.scopes));
-        let inventories: Vec<&Inventory> = answers.iter().flat_map(|it| &it.answer).collect();
+        let inventories: Vec<&Inventory> = answers.iter().flat_map(|asked| &asked.answer).collect();
         for host in inventories.iter().flat_map(|inventory| next(inventory)) {
             // A host that was asked by its address is known to the others by its name.
             let has_answered = inventories
@@ -276,7 +286,8 @@ fn ask_round(
     answers
 }
 
-/// For each host, tries its other addresses if a failover here could take it for dead.
+/// Begins to try the other addresses of each host that a failover here could take for dead. The
+/// result has one item for each host, which is empty for the others.
 fn knock<'a>(system: &'a dyn System, here: &Inventory, hosts: &[HostName]) -> Vec<Knocks<'a>> {
     let unconnected = here.unconnected_among(hosts);
     let start = |host| {
@@ -304,7 +315,8 @@ fn after_knocks(system: &dyn System, no_answer: NoAnswer, knocks: Knocks<'_>) ->
     no_answer
 }
 
-/// Asks each host that has answered whether it can reach the `silent` ones.
+/// Asks each host that has answered whether it can reach the `silent` ones. One that is reached
+/// stops counting as dead.
 pub(crate) fn ask_witnesses(system: &dyn System, fleet: &mut Fleet, silent: &[HostName]) {
     if silent.is_empty() {
         return;

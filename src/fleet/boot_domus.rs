@@ -11,7 +11,7 @@ use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
 
-/// The domUs beside the `known` ones that should run here, and that no other host uses.
+/// The domUs that should run here and that no other host uses, without the `known` ones.
 pub(super) fn missed(
     system: &dyn System,
     host_state: &HostState,
@@ -23,11 +23,12 @@ pub(super) fn missed(
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
         let file = config.path.rsplit('/').next().unwrap_or_default();
-        // On a shared resource, one that has run here may have been started elsewhere since.
-        let has_stopped = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
+        // This needs a resource of its own. On a shared resource, a domU that has run here may have
+        // been started elsewhere since.
+        let should_run = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
         if config.is_for_boot()
             && !known.contains(domu)
-            && (has_stopped || boot_state.waits_for_proof(domu))
+            && (should_run || boot_state.waits_for_proof(domu))
             && !host_state.has_left(system, domu)
         {
             domus.push(domu.clone());
@@ -36,8 +37,8 @@ pub(super) fn missed(
     domus
 }
 
-/// The configs that `xen-drbd-auto` has met, and from which it can start nothing. `shown`: the
-/// domUs that have their own problems.
+/// The configs that `xen-drbd-auto` has tried, and from which it can start nothing. Those of the
+/// `shown` domUs are left out, because their problems are reported with them.
 pub(super) fn unusable_configs(
     system: &dyn System,
     host_state: &HostState,
@@ -47,6 +48,7 @@ pub(super) fn unusable_configs(
     if boot_state.domus.is_empty() || !host_state.drbd.read_errors.is_empty() {
         return Vec::new();
     }
+    // A domU needs no report if it is shown, has a domain, or is off on purpose.
     let mut accounted_for = shown.to_vec();
     accounted_for.extend(
         host_state
@@ -56,18 +58,18 @@ pub(super) fn unusable_configs(
     );
     let marks = placement::marks(system).into_iter();
     accounted_for.extend(marks.filter(|(_, mark)| mark.off).map(|(domu, _)| domu));
-    let mut in_order = HashSet::new();
+    let mut harmless_paths = HashSet::new();
     for config in host_state.all_configs(system) {
         let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
         if is_on_drbd || accounted_for.contains(&config.domu) {
-            in_order.extend(config.also.iter().chain([&config.path]));
+            harmless_paths.extend(config.also.iter().chain([&config.path]));
         }
     }
     let mut problems = Vec::new();
     for file in autostart_files::names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
         if boot_state.last(&file).is_some()
-            && !in_order.contains(&path)
+            && !harmless_paths.contains(&path)
             && !accounted_for.iter().any(|domu| is_named_after(&path, domu))
         {
             problems.push(HostProblem {

@@ -16,7 +16,7 @@ pub(crate) fn dependents(
     planned: &[(ResourceName, HostName)],
 ) -> Result<Vec<Dependent>, InspectError> {
     let facts = facts(host_state, planned);
-    if facts.dependents().is_empty() && !facts.may_have_stranded() {
+    if facts.dependents().is_empty() && !facts.may_have_unconnected_dependents() {
         return Ok(Vec::new());
     }
     let here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;

@@ -33,17 +33,18 @@ pub(crate) struct LocalStatus {
     pub fleet: Fleet,
     /// The domUs that were inspected.
     names: Vec<DomuName>,
-    /// Why a domU could not be inspected closely. The inventory tells the rest.
+    /// Why the snapshot of a domU could not be taken, for the first one that failed. The inventory
+    /// is usable without it.
     error: Option<InspectError>,
 }
 
 impl LocalStatus {
-    /// Inspects these domUs, or at all that `status` lists if there are no names.
+    /// Inspects these domUs, or all that `status` lists if there are no names.
     pub(crate) fn inspect(
         context: Context<'_>,
         named: &[DomuName],
     ) -> Result<LocalStatus, InspectError> {
-        at_rest(context, |host_state| {
+        inspect_when_settled(context, |host_state| {
             LocalStatus::of(context, host_state, named)
         })
     }
@@ -95,13 +96,15 @@ impl LocalStatus {
         })
     }
 
+    /// Fills in the inventory's `left_out`: the domains that xen-drbd does not manage, and why.
     fn find_left_out(&mut self, system: &dyn System) {
         let here = &mut self.fleet.here;
         here.left_out = left_out(system, &self.host_state, &self.names);
-        // An entry gives it a line in the table, and does not make it movable or its DRBD watched.
-        for end in &here.ends {
-            if let Some(why) = end.why_only_here() {
-                let name = end.domu.to_string();
+        // A domU with an entry is listed, but may be left out all the same: the entry does not make
+        // it movable, or its DRBD watched.
+        for snapshot in &here.ends {
+            if let Some(why) = snapshot.why_only_here() {
+                let name = snapshot.domu.to_string();
                 here.left_out.push(LeftOutDomain { name, why });
             }
         }
@@ -166,13 +169,14 @@ impl LocalStatus {
         let mut found = Vec::new();
         for resource in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
             let name = &resource.replica.resource;
-            // It may be shared, even if no volume on it is active here.
-            let may_be_shared =
-                resource.configured.options.two_primaries && owned.iter().all(|(it, _)| it != name);
+            // A resource that allows two Primaries and that no domU owns may be shared, even if no
+            // volume on it is active here.
+            let may_be_shared = resource.configured.options.two_primaries
+                && owned.iter().all(|(own, _)| own != name);
             if may_be_shared || self.host_state.is_below_a_guest(system, name) {
                 let guests = self
                     .host_state
-                    .guests_while_disconnected(system, |it| it == name);
+                    .guests_while_disconnected(system, |other| other == name);
                 let mut split = SharedSplit::new(name);
                 split.add(
                     host,
@@ -309,11 +313,12 @@ pub(crate) fn survey(
     scope: &Scope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    // Older peers want the block devices of the domUs that `check` asks about.
+    // Older peers want the block devices of the domUs that `check` asks about. The way below leaves
+    // those out.
     if scope.health {
         return own_inventory::inspect(context, scope, asker);
     }
-    let mut status = at_rest(context, |host_state| {
+    let mut status = inspect_when_settled(context, |host_state| {
         let host_state = host_state.for_many(context.system);
         let mut names = shown_domus(context, &host_state);
         names.retain(|domu| scope.has(domu));
@@ -330,8 +335,8 @@ pub(crate) fn survey(
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);
-    let of_ends = ends.iter_mut().flat_map(generations::replicas_of);
-    let replicas = inventory.replicas.iter_mut().chain(of_ends);
+    let in_snapshots = ends.iter_mut().flat_map(generations::replicas_of);
+    let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
     status
         .host_state
         .drbd
@@ -357,20 +362,21 @@ pub(crate) fn survey(
     })
 }
 
-/// Inspects this host until no domU is about to arrive or has just arrived. A moment passes between
-/// the announcement of a migration to this host and its memory, and between its end and the
-/// source's last request. So it counts as interrupted only after three seconds without a process.
-fn at_rest(
+/// Inspects this host, and repeats that for up to three seconds while a domU is `arriving` and no
+/// process works on it. That would look like an interrupted migration, but is normal for a moment:
+/// between the announcement of a migration and its memory, and between its end and the source's
+/// last request.
+fn inspect_when_settled(
     context: Context<'_>,
     inspect: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
 ) -> Result<LocalStatus, InspectError> {
     let mut status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
     for _ in 0..3 {
-        let is_pausing = status.fleet.here.ends.iter().any(|snapshot| {
+        let looks_interrupted = status.fleet.here.ends.iter().any(|snapshot| {
             let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
             state == Some(MigrationState::Arriving) && snapshot.worker().is_none()
         });
-        if !is_pausing || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
+        if !looks_interrupted || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
             break;
         }
         status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
@@ -394,8 +400,8 @@ fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     domus
 }
 
-/// The domUs of the table and of the state file, every stale domain, and
-/// every domU on DRBD that runs here.
+/// The domUs of the table and of the state file, those that were taken over, those with a domain
+/// that a migration has left, and every domU on DRBD that runs here.
 pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let HostState {
         table, status_file, ..

@@ -10,7 +10,7 @@ mod table_faults;
 mod unknown_names;
 
 pub(crate) use ask::{
-    FleetRequest, WithoutKey, ask, ask_all, ask_closely, ask_the_rest, ask_with_strangers,
+    FleetRequest, WithoutKey, ask, ask_all, ask_for_snapshots, ask_the_rest, ask_with_strangers,
     ask_witnesses, follow,
 };
 pub(crate) use dependents::{dependents, dependents_in};

@@ -1,4 +1,5 @@
-//! This host's own inventory, with what has to be remembered for later ones.
+//! Takes this host's own inventory. That also saves what a later one could not see any more: signs
+//! of life of hosts that count as dead, and the progress of resyncs.
 
 use crate::core::inventory::{Inventory, Scope};
 use crate::core::names::{HostName, ResourceName};
@@ -33,8 +34,8 @@ pub(crate) fn of(
     inventory::survey(context, host_state, scope, asker, |_| true)
 }
 
-/// The inventory of all domUs, for the start of one. DRBD's metadata costs a program for each disk,
-/// so it is read only for the `disks` of that domU.
+/// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for
+/// each disk, so it is read only for the `disks` of that domU.
 pub(crate) fn for_start(
     context: Context<'_>,
     host_state: HostState,
@@ -47,18 +48,19 @@ pub(crate) fn for_start(
 
 /// Saves what a later inspection could not see any more.
 fn remember(system: &dyn System, host_state: &HostState) {
-    signs_of_life::note_from_drbd(system, &host_state.drbd);
+    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     resyncs::note_progress(system, &host_state.drbd.replicas);
 }
 
-/// Asks the gate about each domU that `failover ALL` might start here: it is down, and a host with
-/// its disks is absent. While all hosts are connected, no program is run.
+/// Asks the gate about each domU that `failover ALL` might start here, and adds its refusals to the
+/// inventory. Such a domU is down, and a host with its disks is absent. While all hosts are
+/// connected, no program is run.
 pub(crate) fn add_failover_refusals(
     system: &dyn System,
     host_state: &HostState,
     inventory: &mut Inventory,
 ) {
-    let has_absent_host = |name| !host_state.drbd.absent_disks(name).is_empty();
+    let has_absent_host = |name| !host_state.drbd.absent_links(name).is_empty();
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     for config in &inventory.configs {
         if host_state.has_domain(&config.domu) || !config.all_resources().any(has_absent_host) {

@@ -10,8 +10,9 @@ use crate::host::store::{dead_hosts, rewritten_uuids};
 use crate::peer::{RemoteHost, ssh};
 use crate::system::System;
 
-/// Lets this host and its connected peers restore each other's proofs for these resources. It runs
-/// nothing unless one disk is absent and another is connected.
+/// Lets this host and its connected peers restore each other's proofs that a dead host has not been
+/// back, for these resources. It does nothing unless one replica is absent and another is
+/// connected.
 ///
 /// Returns the resources for which it has to be repeated, because a resync is still running here.
 pub(crate) fn renew_proofs(
@@ -21,7 +22,7 @@ pub(crate) fn renew_proofs(
     resources: &[&ResourceName],
 ) -> Vec<ResourceName> {
     let mut resources = resources.to_vec();
-    resources.retain(|name| !drbd.absent_disks(name).is_empty());
+    resources.retain(|name| !drbd.absent_links(name).is_empty());
     let hosts = unique(resources.iter().flat_map(|name| survivors(drbd, name)));
     if hosts.is_empty() || !ssh::has_key(system, us) {
         return Vec::new();
@@ -30,15 +31,15 @@ pub(crate) fn renew_proofs(
     for dead in dead_hosts::read(system) {
         declared.extend(dead.disks.into_keys());
     }
-    // Only the last host may have the proof, so the earlier ones are told again.
+    // Perhaps only the last host has the proof, so all before it get a second turn.
     for host in hosts.iter().chain(&hosts[..hosts.len() - 1]) {
-        let ours = compare(system, drbd, host, &resources, &[]);
-        match RemoteHost::new(system, us, host).absences(&ours) {
-            Ok(notified) => {
-                if notified != ours {
-                    answer(system, drbd, host, &notified);
+        let our_view = compare(system, drbd, host, &resources, &[]);
+        match RemoteHost::new(system, us, host).absences(&our_view) {
+            Ok(their_view) => {
+                if their_view != our_view {
+                    answer(system, drbd, host, &their_view);
                 }
-                let proved = notified.into_iter().filter(|absence| absence.is_declared);
+                let proved = their_view.into_iter().filter(|absence| absence.is_declared);
                 declared.extend(proved.map(|absence| absence.resource));
             }
             Err(error) if error.is_unknown_request() => {}
@@ -54,10 +55,10 @@ pub(crate) fn answer(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
-    notified: &[PeerAbsence],
+    their_view: &[PeerAbsence],
 ) -> Vec<PeerAbsence> {
-    let resources = unique(notified.iter().map(|absence| &absence.resource));
-    compare(system, drbd, peer, &resources, notified)
+    let resources = unique(their_view.iter().map(|absence| &absence.resource));
+    compare(system, drbd, peer, &resources, their_view)
 }
 
 /// Learns from a peer's view of the absent hosts, saves what is new, and returns this host's view.
@@ -66,27 +67,27 @@ fn compare(
     drbd: &DrbdState,
     peer: &HostName,
     resources: &[&ResourceName],
-    notified: &[PeerAbsence],
+    their_view: &[PeerAbsence],
 ) -> Vec<PeerAbsence> {
     let dead_hosts = dead_hosts::read(system);
-    let mut ours = Vec::new();
+    let mut our_view = Vec::new();
     for &name in resources {
         if !has_host(&survivors(drbd, name), peer) {
             continue;
         }
         for mut absent in drbd.absent_peers(system, name) {
             let declared = declared_uuids(&dead_hosts, &absent);
-            let theirs = notified
+            let theirs = their_view
                 .iter()
                 .find(|theirs| theirs.resource == *name && theirs.host.same_host(&absent.host));
             if let Some(rewritten) = theirs.and_then(|theirs| absent.learn(theirs, declared)) {
                 rewritten_uuids::save(system, rewritten.clone());
                 absent.rewritten = Some(rewritten);
             }
-            ours.push(absent.absence(declared));
+            our_view.push(absent.absence(declared));
         }
     }
-    ours
+    our_view
 }
 
 /// The hosts that have a disk of the resource and are connected.

@@ -9,15 +9,15 @@ use crate::msg;
 use crate::system::System;
 use std::path::Path;
 
-/// The faults of the table, in the order of its lines. With `of`, only those in the entries of
-/// these domUs.
+/// The faults of the table, in the order of its lines. `only` limits them to the entries of these
+/// domUs.
 pub(crate) fn table_faults(
     system: &dyn System,
     host_state: &HostState,
-    of: Option<&[DomuName]>,
+    only: Option<&[DomuName]>,
 ) -> Vec<Fault> {
     let table = &host_state.table;
-    let mut faults: Vec<Fault> = match of {
+    let mut faults: Vec<Fault> = match only {
         Some(domus) => domus
             .iter()
             .flat_map(|domu| table.faults_of(domu))
@@ -26,7 +26,7 @@ pub(crate) fn table_faults(
         None => table.faults.clone(),
     };
     for entry in &table.entries {
-        if of.is_none_or(|domus| domus.contains(&entry.domu)) {
+        if only.is_none_or(|domus| domus.contains(&entry.domu)) {
             faults.extend(entry_faults(system, host_state, entry));
         }
     }

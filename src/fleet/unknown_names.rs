@@ -41,7 +41,7 @@ pub(crate) fn check_except(
                 let domus = fleet.domus_with(except).into_iter();
                 let names: Vec<DomuName> = domus.map(|domu| domu.name).collect();
                 if !names.contains(domu) {
-                    return Err(Failure::new(Exit::Usage, none_of(domu, &names)));
+                    return Err(Failure::new(Exit::Usage, unknown_domu(domu, &names)));
                 }
             }
         }
@@ -55,7 +55,7 @@ pub(crate) fn check_except(
 /// The failure of a command for a domU that this host does not know, or that is not here.
 pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Failure {
     if let Some(host) = as_host(host_state, domu) {
-        return is_a_host(context, &host);
+        return host_instead_of_domu(context, &host);
     }
     if let Some(note) = redirection(context, domu) {
         return Failure::of_note(Exit::Usage, note);
@@ -69,7 +69,7 @@ pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &Dom
     let text = if host_state.knows(context.system, domu) {
         msg!("{} is not running on {}", domu, host_state.host)
     } else {
-        none_of(domu, &known_domus(context, host_state))
+        unknown_domu(domu, &known_domus(context, host_state))
     };
     Failure::new(Exit::Usage, text)
 }
@@ -86,11 +86,11 @@ pub(crate) fn redirection(context: Context<'_>, domu: &DomuName) -> Option<Note>
         return Some(note);
     }
     let named = fleet.domus_with(&typed.domus);
-    typed.redirection(named.iter().find(|it| it.name == *domu)?, &named)
+    typed.redirection(named.iter().find(|other| other.name == *domu)?, &named)
 }
 
-/// The advice to type a command at a visitor's home that brings it there. For a person, the home is
-/// asked whether it would take the domU.
+/// The advice to type `command` at the home of a visiting domU, to bring it there. If a person has
+/// typed the present command, the home is first asked whether it would take the domU.
 pub(crate) fn advice_at_home(
     context: Context<'_>,
     domu: &DomuName,
@@ -156,7 +156,7 @@ fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
     hosts.find(|host| *host == name.as_str())?.parse().ok()
 }
 
-fn is_a_host(context: Context<'_>, host: &HostName) -> Failure {
+fn host_instead_of_domu(context: Context<'_>, host: &HostName) -> Failure {
     let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
     if context
         .typed
@@ -167,7 +167,7 @@ fn is_a_host(context: Context<'_>, host: &HostName) -> Failure {
     failure.advise(Advice::failover_all_if_dead(host))
 }
 
-fn none_of(domu: &DomuName, known: &[DomuName]) -> Message {
+fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
     if let Some(similar) = nearest(domu.as_str(), known) {
         msg!("domU '{}' not found. Did you mean {}?", domu, similar)
     } else if known.is_empty() {
@@ -186,6 +186,7 @@ pub(crate) fn elsewhere(
     domu: &DomuName,
 ) -> Option<HostName> {
     let mut resource = domu.as_str().parse().ok();
+    // A shared resource does not show where one domU runs, so it is not used for the guess.
     resource.take_if(|name| host_state.is_below_a_guest(system, name));
     let snapshot = host_state
         .snapshot(system, domu, resource.as_slice(), Purpose::General)

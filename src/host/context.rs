@@ -36,15 +36,15 @@ impl Environment {
     pub(crate) fn of_this_process() -> Environment {
         let var = |name: &str| std::env::var_os(name).map(|v| v.to_string_lossy().into_owned());
         let text = |word: std::ffi::OsString| word.to_string_lossy().into_owned();
-        let begins = |prefix: &str| {
+        let with_prefix = |prefix: &str| {
             let all = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
             all.filter(|(name, _)| name.starts_with(prefix)).collect()
         };
         Environment {
             ssh_original_command: var("SSH_ORIGINAL_COMMAND"),
             ssh_connection: var("SSH_CONNECTION"),
-            ocf: begins("OCF_"),
-            drbd: begins("DRBD_"),
+            ocf: with_prefix("OCF_"),
+            drbd: with_prefix("DRBD_"),
             xenbus_path: var("XENBUS_PATH"),
             user: history::user(var),
         }
@@ -126,9 +126,12 @@ impl<'a> Context<'a> {
         Err(Failure::new(Exit::Refused, text))
     }
 
-    /// Advice for the host on which it is read: a command for another host names that host.
+    /// Words advice for the host on which it is read: the peer that has asked, or else this one. A
+    /// command for another host names that host.
     pub fn advice(&self, advice: &Advice, us: &HostName) -> Message {
-        advice.read_on(self.asked_by.unwrap_or(us)).to_message()
+        advice
+            .as_seen_from(self.asked_by.unwrap_or(us))
+            .to_message()
     }
 
     /// Sleeps until `time` has passed or [`Context::stopping`].

@@ -24,7 +24,7 @@ pub(super) fn stale_mappings(
         let DiskKind::Shared(stack) = disk.kind() else {
             continue;
         };
-        // Reading would hang, and nothing starts on it anyway.
+        // A suspended resource is skipped: reading it would hang, and nothing starts on it anyway.
         if !stack.has_logical_volume() || host_state.drbd.is_suspended(stack) {
             continue;
         }
@@ -41,6 +41,7 @@ pub(super) fn stale_mappings(
 }
 
 /// Finds the disks whose data a failover has left behind, by the notes here and on the `others`.
+/// Like [`old_data_of`], it removes a note here that is out of date.
 pub(crate) fn old_data(
     system: &dyn System,
     host_state: &HostState,
@@ -66,9 +67,9 @@ pub(crate) fn old_data_of(
     file: &Configured,
     others: &[&DomuSnapshot],
 ) -> Option<DiskDoubt> {
-    let ours = domu_notes::read(system, domu).unwrap_or_default().abandoned;
-    let theirs = others.iter().flat_map(|there| there.abandoned_data());
-    let noted = unique(ours.iter().chain(theirs).cloned());
+    let noted_here = domu_notes::read(system, domu).unwrap_or_default().abandoned;
+    let noted_elsewhere = others.iter().flat_map(|there| there.abandoned_data());
+    let noted = unique(noted_here.iter().chain(noted_elsewhere).cloned());
     let old = match generations::old_data(system, replica, file, &noted) {
         Ok(old) => old,
         Err(why) => {
@@ -76,7 +77,9 @@ pub(crate) fn old_data_of(
             return Some(DiskDoubt::UnreadGeneration { why });
         }
     };
-    let is_noted_here = ours.iter().any(|old| old.resource == replica.resource);
+    let is_noted_here = noted_here
+        .iter()
+        .any(|old| old.resource == replica.resource);
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
     if is_noted_here && old.is_none() && have_caught_up {

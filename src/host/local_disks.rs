@@ -8,8 +8,8 @@ use crate::host::observe::{hostname, inspect};
 use crate::host::store::migrate_tab;
 use crate::system::System;
 
-/// Prints and logs a warning for each disk outside DRBD, unless it has the domU's data on this
-/// host.
+/// Prints and logs a warning for each disk outside DRBD, unless this is the host on which those
+/// disks have the domU's data.
 pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
     // Most starts are at home, and need not wait for an inspection of the host.

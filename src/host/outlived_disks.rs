@@ -24,7 +24,8 @@ pub(crate) fn note(
     if replica.role != Role::Primary {
         return;
     }
-    let Some(Ok(text)) = inspect(system, version, file, replica).map(|it| serde_json::to_vec(&it))
+    let Some(Ok(text)) =
+        inspect(system, version, file, replica).map(|disk| serde_json::to_vec(&disk))
     else {
         return;
     };
@@ -40,13 +41,14 @@ pub(crate) fn find(
     drbd: &DrbdState,
     names: &[&ResourceName],
 ) -> Vec<OutlivedDisk> {
-    let of = |name: &&ResourceName| {
+    let valid_note = |name: &&ResourceName| {
         let replica = drbd.shown(name)?;
+        // The note holds only while the peer still has no disk, and the UUIDs are the same.
         peer_without_disk(replica)?;
         let then: OutlivedDisk = serde_json::from_slice(&system.read(&path(name)).ok()?).ok()?;
         inspect(system, drbd.major_version, drbd.file(name)?, replica).filter(|now| *now == then)
     };
-    names.iter().filter_map(of).collect()
+    names.iter().filter_map(valid_note).collect()
 }
 
 /// The peer's failed disk. `None` unless the peer has lost its disk, and the one here has gone on

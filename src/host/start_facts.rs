@@ -1,4 +1,9 @@
-//! Collects what this host knows about a domU, and has it decided.
+//! Collects what this host knows about a domU into [`StartFacts`], and asks the gate whether the
+//! domU may start here.
+//!
+//! Collecting also writes, even for a caller that only wants to show the decision. It ends the
+//! declaration about each dead host that DRBD has met again, and it notes which disks have data
+//! that a failover has left behind.
 
 use crate::core::advice::Note;
 use crate::core::autostart::boot_state::BootState;
@@ -19,16 +24,18 @@ use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
 use crate::system::{Holder, System};
 
-/// A domU that is to be started from this config.
+/// A start that the gate is to be asked about: from which config, and for what cause.
 #[derive(Clone, Copy)]
 pub(crate) struct WantedStart<'a> {
     pub planned: &'a PlannedStart,
     pub cause: StartCause,
+    /// Whether the operator lets DRBD's quorum stand in for a missing peer.
     pub trust_quorum: bool,
 }
 
 impl<'a> WantedStart<'a> {
-    /// A start with the options of the last `start` for all domUs.
+    /// A start that takes `trust_quorum` from the boot state, where the last `xen-drbd-auto start`
+    /// for all domUs has saved it.
     pub(crate) fn as_saved(
         planned: &'a PlannedStart,
         cause: StartCause,
@@ -47,7 +54,8 @@ impl<'a> WantedStart<'a> {
         resources.into_iter().cloned().collect()
     }
 
-    /// Asks the gate for the permit to start. `busy` is another process that works on the domU.
+    /// Asks the gate for the permit to start. The caller holds the domU's lock. `busy` is another
+    /// process that works on the domU all the same, such as one that receives it.
     pub(crate) fn permit(
         self,
         system: &dyn System,
@@ -57,7 +65,8 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
         self.with_facts(system, host_state, boot_state, busy, answers, |facts| {
-            // LVM is slow, so it is asked only when nothing else keeps the domU off this host.
+            // The search for stale LVM mappings is slow, so the gate first decides without it.
+            // Anything but `Claim` is a refusal, which `may_start` returns as its error.
             if !matches!(start::decide(facts), Decision::Claim(_)) {
                 return start::may_start(facts);
             }
@@ -70,7 +79,8 @@ impl<'a> WantedStart<'a> {
         })
     }
 
-    /// Collects the facts for the gate, and calls `decide` with them.
+    /// Collects the facts for the gate, and calls `decide` with them. They borrow from local
+    /// variables, so they cannot be returned. See the top of the module for what this writes.
     fn with_facts<T>(
         self,
         system: &dyn System,
@@ -81,18 +91,23 @@ impl<'a> WantedStart<'a> {
         decide: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
         let domu = &self.planned.domu;
-        // A failover removes what a migration has left, when all checks have passed.
+        // A failover destroys the domain that an interrupted migration has left, but only when all
+        // checks have passed. So the gate is shown this host as if that domain were gone already.
         let without_left_over = left_over(host_state, domu)
             .filter(|_| self.cause.is_failover())
-            .map(|copy| without(host_state, copy));
+            .map(|copy| without_domain(host_state, copy));
         let host_state = without_left_over.as_ref().unwrap_or(host_state);
         let drbd = &host_state.drbd;
+        // The hosts that count as dead: those declared here that DRBD has not met since, and those
+        // declared on a peer that do not respond here either.
         let mut declarations = [
-            signs_of_life::note_from_drbd(system, drbd),
+            signs_of_life::end_declarations_by_drbd(system, drbd),
             answers.called_dead.clone(),
         ]
         .concat();
         let shared = shared_resources_of(&self.planned.disks);
+        // On a shared resource, a declaration counts only for the domUs that it names. So the other
+        // declarations lose the shared resources of this domU.
         for dead in declarations
             .iter_mut()
             .filter(|dead| !dead.domus.contains(domu))
@@ -105,18 +120,24 @@ impl<'a> WantedStart<'a> {
             &all_resources_of(&self.planned.disks),
         );
         let copies = copies(host_state, domu);
+        // On a shared resource the gate checks that no other guest here uses the domU's volumes.
+        // Finding those guests reads all configs, so it is skipped if the domU is here already.
         let local_users = if shared.is_empty() || !copies.is_empty() {
             Vec::new()
         } else {
             host_state.present_and_coming_users(system)
         };
+        // The doubts are what speaks against the disks, whatever DRBD says. The first kind is a
+        // disk with data that a failover has left behind.
         let mut doubts = Vec::new();
         if copies.is_empty() {
             let others = Vec::from_iter(&answers.snapshots);
             doubts = disk_doubts::old_data(system, host_state, self.planned, &others);
         }
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
-        // After a takeover the lists are older than the config here.
+        // The second kind, in a failover: the lists of other hosts say that the domU last ran on a
+        // volume which this config lacks. If this host has taken the domU over before, its config
+        // is newer than those lists, and they do not count.
         if self.cause.is_failover() && !placement.is_taken_over() {
             let configured = volumes::of_disks(&self.planned.disks);
             let missing = volumes::missing(host_state.received_lists(system), domu, &configured);
@@ -130,7 +151,7 @@ impl<'a> WantedStart<'a> {
             placement,
             copies,
             state_entry: host_state.status_file.state_entry(domu),
-            closed: why_closed(system),
+            closed: why_no_domu_may_start(system),
             replicas: &host_state.drbd.replicas,
             ours: &boot_state.guarded_for(domu),
             configured: &host_state.drbd.files.resources,
@@ -145,7 +166,7 @@ impl<'a> WantedStart<'a> {
         })
     }
 
-    /// What would be decided now. It takes no lock, so it permits nothing.
+    /// What the gate would decide at this moment. It takes no lock, so it permits nothing.
     pub(crate) fn decision(
         self,
         system: &dyn System,
@@ -153,12 +174,16 @@ impl<'a> WantedStart<'a> {
         boot_state: &BootState,
         answers: &PeerAnswers,
     ) -> Decision {
+        // A failover ends a receiver and takes the domU's lock itself, so for it the domU does not
+        // count as busy.
         let busy = worker(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
         self.with_facts(system, host_state, boot_state, busy, answers, start::decide)
     }
 }
 
-fn why_closed(system: &dyn System) -> Option<Note> {
+/// Why this host takes no domUs: it shuts down or is in maintenance. For a maintenance, the note
+/// has the command that ends it.
+fn why_no_domu_may_start(system: &dyn System) -> Option<Note> {
     let why = maintenance::closed(system)?;
     let end = OwnCommand::EndMaintenance.when(msg!("the maintenance is over"));
     Some(Note::new(why, maintenance::mark(system).map(|_| end)))
@@ -171,6 +196,8 @@ pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
         .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))
 }
 
+/// The domains of the domU on this host, including those with the names that a migration gives
+/// them.
 pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
     host_state
         .domains
@@ -188,8 +215,8 @@ pub(crate) fn left_over<'a>(host_state: &'a HostState, domu: &DomuName) -> Optio
     }
 }
 
-fn without(host_state: &HostState, domain: &Domain) -> HostState {
-    let mut without = host_state.clone();
-    without.domains.retain(|other| other.id != domain.id);
-    without
+fn without_domain(host_state: &HostState, domain: &Domain) -> HostState {
+    let mut rest = host_state.clone();
+    rest.domains.retain(|other| other.id != domain.id);
+    rest
 }

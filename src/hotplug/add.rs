@@ -50,17 +50,20 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let until = system.clock() + CONNECTING_TIME;
     let arriving = name
         .strip_suffix("--incoming")
-        .and_then(|it| it.parse().ok());
+        .and_then(|plain_name| plain_name.parse().ok());
     let (mut resource, minor) =
         LockedResource::of_disk(system, &backend.target, arriving.as_ref())?;
     let mut dead = resource.dead_peers();
     let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
     let relies_on_declaration = decision == Attach::Claim(Proof::CalledDead);
-    // A guest that arrives is paused, and goes on at its source as soon as it is refused.
-    let may_connect = matches!(decision, Attach::Refuse(_))
+    // A refusal may only be due to DRBD still connecting, and then it is worth waiting. That does
+    // not hold for an arriving guest: it is paused, and goes on at its source as soon as it is
+    // refused.
+    let is_worth_waiting = matches!(decision, Attach::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
         && !name.ends_with("--incoming");
-    // Before the wait, so that the two overlap: the other volumes wait for the lock of this
+    // The hosts that were declared dead must still be silent. They are probed before the wait for
+    // DRBD, so that the probe counts towards it: the other volumes are waiting for the lock of this
     // resource.
     if relies_on_declaration {
         let hosts = unique(dead.iter().map(|peer| peer.host.clone()));
@@ -73,7 +76,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             return Err(what);
         }
     }
-    if may_connect || relies_on_declaration {
+    if is_worth_waiting || relies_on_declaration {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
             system.sleep_uninterrupted(Duration::from_millis(500));
             resource.refresh()?;
@@ -91,7 +94,8 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         }
         Attach::Claim(proof) => {
             promote::claim(context, &mut resource, backend, minor, proof, &dead)?;
-            // xl prints what its scripts print. xend may be waiting for this very call.
+            // xl prints what its scripts print, so these warnings reach the person who starts the
+            // guest. They are left out under xend, which may be waiting for this very call.
             if let Ok(domu) = name.parse()
                 && backend.domid != 0
                 && !backend.by_xend
@@ -134,6 +138,7 @@ struct NewDisk<'a> {
     minor: u32,
     /// All backends of this host, once they have been listed.
     backends: Vec<ListedBackend>,
+    /// The `xl` that has called this script, if any.
     xl: Option<XlProcess>,
 }
 
@@ -168,7 +173,8 @@ impl<'a> NewDisk<'a> {
         };
         let occasion = self.occasion(&domu, entry.as_ref())?;
         let mut busy = start_facts::worker(system, &domu);
-        // xend's source does not wait for the target, and may have demoted its disk already.
+        // Under xend the source does not wait for the target, and may have demoted its disk
+        // already. The arrival then looks like a start, which its own migration must not prevent.
         if self.backend.by_xend && entry.as_ref().is_some_and(|entry| entry.state.comes()) {
             (entry, busy) = (None, None);
         }
@@ -204,11 +210,12 @@ impl<'a> NewDisk<'a> {
         if self.is_reboot(entry) {
             return Ok(Occasion::Reboot);
         }
-        // Nothing uses a Secondary, so a migration need not wait for this list.
+        // Listing the backends takes time while a migrating guest is paused. Nothing uses a
+        // Secondary, so the list is only needed for a Primary, or for `is_shared`.
         if self.resource.is_primary() || self.backend.mode != Mode::Write {
             self.backends = store::list(self.system)?;
         }
-        if self.check_users()? {
+        if self.is_used_by_same_guest()? {
             return Ok(Occasion::InUse);
         }
         if self.resource.claimed_for().as_ref() == Some(domu) && self.is_only_primary() {
@@ -228,6 +235,7 @@ impl<'a> NewDisk<'a> {
         self.resource.is_primary() && !self.resource.replica.peer_is_primary()
     }
 
+    /// Whether the resource has stayed Primary here for this guest, which reboots.
     fn is_reboot(&self, entry: Option<&StateEntry>) -> bool {
         if !self.resource.is_primary() {
             return false;
@@ -251,6 +259,8 @@ impl<'a> NewDisk<'a> {
         DiskOnHost::new(&self.resource.replica, Some(&self.resource.file)).is_secondary_elsewhere()
     }
 
+    /// Whether the guest arrives by a migration. xl shows that in the name of the domain. xend does
+    /// not, so there it is inferred from the state file or the relocation server.
     fn is_arrival(&self, entry: Option<&StateEntry>) -> bool {
         if !self.backend.by_xend {
             return self.name.ends_with("--incoming");
@@ -261,6 +271,7 @@ impl<'a> NewDisk<'a> {
             && (is_expected || caller::xend_is_receiving(self.system))
     }
 
+    /// Whether the disk is for a domain that runs already. Dom0 always does.
     fn domain_is_running(&self) -> bool {
         let id = self.backend.domid;
         // xend may be waiting for this very call, so it is not asked.
@@ -271,6 +282,8 @@ impl<'a> NewDisk<'a> {
         domains.iter().any(|d| d.id == id && d.state.executes())
     }
 
+    /// Whether other guests may use this disk too: this guest does not have it for exclusive
+    /// writing, and has such a `drbd:` disk on another resource, which keeps it from running twice.
     fn is_shared(&self) -> bool {
         let has_own_disk = self.backends.iter().any(|other| {
             other.backend.domid == self.backend.domid
@@ -287,7 +300,7 @@ impl<'a> NewDisk<'a> {
     }
 
     /// Whether this guest uses the resource already. An error if another one uses the device.
-    fn check_users(&self) -> Result<bool, Message> {
+    fn is_used_by_same_guest(&self) -> Result<bool, Message> {
         let mut is_in_use = false;
         for user in self.backends.iter().filter(|b| self.resource.is_used_by(b)) {
             let Some(name) = store::domain_name(self.system, user.backend.domid)? else {
@@ -314,6 +327,7 @@ impl<'a> NewDisk<'a> {
         Err(msg!("it is mounted in Dom0{}", advice::lines(&[see])))
     }
 
+    /// Fails if the device is reserved for another guest, in a mode that conflicts with this one.
     fn check_not_reserved(&self) -> Result<(), Message> {
         for other in reservation::read(self.system, self.resource.name()) {
             if other.minor == self.minor

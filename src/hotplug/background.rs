@@ -47,8 +47,8 @@ pub fn step(context: Context<'_>, task: &BackgroundTask) -> Result<Flow, Message
     }
 }
 
-/// Demotes a resource once all its reservations have lapsed, unless it is in use. [`Flow::On`]: one
-/// is still valid.
+/// Demotes a resource once all its reservations have lapsed, unless it is in use. [`Flow::On`]
+/// means that it is too early, and the caller has to try again.
 fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     let reservations = reservation::read(system, name);
     if reservations.is_empty() {
@@ -58,6 +58,7 @@ fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
         return Ok(Flow::On);
     }
     let resource = LockedResource::lock(system, name, None)?;
+    // They may have changed while this process waited for the lock.
     if reservation::read(system, name) != reservations {
         return Ok(Flow::On);
     }

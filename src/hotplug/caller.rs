@@ -50,7 +50,7 @@ pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
     ];
     let ports = ports.map(|port| format!(":{port:04X}"));
     for line in text(system, "/proc/net/tcp").lines() {
-        // 01 is ESTABLISHED.
+        // The columns are: number, local address, remote address, state. 01 is ESTABLISHED.
         if let [_, local, _, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
             && ports.iter().any(|port| local.ends_with(port))
         {

@@ -24,6 +24,7 @@ use std::time::Duration;
 /// How long the script may work. With [`REPORT_LIMIT`] and the time to kill a program that hangs,
 /// that is less than Xen's 40 seconds.
 const WORK_LIMIT: Duration = Duration::from_secs(27);
+/// How long it may take to report an error to the toolstack.
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
 
 /// Runs one call of the script, and returns its exit code. An error is also reported to the
@@ -53,7 +54,8 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
         return Ok(0);
     };
     system.log(&one_line(&why.english()));
-    // Every xl whose output this program reads runs in the C locale.
+    // The line may be translated. No code of ours has to recognise it, since every xl whose output
+    // this program reads runs in the C locale.
     let line = one_line(&context.console.language().text(&why));
     system.end_programs_at(system.clock() + REPORT_LIMIT);
     if store::report_error(system, path, &line).is_err() {

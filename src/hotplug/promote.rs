@@ -16,6 +16,8 @@ use std::time::Duration;
 /// How long to wait for the permission for two Primaries, which DRBD passes on asynchronously.
 const PERMISSION_TIME: Duration = Duration::from_secs(2);
 
+/// Promotes the resource while a peer is Primary too, as for a guest that arrives, and attaches the
+/// disk.
 pub(super) fn beside_primary(
     resource: &mut LockedResource<'_>,
     backend: &Backend,
@@ -23,7 +25,8 @@ pub(super) fn beside_primary(
 ) -> Result<(), Message> {
     let was_primary = resource.is_primary();
     let attached = resource.promote(PERMISSION_TIME).and_then(|()| {
-        // The promotion makes DRBD notice a link that has just been cut.
+        // The promotion makes DRBD notice a link that has just been cut, so the peer is checked
+        // again.
         if !has_primary_peer(&resource.replica) {
             return Err(no_primary_peer(&resource.replica));
         }
@@ -52,7 +55,8 @@ pub(super) fn claim(
     reservation::make(context, resource, reserved)?;
     let attached = promote_under_fencing(resource, proof, dead_peers)
         .and_then(|()| store::connect(system, &backend.path, minor));
-    // What is not undone here is undone in the background, when the reservation is over.
+    // A failed attachment is undone by a demotion. If that fails too, or this process has to stop,
+    // the reservation stays, and the process in the background cleans up when it lapses.
     if context.stopping() || (attached.is_err() && resource.demote().is_err()) {
         return attached;
     }
@@ -70,7 +74,8 @@ fn promote_under_fencing(
 ) -> Result<(), Message> {
     let system = resource.system;
     set_fencing(system, &resource.drbd, resource.name(), proof)?;
-    // Only once: a host that has won may allow two Primaries again.
+    // The promotion is not retried. If another host has won the race, it may allow two Primaries
+    // again, and a second attempt would then succeed.
     promote(system, &resource.drbd, resource.name(), proof)?;
     resource.refresh()?;
     check_promoted(system, &resource.drbd, &resource.replica, proof, dead_peers)

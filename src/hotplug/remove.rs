@@ -35,6 +35,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
         let reserved = Reservation::new(system, purpose, minor, backend.mode);
         return reservation::make(context, &resource, reserved);
     }
+    // The resource stays Primary while it is reserved for another disk.
     let reservations = reservation::read(system, resource.name());
     if reservations.iter().any(|other| other.is_valid(system)) {
         return Ok(());
@@ -47,13 +48,15 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     resource.demote()
 }
 
-/// Why the toolstack may attach the disk again. In doubt it may: that only delays the demotion.
+/// Why the toolstack may attach the disk again; `None` if it will not. In doubt the answer is a
+/// reboot, because a needless reservation only delays the demotion.
 fn needed_again(
     resource: &LockedResource<'_>,
     backend: &Backend,
     minor: u32,
 ) -> Option<ReservedFor> {
     let system = resource.system;
+    // The disk was attached to Dom0 for pygrub, and the guest itself comes next.
     if backend.domid == 0 {
         if reservation::is_for_reboot(resource, minor) {
             return Some(ReservedFor::Reboot);

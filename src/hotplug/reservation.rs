@@ -37,6 +37,7 @@ pub(super) struct Reservation {
     pub purpose: ReservedFor,
     pub minor: u32,
     pub mode: Mode,
+    /// The `xl` that is going to attach the disk. The reservation lasts while that is at work.
     pub xl: Option<XlProcess>,
     since: Moment,
 }
@@ -79,9 +80,12 @@ pub(super) fn read(system: &dyn System, name: &ResourceName) -> Vec<Reservation>
     serde_json::from_str(&caller::text(system, &path(name))).unwrap_or_default()
 }
 
-pub(super) fn write(resource: &LockedResource<'_>, all: &[Reservation]) -> Result<(), Message> {
+pub(super) fn write(
+    resource: &LockedResource<'_>,
+    reservations: &[Reservation],
+) -> Result<(), Message> {
     let path = path(resource.name());
-    let text = serde_json::to_string(all)?;
+    let text = serde_json::to_string(reservations)?;
     let written = resource.system.replace(Path::new(&path), text.as_bytes());
     written.map_err(|why| msg!("{}: {}", path, why))
 }
@@ -95,15 +99,17 @@ pub(super) fn is_for_reboot(resource: &LockedResource<'_>, minor: u32) -> bool {
         .any(|r| r.is_for(xl, minor) && r.purpose == ReservedFor::Reboot && r.is_valid(system))
 }
 
+/// Saves a reservation, and starts the process in the background that demotes the resource if the
+/// disk is not attached after all.
 pub(super) fn make(
     context: Context<'_>,
     resource: &LockedResource<'_>,
     new: Reservation,
 ) -> Result<(), Message> {
-    let mut all = read(context.system, resource.name());
-    all.retain(|old| !old.is_for(new.xl, new.minor));
-    all.push(new);
-    write(resource, &all)?;
+    let mut reservations = read(context.system, resource.name());
+    reservations.retain(|old| !old.is_for(new.xl, new.minor));
+    reservations.push(new);
+    write(resource, &reservations)?;
     let task = ["release".to_string(), resource.name().to_string()];
     Ok(hotplug_tasks::spawn(context, task)?)
 }
@@ -111,13 +117,13 @@ pub(super) fn make(
 /// Ends the reservation of the calling toolstack. If that fails, the guest can run all the same.
 pub(super) fn end(resource: &LockedResource<'_>, minor: u32) {
     let system = resource.system;
-    let mut all = read(system, resource.name());
-    if all.is_empty() {
+    let mut reservations = read(system, resource.name());
+    if reservations.is_empty() {
         return;
     }
     let xl = XlProcess::parent(system);
-    all.retain(|reservation| !reservation.is_for(xl, minor));
-    if let Err(why) = write(resource, &all) {
+    reservations.retain(|reservation| !reservation.is_for(xl, minor));
+    if let Err(why) = write(resource, &reservations) {
         system.log(&why.english());
     }
 }

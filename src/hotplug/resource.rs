@@ -68,7 +68,8 @@ impl<'a> LockedResource<'a> {
         })
     }
 
-    /// The resource and the minor for `RES` or `RES/VOLUME`.
+    /// Locks the resource of a disk whose target is `RES` or `RES/VOLUME`, and returns it with the
+    /// minor of that volume.
     pub(crate) fn of_disk(
         system: &'a dyn System,
         target: &str,
@@ -99,6 +100,8 @@ impl<'a> LockedResource<'a> {
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
     pub(crate) fn claimed_for(&self) -> Option<DomuName> {
+        // The boot state names the domU, and its lock shows that the start is still going on.
+        // `remove` only changes the copy in memory.
         let mut boot_state = autostart_files::try_boot_state(self.system).ok()?;
         let domu = boot_state.guarded.remove(self.name())?;
         self.system.lock_holder(&domu_lock::lock_name(&domu))?;
@@ -130,9 +133,10 @@ impl<'a> LockedResource<'a> {
         Ok(())
     }
 
-    /// The resource's peers that an operator has declared dead.
+    /// The resource's peers that an operator has declared dead. This also ends the declarations
+    /// about hosts that DRBD has met since.
     pub(super) fn dead_peers(&self) -> Vec<DeadPeer> {
-        let declarations = signs_of_life::note_from_drbd(self.system, &self.drbd);
+        let declarations = signs_of_life::end_declarations_by_drbd(self.system, &self.drbd);
         self.drbd
             .dead_peers(self.system, &declarations, &[self.name()])
     }
@@ -141,6 +145,7 @@ impl<'a> LockedResource<'a> {
         self.retry(|| drbd::demote(self.system, self.name()), CLOSING_TIME)
     }
 
+    /// Repeats a change until `limit` has passed, as long as DRBD's error is a temporary one.
     fn retry(
         &self,
         change: impl Fn() -> Result<(), DrbdCommandError>,
@@ -151,8 +156,8 @@ impl<'a> LockedResource<'a> {
             let Err(error) = change() else {
                 return Ok(());
             };
-            let may_pass = matches!(error.why, Why::Transient | Why::HeldOpen);
-            if !may_pass || self.system.clock() >= until {
+            let is_temporary = matches!(error.why, Why::Transient | Why::HeldOpen);
+            if !is_temporary || self.system.clock() >= until {
                 return Err(error.into());
             }
             self.system.sleep_uninterrupted(Duration::from_millis(200));

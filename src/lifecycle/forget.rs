@@ -37,12 +37,12 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let (system, domu) = (context.system, &args.domu);
     let locked = LockedDomu::take(context, domu, "forget")?;
     let here = &locked.here;
-    let mut fleet = fleet::ask_closely(context, &locked.host_state, here)?;
+    let mut fleet = fleet::ask_for_snapshots(context, &locked.host_state, here)?;
     check_dead_hosts(&fleet, args)?;
     check_unreached(context, &mut fleet, args)?;
     let whole = fleet.domu(domu);
     check(&whole, args)?;
-    migration::not_cancelled(context)?;
+    migration::fail_if_cancelled(context)?;
 
     let everywhere = || whole.hosts.iter().filter_map(|on| on.snapshot);
     if !everywhere().any(has_something_to_forget) {
@@ -60,9 +60,10 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     }
     let recording = Recording::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
+    // The first snapshot is that of this host, which forgets last.
     for there in everywhere()
         .skip(1)
-        .filter(|it| has_something_to_forget(it))
+        .filter(|snapshot| has_something_to_forget(snapshot))
     {
         let host = &there.host;
         let advice = if !there.contact().has(Ability::Lifecycle) {
@@ -96,6 +97,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     Ok(exit)
 }
 
+/// Refuses a host in `--dead` that is not known here.
 fn check_dead_hosts(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
     for host in &args.dead {
         // DRBD may have a peer that no file names.
@@ -147,7 +149,7 @@ fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
                 msg!("{}: {}", on.host, host.describe_domains())
             };
             let stop = OwnCommand::Stop(name).when(msg!("it is no longer needed"));
-            let stop = stop.on(on.host).read_on(domu.here().host);
+            let stop = stop.on(on.host).as_seen_from(domu.here().host);
             return Err(refusal(Exit::Refused, why).advise(stop));
         }
         refuse_if_busy(on)?;
@@ -193,6 +195,7 @@ fn needs_recovery(host: &DomuSnapshot) -> bool {
         && replicas.any(|resource| resource.replica.is_up() && resource.is_changed())
 }
 
+/// The config that the operator has written on that host, as opposed to a copy.
 fn own_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
     host.config.found().filter(|config| !config.is_copy())
 }
@@ -233,6 +236,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     domu_notes::keep_only(system, domu, notes_to_keep(here))
 }
 
+/// Names what the operator has written on that host, which `forget` does not remove.
 fn print_own_files(context: Context<'_>, host: &DomuSnapshot) {
     if host.listed.is_some() {
         let path = migrate_tab::PATH;

@@ -80,8 +80,8 @@ fn older_version(on: &DomuOnHost<'_>) -> Option<Note> {
     Some(Note::new(what, [Advice::Do(hide)]))
 }
 
-/// Tells the hosts that were down at a `stop` or `start` that this host knows of. `only`: of this
-/// domU alone.
+/// Sends the marks of this host to the hosts that have missed a `stop` or a `start`, because they
+/// were down. With `only`, it does so for that domU alone.
 pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: Verbosity) {
     let mut marks = placement::marks(context.system).into_keys();
     if marks.any(|domu| only.is_none_or(|only| *only == domu))
@@ -92,7 +92,7 @@ pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: V
             console: context.console,
             verbosity,
         };
-        repeat_in(
+        repeat_marks_in(
             Context {
                 console: &console,
                 ..context
@@ -103,7 +103,7 @@ pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: V
 }
 
 /// Like `repeat`, with hosts that were asked already.
-pub(crate) fn repeat_in(context: Context<'_>, fleet: &Fleet) {
+pub(crate) fn repeat_marks_in(context: Context<'_>, fleet: &Fleet) {
     for domu in fleet.named(fleet.here.marks.keys()) {
         let change = changes(&domu, PlacementEvent::Compared);
         let unsaved = placement::save(context.system, &change).unwrap_or_else(|first| vec![*first]);

@@ -32,11 +32,15 @@ impl LockedDomu {
     /// Locks a domU and inspects it. Refuses a domU of Pacemaker.
     fn take(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
         conflicts::refuse_where_clustered(context.system, domu)?;
-        LockedDomu::take_any(context, domu, verb)
+        LockedDomu::take_even_if_clustered(context, domu, verb)
     }
 
     /// Like `take`, also for a domU of Pacemaker.
-    fn take_any(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
+    fn take_even_if_clustered(
+        context: Context<'_>,
+        domu: &DomuName,
+        verb: &str,
+    ) -> CommandResult<LockedDomu> {
         let purpose = format!("xen-migrate {verb} {domu}");
         let lock = match context.system.lock(&domu_lock::lock_name(domu), &purpose) {
             Ok(lock) => lock,
@@ -48,6 +52,7 @@ impl LockedDomu {
         };
         let host_state = session::host_state(context)?;
         let mut here = host_state.snapshot(context.system, domu, &[], Purpose::General)?;
+        // The holder of the lock is this process.
         here.busy = None;
         if let Some(failure) = session::being_received(&here) {
             return Err(failure);

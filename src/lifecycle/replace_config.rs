@@ -43,9 +43,9 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     }
     let refused = |why: Message| Failure::new(Exit::Refused, msg!("No changes made: {}", why));
     let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
-    let ours = here.config.found().filter(|config| !config.is_copy());
+    let own_config = here.config.found().filter(|config| !config.is_copy());
     let offer = config_copies::received_path(system, domu);
-    let (Some(received), Some(ours), Some(offer)) = (received, ours, offer) else {
+    let (Some(received), Some(own_config), Some(offer)) = (received, own_config, offer) else {
         context.out(msg!(
             "No new config of {} is waiting on {}.",
             domu,
@@ -57,12 +57,13 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         ));
         return Ok(Exit::Done);
     };
-    // Any peer can send a config.
+    // Any peer can send a config, so only one from a host with all disks of the domU is accepted.
+    // Which hosts those are is unknown if the config here is faulty, and then the check is skipped.
     if !here
         .hosts_with_all_disks()
         .iter()
         .any(|host| host.same_host(&received.from))
-        && ours.trouble.is_none()
+        && own_config.trouble.is_none()
     {
         return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));
     }
@@ -82,7 +83,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         received.from,
         date
     ));
-    if let Some(old) = ours
+    if let Some(old) = own_config
         .settings
         .as_ref()
         .filter(|old| **old != new.config.settings)
@@ -124,7 +125,8 @@ fn replace(system: &dyn System, path: &str, text: &[u8]) -> Result<Option<String
     let backup = format!("{BACKUPS}/{name}.{}", Moment::from(system.now()));
     system.replace(Path::new(&backup), &old)?;
     if let Err(why) = system.replace(Path::new(path), text) {
-        // After any other error the file may have been replaced.
+        // This error means that the file was not touched, so its backup is not needed. After any
+        // other error the file may have been replaced.
         if why.kind() == std::io::ErrorKind::InvalidInput {
             let _ = system.remove(Path::new(&backup));
         }

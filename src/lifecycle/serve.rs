@@ -17,7 +17,8 @@ use crate::lifecycle::{LockedDomu, forget, inspect};
 use crate::migration::cold_steps;
 use crate::peer::Answer;
 
-/// Carries out a request. An error is a refusal: nothing was changed.
+/// Carries out a request. An error is a refusal: nothing was changed. The failure of a permitted
+/// request is part of the answer.
 pub(crate) fn answer(
     context: Context<'_>,
     peer: &HostName,
@@ -26,8 +27,8 @@ pub(crate) fn answer(
 ) -> Result<Answer, Message> {
     let text = |failure: Failure| failure.text();
     let done = if let LifecycleRequest::Mark(mark) = request {
-        // Without the lock: a daemon that is about to start the domU holds it, and must see the
-        // mark.
+        // A mark is saved without the domU's lock: a daemon that is about to start the domU holds
+        // it, and must see the mark.
         let here = inspect(context, domu).map_err(text)?;
         if could_start(&here) {
             permit(request, &here, peer)?;
@@ -36,15 +37,18 @@ pub(crate) fn answer(
             Ok(())
         }
     } else if let LifecycleRequest::TakeOver(takeover) = request {
-        // Without the lock, too: a `reverse` or a `recover` here holds it while the source cleans
-        // up.
+        // A takeover is saved without the lock, too: a `reverse` or a `recover` here holds it while
+        // the source cleans up.
         permit(request, &inspect(context, domu).map_err(text)?, peer)?;
         let write = PlacementWrite::TakeOver(takeover.clone());
         placement::save_here(context.system, domu, &write)
     } else {
         let locked = match request {
-            // The guest is down by now. A live migration does not ask for Pacemaker here either.
-            LifecycleRequest::Boot(_) => LockedDomu::take_any(context, domu, "migrate2"),
+            // The guest is down by now, so it is too late to refuse a domU of Pacemaker. The target
+            // of a live migration does not check for that either.
+            LifecycleRequest::Boot(_) => {
+                LockedDomu::take_even_if_clustered(context, domu, "migrate2")
+            }
             _ => LockedDomu::take(context, domu, "migrate2"),
         };
         let locked = locked.map_err(text)?;

@@ -33,7 +33,7 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
 
 fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let locked = LockedDomu::take_settled(context, name, "start")?;
-    let fleet = fleet::ask_closely(context, &locked.host_state, &locked.here)?;
+    let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     let domu = fleet.domu(name);
     if let Some(domain) = domu.here().running() {
         login_scope::take_out(context.system, name, domain);
@@ -41,6 +41,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let runner = domu
         .runner()
         .filter(|on| on.running().is_some() || on.is_rebooting());
+    // If this host has a domain of the domU that is not rebooting, the start below reports on it.
     if let Some(on) = runner.filter(|on| on.is_rebooting() || domu.here().copies.is_empty()) {
         context.out(msg!("{} is already running on {}.", name, on.host));
     } else {
@@ -51,8 +52,15 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         // The start takes the lock itself, and decides again under it.
         drop(locked);
         let answering: Vec<_> = domu.hosts[1..].iter().map(|on| on.host.clone()).collect();
-        single::start_with(context, name, StartCause::Operator, false, &answering)
-            .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
+        let trust_quorum = false;
+        single::start_with(
+            context,
+            name,
+            StartCause::Operator,
+            trust_quorum,
+            &answering,
+        )
+        .map_err(|failure| disk_in_use(context, name, &failure).unwrap_or(failure))?;
         warn_if_not_at_home(context, &domu);
     }
 
@@ -67,8 +75,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     Ok(Exit::Done)
 }
 
-/// The failure if another domain uses the domU's disk, as after a rename. The gate only sees a
-/// Primary, and its advice to demote would not work.
+/// A better failure for a refused start, if another domain uses the domU's disk, as after a rename.
+/// The gate only sees a Primary, and its advice to demote would not work.
 fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Option<Failure> {
     if failure.exit != Exit::Refused {
         return None;
@@ -102,7 +110,8 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     }
 }
 
-/// Sends the config from the domU's home to the hosts that need a copy, and take no list.
+/// If this host is the domU's home, sends the config to the standbys whose release takes no lists.
+/// The others get it with the list.
 fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;

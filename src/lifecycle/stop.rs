@@ -40,19 +40,19 @@ pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
 
 fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResult {
     let locked = LockedDomu::take_settled(context, name, "stop")?;
-    let fleet = fleet::ask_closely(context, &locked.host_state, &locked.here)?;
+    let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     let domu = fleet.domu(name);
     check(&domu)?;
-    migration::not_cancelled(context)?;
+    migration::fail_if_cancelled(context)?;
 
     let runner = domu.runner().unwrap_or(domu.here());
-    let remote = Some(runner.host).filter(|host| **host != fleet.here.host);
+    let remote_runner = Some(runner.host).filter(|host| **host != fleet.here.host);
     let recording = Recording::begin(context, Operation::Stop, name).source(runner.host);
     let order = placement::order(context, domu.here().host);
     let change = changes(&domu, PlacementEvent::Stopped(&order));
     let unsaved = match placement::save(context.system, &change) {
         Ok(unsaved) => unsaved,
-        Err(refused) if Some(&refused.host) == remote => {
+        Err(refused) if Some(&refused.host) == remote_runner => {
             let there = OwnCommand::Stop(name).fix().on(runner.host);
             return Err(Failure::from(refused).advise(there));
         }
@@ -63,14 +63,14 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     if domu.runner().is_some() {
         context.warn(msg!("Shutting down {} on {} ...", name, runner.host));
     }
-    let ended = match remote {
+    let ended = match remote_runner {
         Some(host) => peer(context, &fleet, host)
             .lifecycle(name, &LifecycleRequest::Stop(timeout))
             .map_err(|error| error.message()),
         None => shut_down(context, &locked.here, timeout, OnSignal::GiveUp),
     };
     if let Err(why) = ended {
-        return recording.end_with(Err(not_stopped(&domu, runner, why)));
+        return recording.end_with(Err(may_still_run(&domu, runner, why)));
     }
     record_end(context, &domu);
     if domu.is_kept_off() && domu.runner().is_none() {
@@ -83,7 +83,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
             OwnCommand::Start(name)
         ));
         let mut disks = locked.here.disks.iter();
-        if remote.is_none() && disks.any(|disk| disk.is_local() && disk.stack.is_some()) {
+        if remote_runner.is_none() && disks.any(|disk| disk.is_local() && disk.stack.is_some()) {
             context.out(msg!(
                 "As long as its disk is usable on one host at a time, run xl create on {} before that.",
                 runner.host
@@ -153,6 +153,8 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
     }
 }
 
+/// For a domU that runs nowhere: refuses if its disks are in use, or if only its home may turn it
+/// off.
 fn check_stopped(domu: &Domu<'_>) -> Result<(), Failure> {
     let name = &domu.name;
     if domu.is_used_elsewhere() {
@@ -191,10 +193,10 @@ fn refused(domu: &Domu<'_>, why: Message, advice: Advice) -> Failure {
         domu.name,
         why
     );
-    Failure::new(Exit::Refused, text).advise(advice.read_on(domu.here().host))
+    Failure::new(Exit::Refused, text).advise(advice.as_seen_from(domu.here().host))
 }
 
-fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failure {
+fn may_still_run(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failure {
     let name = &domu.name;
     let text = msg!(
         "{} may still be running on {}: {}\nOnce it has ended, it stays off.",
@@ -209,12 +211,12 @@ fn not_stopped(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Message) -> Failur
     );
     let destroy = Advice::If(msg!("it hangs"), destroy).on(runner.host);
     failed(text)
-        .advise(destroy.read_on(domu.here().host))
+        .advise(destroy.as_seen_from(domu.here().host))
         .advise(OwnCommand::Start(name).when(msg!("it should run")))
 }
 
-/// Saves that a domU that was away is at home from now on. What fails here is made up for by
-/// `start`.
+/// Saves that a domU that was away is at home from now on. A write that fails is only reported,
+/// because the next `start` makes up for it.
 fn record_end(context: Context<'_>, before: &Domu<'_>) {
     if before.state_entry().is_none() {
         return;

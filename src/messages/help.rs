@@ -17,7 +17,7 @@ pub fn translated(command: Command, tr: Translate<'_>) -> Command {
     let after = Resettable::from(command.get_after_help().map(below));
     let after_long = Resettable::from(command.get_after_long_help().map(below));
     let command = match tr("VERB") {
-        Some(verb) => command.subcommand_value_name(kept(verb)),
+        Some(verb) => command.subcommand_value_name(leaked(verb)),
         None => command,
     };
     command
@@ -33,7 +33,7 @@ fn argument(arg: Arg, tr: Translate<'_>) -> Arg {
     let value = |name: &str| {
         let words = name.split('|');
         let words = words.map(|word| tr(word).unwrap_or(word.to_string()));
-        kept(words.collect::<Vec<_>>().join("|"))
+        leaked(words.collect::<Vec<_>>().join("|"))
     };
     let names = arg.get_value_names().unwrap_or_default();
     let names: Vec<_> = names.iter().map(|name| value(name)).collect();
@@ -50,7 +50,7 @@ fn argument(arg: Arg, tr: Translate<'_>) -> Arg {
 /// A text that clap lays out.
 fn sentence(text: Option<&StyledStr>, tr: Translate<'_>) -> Resettable<StyledStr> {
     let translate = |text: &StyledStr| {
-        let words = joined(&text.to_string());
+        let words = on_one_line(&text.to_string());
         tr(words.trim_end_matches('.')).map_or(text.clone(), StyledStr::from)
     };
     text.map(translate).into()
@@ -58,7 +58,7 @@ fn sentence(text: Option<&StyledStr>, tr: Translate<'_>) -> Resettable<StyledStr
 
 /// Makes a text `&'static`, as clap needs it. The program ends when the help was printed, so little
 /// memory is lost.
-fn kept(name: String) -> &'static str {
+fn leaked(name: String) -> &'static str {
     name.leak()
 }
 
@@ -66,17 +66,19 @@ fn kept(name: String) -> &'static str {
 /// indented tables and examples get new columns.
 fn prose(text: &str, tr: Translate<'_>) -> String {
     let mut lines: Vec<String> = Vec::new();
-    let all: Vec<&str> = text.lines().collect();
-    for run in all
+    let all_lines: Vec<&str> = text.lines().collect();
+    // A block is a run of lines that are all indented (a table) or all not (a paragraph). An empty
+    // line is a block of its own.
+    for block in all_lines
         .chunk_by(|a, b| !a.is_empty() && !b.is_empty() && a.starts_with(' ') == b.starts_with(' '))
     {
-        if run[0].starts_with(' ') {
-            lines.extend(table(run, tr));
+        if block[0].starts_with(' ') {
+            lines.extend(table(block, tr));
         } else {
-            let words = joined(&run.join(" "));
+            let words = on_one_line(&block.join(" "));
             match tr(&words) {
                 Some(french) => lines.push(layout::fit(&french, 0)),
-                None => lines.extend(run.iter().map(|line| line.to_string())),
+                None => lines.extend(block.iter().map(|line| line.to_string())),
             }
         }
     }
@@ -95,19 +97,20 @@ fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
                 .filter(|c| !c.is_empty())
                 .map(|c| cell(c, tr))
                 .collect();
-            // The first cell of this row is empty.
+            // A row that is indented this far has an empty first cell.
             if row.len() - row.trim_start().len() > 8 {
                 cells.insert(0, String::new());
             }
             cells
         })
         .collect();
-    let long = |cell: &&String| cell.chars().count();
+    let width_of = |cell: &&String| cell.chars().count();
+    // The width of the first column. Rows with a single cell do not count.
     let first = cells
         .iter()
         .filter(|row| row.len() > 1)
         .filter_map(|row| row.first())
-        .map(|c| long(&c))
+        .map(|c| width_of(&c))
         .max()
         .unwrap_or(0);
     let line = |row: &Vec<String>| match row.as_slice() {
@@ -132,7 +135,7 @@ fn cell(cell: &str, tr: Translate<'_>) -> String {
 }
 
 /// Puts a text of several lines on one.
-fn joined(text: &str) -> String {
+fn on_one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 

@@ -5,10 +5,11 @@
 
 const WIDTH: usize = 80;
 
-/// Before a command, whose line is never broken.
+/// An invisible mark before a command, whose line is never broken. Like `BLANK`, it is a character
+/// for private use, which `fit` takes out again.
 const COMMAND: char = '\u{e000}';
 
-/// Instead of a space in a name or in another program's output, which is kept on one line.
+/// Stands for a space in a name or in another program's output, which is kept on one line.
 const BLANK: char = '\u{e001}';
 
 /// Marks a command for [`fit`], which does not break its line.
@@ -29,7 +30,7 @@ pub(crate) fn fit(text: &str, hang: usize) -> String {
             return plain;
         }
         let indent = plain.len() - plain.trim_start().len() + hang;
-        match quote(line) {
+        match start_of_quote(line) {
             Some(at) => {
                 let (sentence, printed) = line.split_at(at);
                 let printed = format!("{:indent$}{printed}", "");
@@ -47,24 +48,25 @@ pub(crate) fn fit_cell(text: &str, begin: usize) -> String {
     lines.get(begin..).unwrap_or_default().to_string()
 }
 
-/// Where the last parentheses of a line begin, if they are long. They have the error message of
-/// another program, which begins a new line.
-fn quote(line: &str) -> Option<usize> {
+/// Where the parentheses at the end of a line begin, if they are long. Those hold the error message
+/// of another program, which is put on a new line.
+fn start_of_quote(line: &str) -> Option<usize> {
     let inner = line.trim_end_matches('.').strip_suffix(')')?;
-    let mut open = 1;
+    let mut depth = 1;
     let (at, _) = inner.char_indices().rev().find(|(_, c)| {
-        open += match c {
+        depth += match c {
             ')' => 1,
             '(' => -1,
             _ => 0,
         };
-        open == 0
+        depth == 0
     })?;
     (line[..at].ends_with(BLANKS) && columns(&line[at..]) > 30).then_some(at)
 }
 
 const BLANKS: [char; 2] = [' ', BLANK];
 
+/// Wraps one line. It keeps its own indentation, and the following lines get `indent` spaces.
 fn wrap(line: &str, indent: usize) -> String {
     let line = line.trim_end_matches(BLANKS);
     let words = line.trim_start_matches(BLANKS);
@@ -84,6 +86,8 @@ fn wrap(line: &str, indent: usize) -> String {
         text += word;
     };
     for (n, word) in words.split(' ').enumerate() {
+        // A text that is kept together and does not fit on any line is broken at its spaces after
+        // all.
         if columns(word) + indent > WIDTH {
             let parts = word.split(BLANK).enumerate();
             parts.for_each(|(m, part)| add(part, n + m == 0));

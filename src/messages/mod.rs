@@ -27,7 +27,7 @@ pub struct Language {
     catalog: OnceLock<HashMap<String, String>>,
 }
 
-/// Whether a text shows [`layout`] where its lines must not be broken.
+/// Whether a text gets the marks that tell [`layout`] where its lines must not be broken.
 #[derive(Clone, Copy)]
 enum Marking {
     Without,

@@ -12,7 +12,8 @@ const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
 /// Messages are joined by these. They have no words, so the catalog does not have them.
 const JOINTS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
 
-/// A sentence with less text of its own, such as `{} is {}`, also fits what other programs say.
+/// How many bytes of its own a sentence needs to be recognised safely. One with less, such as `{}
+/// is {}`, also fits what other programs say.
 const DISTINCT: usize = 12;
 
 /// A single word after one of these is the state of a domain. Anywhere else it is a name.
@@ -25,7 +26,8 @@ pub(super) fn is_advice(line: &str) -> bool {
         || line.starts_with("If ") && line.contains(": xen-")
 }
 
-/// `None` if the line is no sentence of the catalog.
+/// Translates a line by finding the sentence of the catalog from which it was made. `None` if there
+/// is none.
 pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Option<String> {
     if is_names(line) {
         return None;
@@ -49,7 +51,9 @@ pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Optio
     None
 }
 
-/// `None` if a value is unknown text in a place where that makes the sentence doubtful.
+/// Translates the values that fill the `{}` of a sentence. An unknown value stays as it is if it is
+/// a name, is quoted, or stands in a distinct sentence. Otherwise the sentence has probably only
+/// matched by chance, and the result is `None`.
 fn translated_values(
     sentence: &str,
     values: &[&str],
@@ -71,7 +75,7 @@ fn translated_values(
     Some(texts)
 }
 
-/// What the line has in the places of the sentence, if the rest is the same.
+/// What the line has in place of each `{}` of the sentence. `None` if the rest differs.
 fn values_of<'l>(sentence: &str, line: &'l str) -> Option<Vec<&'l str>> {
     let Some((first, others)) = sentence.split_once("{}") else {
         return (sentence == line).then(Vec::new);
@@ -88,11 +92,13 @@ fn values_of<'l>(sentence: &str, line: &'l str) -> Option<Vec<&'l str>> {
     Some(values)
 }
 
+/// The length of a sentence without its `{}`.
 fn own_length(sentence: &str) -> usize {
     sentence.split("{}").map(str::len).sum()
 }
 
-/// One word, or a list of them. A domU may be called `running`.
+/// Whether the text is one word, or a list of single words. Those are taken for names and not
+/// translated, because a domU may be called `running`.
 fn is_names(text: &str) -> bool {
     text.split(", ").all(|name| !name.contains(' '))
 }

@@ -17,6 +17,8 @@ pub(crate) struct PoEntry {
 /// its line.
 pub(crate) fn parse(text: &str) -> Result<Vec<PoEntry>, String> {
     let mut entries: Vec<PoEntry> = Vec::new();
+    // Whether the last entry has got its msgstr. A line without a keyword continues the msgstr
+    // then, and otherwise the msgid.
     let mut is_complete = true;
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         if line.is_empty() || line.starts_with('#') {

@@ -20,7 +20,9 @@ use crate::migration::{events, replicas, session};
 use crate::msg;
 use crate::system::To;
 
-/// Prints ignored checks and reports the plan to `--json`. Fails if any other check fails.
+/// Runs the checks before a migration, and fails unless all have passed or are ignored. It prints
+/// the ignored ones and other warnings, and reports the plan to `--json`. `here` is the source,
+/// also when `reverse` calls this on the target.
 pub(crate) fn check(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -36,13 +38,18 @@ pub(crate) fn check(
         None => Vec::new(),
     };
     found.extend_from_slice(&of_thirds);
-    for o in found.extract_if(.., |o| o.is_ignored(&ignored)) {
-        context.warn(msg!("Warning: ignoring {}: {}", o.check, o.what));
+    for objection in found.extract_if(.., |objection| objection.is_ignored(&ignored)) {
+        context.warn(msg!(
+            "Warning: ignoring {}: {}",
+            objection.check,
+            objection.what
+        ));
     }
     events::plan(context, here, to, &found);
     if !found.is_empty() {
         let mut failure = refusal(context, &here.domu, to, &found);
-        // `reverse` of an older version has no `--ignore`.
+        // The advice to add `--ignore` is left out if an older version has asked for the domU,
+        // because its `reverse` has no such option.
         let is_older_home = context.asked_by.is_some()
             && there.is_some_and(|there| !there.contact().has(Ability::IgnoreOnReverse));
         if !is_older_home {
@@ -100,7 +107,8 @@ fn warn_of_network(
     }
 }
 
-/// What third replicas have against the target. `reverse` runs this on the target itself.
+/// Asks the third hosts what they have against the target. This host can be either end of the
+/// migration, because `reverse` runs this on the target.
 fn ask_thirds(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -120,8 +128,9 @@ fn ask_thirds(
     Ok(precheck::objections_of_thirds(source, target, &answers))
 }
 
-/// The warning that the source could not start the domU again after a failed cold move. It reads
-/// its free memory only if the config asks for more than the guest has.
+/// The warning that the source could not start the domU again after a failed cold move. The
+/// source's snapshot for sending lacks its free memory. So if that snapshot gives a warning and
+/// this host is the source, a full one is taken to confirm it.
 fn no_room_for_rollback(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -249,7 +258,7 @@ pub(crate) fn refusal(
         // The peer that has asked may have been asked itself, by a `rebalance` on any host.
         let advice = match context.asked_by {
             Some(_) => o.advice.clone(),
-            None => o.advice.read_on(reader),
+            None => o.advice.as_seen_from(reader),
         };
         text += msg!("\n  {}: {}\n    {}", o.check.title(), o.what, advice);
     }
@@ -264,7 +273,8 @@ pub(crate) fn refusal(
     )
 }
 
-/// Each objection once, with all domUs that it concerns. `verb`: `migrate` or `reverse`.
+/// The text for the domUs that cannot migrate (`left`): each objection once, with all domUs that it
+/// concerns. `verb` is `migrate` or `reverse`.
 pub(crate) fn of_several(
     context: Context<'_>,
     us: &HostName,
@@ -272,25 +282,35 @@ pub(crate) fn of_several(
     left: &[Left],
 ) -> Message {
     let mut reported: Vec<(Vec<&DomuName>, &Objection)> = Vec::new();
-    for one in left {
-        for o in one.objections.iter().flat_map(|(_, list)| list) {
-            match reported.iter_mut().find(|(_, other)| *other == o) {
-                Some((domus, _)) if domus.contains(&&one.domu) => {}
-                Some((domus, _)) => domus.push(&one.domu),
-                None => reported.push((vec![&one.domu], o)),
+    for refused in left {
+        for objection in refused.objections.iter().flat_map(|(_, list)| list) {
+            match reported.iter_mut().find(|(_, other)| *other == objection) {
+                Some((domus, _)) if domus.contains(&&refused.domu) => {}
+                Some((domus, _)) => domus.push(&refused.domu),
+                None => reported.push((vec![&refused.domu], objection)),
             }
         }
     }
     let mut text = Message::default();
-    for (domus, o) in &reported {
-        let advice = context.advice(&o.advice, us);
-        text += msg!("\n  {}: {}\n    {}", join(domus, ", "), o.what, advice);
+    for (domus, objection) in &reported {
+        let advice = context.advice(&objection.advice, us);
+        text += msg!(
+            "\n  {}: {}\n    {}",
+            join(domus, ", "),
+            objection.what,
+            advice
+        );
     }
-    let cold = reported.iter().filter(|(_, o)| o.can_move_cold);
+    let cold = reported
+        .iter()
+        .filter(|(_, objection)| objection.can_move_cold);
     let cold = join(unique(cold.flat_map(|(domus, _)| domus)), " ");
-    let all: Vec<Objection> = reported.into_iter().map(|(_, o)| o.clone()).collect();
-    if !all.is_empty() {
-        text += precheck::ignoring(&all);
+    let objections_reported: Vec<Objection> = reported
+        .into_iter()
+        .map(|(_, objection)| objection.clone())
+        .collect();
+    if !objections_reported.is_empty() {
+        text += precheck::ignoring(&objections_reported);
     }
     if !cold.is_empty() {
         let command = format!("xen-migrate {verb} {cold} --cold");
@@ -299,7 +319,8 @@ pub(crate) fn of_several(
     text
 }
 
-/// The exit code of `migrate` for this domU alone.
+/// The exit code that `migrate` would have for this domU alone: "unreachable" if none of its hosts
+/// could be reached, and otherwise "refused".
 pub(crate) fn exit_of_refusal(left: &Left) -> Exit {
     let is_unreachable =
         |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);

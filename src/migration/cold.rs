@@ -58,7 +58,7 @@ pub(super) fn send(
     }
     let with_absent_thirds = thirds::to_disconnect(source, target);
     announce(session, source, migration, &with_absent_thirds)?;
-    shutdown_list::went_for_another_reason(context, domu);
+    shutdown_list::unlist_before_migration(context, domu);
     events::begin(context, source, to);
     let recording = Recording::begin(context, Operation::MigrateCold, domu)
         .source(&source.host)
@@ -72,7 +72,8 @@ pub(super) fn send(
         release_disks(context, source).map_err(ColdFailure::Handover)
     };
     let boot = || match peer.lifecycle(domu, &boot_request(target, migration)) {
-        Err(error) if is_open(&error) && runs_on(&peer, source) => Ok(()),
+        // The answer was lost, but the domU runs there, so the start has worked.
+        Err(error) if is_unanswered(&error) && runs_on(&peer, source) => Ok(()),
         answer => answer.map_err(|error| error.message()),
     };
     let moved = session
@@ -146,6 +147,7 @@ pub(super) fn fetch(
     )
 }
 
+/// Runs the two halves of the move: `halt` on the source, and then `boot` on the target.
 fn transfer(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -154,7 +156,8 @@ fn transfer(
     boot: &dyn Fn() -> Result<(), Message>,
 ) -> Result<(), ColdFailure> {
     let (domu, to) = (&source.domu, &migration.to);
-    // In a batch, warnings are printed when the migration is over.
+    // A batch prints warnings only when the migration is over, too late for this line. So there it
+    // is a step.
     let stream = if context.events.is_some() {
         To::Step
     } else {
@@ -186,12 +189,13 @@ fn copy_config(
     let (here, there) = send::inspect(session, Transfer::Cold)?;
     let there = there.transpose()?;
     let mut found = precheck::objections(&here, there.as_ref(), migration, &how.ignore);
+    // The target still needs a copy, so it has not taken the one that was sent.
     if there.is_some_and(|there| here.copies_config_to(&there)) {
         found.extend(
             here.config
                 .found()
                 .into_iter()
-                .map(|ours| precheck::no_config(&here, ours, to)),
+                .map(|config| precheck::no_config(&here, config, to)),
         );
     }
     if found.is_empty() {
@@ -200,7 +204,8 @@ fn copy_config(
     Err(checks::refusal(context, &here.domu, to, &found))
 }
 
-/// Saves the migration on both hosts. The source comes first: it is the one that recovers.
+/// Saves the migration in the state files of both hosts. The source's is written first, because the
+/// source is the one that recovers an interrupted migration.
 fn announce(
     session: &Session<'_>,
     source: &DomuSnapshot,
@@ -256,7 +261,8 @@ fn roll_back_on_peer(
     cause: &ColdFailure,
 ) -> Failure {
     let domu = &source.domu;
-    // A peer that has refused to shut it down has no migration to end.
+    // If the domU still runs there with no migration in the state file, the peer has refused to
+    // shut it down, and there is nothing to undo on it.
     if !runs_on(peer, source)
         && let Err(why) = start_on_source(peer, source, migration)
     {
@@ -323,7 +329,7 @@ fn ask(
 }
 
 /// Whether the answer was lost, so the step may be done, or still going on.
-fn is_open(error: &PeerError) -> bool {
+fn is_unanswered(error: &PeerError) -> bool {
     matches!(error.fault, PeerFault::Lost | PeerFault::Invalid)
 }
 

@@ -1,5 +1,16 @@
-//! The steps of a cold move on this host. The caller holds the domU's lock. The state files have
-//! the move like a live migration, so `recover` ends it if it is interrupted.
+//! The steps of a cold move on this host. The caller holds the domU's lock.
+//!
+//! Both state files record the move as they do a live migration, so `recover` ends it if it is
+//! interrupted. The entry's `open` holds three different things in turn:
+//!
+//! 1. From the beginning of the move: the resources whose absent third hosts are disconnected for
+//!    it (`with_absent_thirds`). Those hosts are reconnected at the end.
+//! 2. When a start is tried on this host: the resources that the guest used before its shutdown
+//!    (`used`). The gate reads them from the entry, and refuses a config that lacks one.
+//! 3. Once the gate has permitted the start: those, and all that the start claims. The claim
+//!    changes their options in DRBD, which `recover` has to restore after a crash.
+//!
+//! Only `start` writes the second and the third. On a host that tries no start, the first stays.
 
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::StartOutcome;
@@ -27,7 +38,7 @@ use crate::system::LockGuard;
 use std::time::Duration;
 
 /// Saves that the domU leaves, and shuts it down. It runs on the source, for a peer that asks for
-/// the domU. The third hosts of these resources are disconnected first.
+/// the domU. Before the shutdown, it disconnects the third hosts of `with_absent_thirds`.
 pub(crate) fn halt(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -39,9 +50,10 @@ pub(crate) fn halt(
     if here.running().is_none() {
         return Err(msg!("{} is not running on {}", domu, here.host));
     }
-    shutdown_list::went_for_another_reason(context, domu);
+    shutdown_list::unlist_before_migration(context, domu);
     let now = Moment::from(context.system.now());
-    let migration = Migration::planned(here, to, true, Transfer::Cold, now);
+    let is_fetched = true;
+    let migration = Migration::planned(here, to, is_fetched, Transfer::Cold, now);
     write_state_entry(
         context,
         domu,
@@ -51,7 +63,8 @@ pub(crate) fn halt(
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
-/// Disconnects the third hosts of these resources, which the state entry of the move must have.
+/// Disconnects the third hosts of these resources. The entry of the move must list them in `open`
+/// already, so that `recover` reconnects them after a crash.
 pub(super) fn disconnect_for_move(
     context: Context<'_>,
     domu: &DomuName,
@@ -64,7 +77,7 @@ pub(super) fn disconnect_for_move(
     Ok(())
 }
 
-/// Reconnects the third hosts, once the domU runs.
+/// Reconnects the third hosts, once the domU runs. `RestoreOptions` does that as well.
 pub(super) fn reconnect_after_move(
     context: Context<'_>,
     domu: &DomuName,
@@ -77,7 +90,9 @@ pub(super) fn reconnect_after_move(
     Ok(())
 }
 
-/// Starts the domU unless it is running here, and saves that it has arrived or stayed.
+/// Starts the domU unless it is here already, and ends the move in the state file. On the target
+/// the domU has then arrived. On the source, where this undoes a failed move, it has stayed.
+/// `used`: the resources that the guest had before its shutdown.
 pub(crate) fn boot(
     context: Context<'_>,
     domu: &DomuName,
@@ -86,7 +101,8 @@ pub(crate) fn boot(
     let system = context.system;
     let _receiving = lock_start(context, domu)?;
     let entry = start(context, domu, used)?;
-    // The domU runs, so this is no failure of the start. `status` reports what stays StandAlone.
+    // `entry` is from before the start, so its `open` still names the disconnected resources. The
+    // domU runs, so an error does not fail the start. `status` reports what stays StandAlone.
     if let Err(why) = reconnect_after_move(context, domu, &entry.host, &entry.open) {
         system.log(&why.english());
     }
@@ -99,7 +115,7 @@ pub(crate) fn boot(
 }
 
 /// Starts the domU again on the source, after a failure. Only one host can start it, even if the
-/// target is still at work.
+/// target is still at work. Unlike `boot`, it leaves the move in the state file.
 pub(super) fn start_again(
     context: Context<'_>,
     domu: &DomuName,
@@ -109,13 +125,15 @@ pub(super) fn start_again(
     start(context, domu, used).map(drop)
 }
 
-/// Takes the lock by which `recover` and a start on the other host know that they have to wait.
+/// Takes the lock for receiving, which tells `recover` and a start on the other host that a start
+/// is under way here and they have to wait.
 fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard>, Message> {
     let name = domu_lock::receive_lock_name(domu);
     Ok(context.system.lock(&name, "xen-migrate --cold")?)
 }
 
-/// On the source: saves that the domU runs on the target.
+/// Ends the move on the source: reconnects the third hosts, and saves that the domU runs on the
+/// target.
 pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
     let file = status_file::read(system, &hostname::host(system)?)?;
@@ -127,6 +145,7 @@ pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message>
     write_state_entry(context, domu, migration.entry_when_arrived(domu))
 }
 
+/// Does one action on this host, for the move to or from `peer`.
 fn act(
     context: Context<'_>,
     domu: &DomuName,
@@ -143,6 +162,7 @@ fn act(
     actions::act(context.system, &cause, action)
 }
 
+/// Replaces the domU's entry in the state file. `None` removes it.
 pub(crate) fn write_state_entry(
     context: Context<'_>,
     domu: &DomuName,
@@ -154,10 +174,12 @@ pub(crate) fn write_state_entry(
     })?)
 }
 
-/// Starts the domU unless it is here, and returns the entry of the move. As at boot, DRBD has to
-/// confirm that no other host uses the disks. So it is safe to try this on the source without
-/// knowing what became of the start on the target. `used`: the resources that the guest had before
-/// its shutdown.
+/// Starts the domU unless it is here. It rewrites `open` in the state file twice (see the top of
+/// the module), and returns the entry as it was before that.
+///
+/// As at boot, DRBD has to confirm that no other host uses the disks. So it is safe to try this on
+/// the source without knowing what became of the start on the target. `used`: the resources that
+/// the guest had before its shutdown.
 fn start(
     context: Context<'_>,
     domu: &DomuName,
@@ -184,10 +206,12 @@ fn start(
         cause,
         trust_quorum: false,
     };
-    // So far the entry has the resources that are disconnected for the move. The gate reads the
-    // disks in use from it.
+    // First meaning of `open`: the resources that are disconnected for the move. The start does not
+    // wait for their absent hosts.
     let inquiry =
         &mut StartInquiry::new(system, &host_state).disconnecting_thirds(&host_state, &entry.open);
+    // Second meaning: the resources that the guest has used. `check` reads the state file again,
+    // and so the gate finds them there.
     let mut claiming = StateEntry {
         open: used.to_vec(),
         ..entry.clone()
@@ -196,7 +220,8 @@ fn start(
     let check = starter.check(&host_state, wanted, inquiry)?;
     let permit = check.permit.as_ref();
     let permit = permit.map_err(|decision| decision.evidence().to_message())?;
-    // The start changes options of DRBD for a moment, which `recover` has to know after a crash.
+    // Third meaning: also those that the start claims. The claim changes options of DRBD for a
+    // moment, which `recover` has to know after a crash.
     let claimed = permit.proofs().iter().map(|(name, _)| name);
     claiming.open = unique(used.iter().chain(claimed).cloned());
     write_state_entry(context, domu, Some(claiming))?;

@@ -3,7 +3,7 @@
 use crate::core::advice::Advice;
 use crate::core::event::Event;
 use crate::core::migration::arrival::has_crashed;
-use crate::core::needs::may_differ_in_cpu;
+use crate::core::needs::known_to_differ_in_cpu;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::msg;
@@ -28,7 +28,7 @@ pub(super) fn watch(
     if has_crashed(before, after) {
         return true;
     }
-    if after.running().is_none() || !may_differ_in_cpu(source, before) {
+    if after.running().is_none() || !known_to_differ_in_cpu(source, before) {
         return false;
     }
     context.sleep(WATCHING_TIME);

@@ -1,7 +1,7 @@
 //! Demotes `phy:` disks while `xl migrate` still destroys the old domain.
 //!
-//! xl closes the disks first and then frees the memory, which takes minutes for a large guest. A
-//! link that fails between two Primaries can cause a split brain.
+//! xl closes the disks first and then frees the memory, which takes minutes for a large guest. Both
+//! hosts would be Primary all that time, and a link that failed then could cause a split brain.
 
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};

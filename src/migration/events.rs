@@ -7,10 +7,15 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 
-/// Reports the plan for one domU.
-pub(crate) fn plan(context: Context<'_>, source: &DomuSnapshot, to: &HostName, o: &[Objection]) {
-    if !o.is_empty() {
-        return refusal(context, &source.domu, &[(to.clone(), o.to_vec())]);
+/// Reports the plan for one domU: its move, or its refusal if there are objections.
+pub(crate) fn plan(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    to: &HostName,
+    objections: &[Objection],
+) {
+    if !objections.is_empty() {
+        return refusal(context, &source.domu, &[(to.clone(), objections.to_vec())]);
     }
     let planned = PlannedMove {
         domu: source.domu.clone(),

@@ -54,7 +54,8 @@ pub(super) fn live(
 
     let mut options = request.options.to_vec();
     options.extend(wire::options_for(context, &found.there).arguments());
-    // It is kept by stopping the process that receives the stream.
+    // This host enforces the timeout by stopping its `migrate2` that receives the stream. There is
+    // one only with `xl`, and if the peer has a migration key.
     let has_receiver = sending == Sending::WithKey && found.there.toolstack == Toolstack::Xl;
     if request.timeout.is_some() && !has_receiver {
         wire::warn_of_bypass(context, "timeout");
@@ -86,11 +87,12 @@ pub(super) fn live(
             return Err(failed(msg!("{}: {}", us, after.describe_domains())));
         }
     }
-    let is_over = match &reply.answer {
+    // If the connection was lost, what this host shows decides.
+    let may_have_succeeded = match &reply.answer {
         Ok(code) => *code == 0,
         Err(error) => error.fault == PeerFault::Lost,
     };
-    if is_over && after.running().is_some() && !after.in_flight() {
+    if may_have_succeeded && after.running().is_some() && !after.in_flight() {
         // This host had forwarded the domU. Now it is a visitor here again.
         if let Some(entry) = before.filter(|entry| entry.state == MigrationState::Passed) {
             let step = Step::here(Action::WriteStatus(entry.here_again()));
@@ -100,6 +102,7 @@ pub(super) fn live(
         return Ok(Exit::Done);
     }
 
+    // From here on, the domU is not known to have arrived.
     if reply.was_cancelled {
         recording.note_cancelled();
     }
@@ -115,14 +118,18 @@ pub(super) fn live(
         Ok(code) => matches!(Exit::of_code(*code), Exit::Refused | Exit::Unreachable),
         Err(error) => error.untouched(),
     };
-    // A peer without a migration key could not say here that the domU has stayed there.
+    // A peer without a migration key cannot tell this host that the domU has stayed there, so it is
+    // asked.
     let has_stayed = || {
         let there = found.peer.inspect(domu, &[]);
         there.is_ok_and(|there| {
             there.running().is_some() && !there.is_in_migration() && there.worker().is_none()
         })
     };
-    // For a peer without a migration key, this host has enabled dual-primary mode itself.
+    // The entry `returning` is taken back if nothing of the domU has come here. Its `open` lists
+    // the resources on which this host has enabled dual-primary mode, for a peer without a
+    // migration key. Those are restored only if the peer has changed nothing and DRBD is still
+    // connected; anything else is left to `recover`.
     let can_be_undone = |entry: &&StateEntry| {
         entry.state == MigrationState::Returning
             && (entry.open.is_empty() || untouched && session.is_replicating())
@@ -167,8 +174,9 @@ pub(super) fn live(
     }))
 }
 
-/// The steps on this host before the peer is asked. A peer without a migration key cannot set
-/// DRBD's options here, and without fencing this host could be promoted after the link was cut.
+/// Saves that the domU is returning, before the peer is asked. For a peer without a migration key
+/// it also sets DRBD's options here, which that peer cannot do. Without their fencing, this host
+/// could be promoted after the link was cut.
 fn prepare(
     session: &Session<'_>,
     sending: Sending,
@@ -323,7 +331,8 @@ fn ask_to_send(
 }
 
 /// Tells the process that receives the memory here to refuse the domU, which it does unless the
-/// source has given it away. False: there is none yet, or none at all, as with `xm`.
+/// source has given it away. Returns false if there is no such process: not yet, or never, as with
+/// `xm`.
 fn stop_receiver(context: Context<'_>, domu: &DomuName) -> bool {
     let lock = domu_lock::receive_lock_name(domu);
     let is_told = matches!(

@@ -1,5 +1,5 @@
-//! Carries out `--max-pause` in the transport of `xl migrate`. That goes on if `xen-migrate` is
-//! killed, and so the limit still holds and the cap is still lifted.
+//! Carries out `--max-pause` in the transport of `xl migrate`. The transport goes on if
+//! `xen-migrate` is killed, and so the limit still holds and the cap is still lifted.
 
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::pause::controller::{Controller, PauseLimit};
@@ -18,14 +18,16 @@ pub struct Governor<'a> {
     log: &'a dyn Fn(&str),
     controller: Controller,
     domid: Option<u32>,
-    /// The guest's cap. `None`: there is no limit.
+    /// Sets and lifts the guest's cap. `None`: there is no limit on the pause.
     throttle: Option<Throttle<'a>>,
     /// The percent of its speed that the controller wanted last for the guest.
     percent: Option<u32>,
     /// The last check before the handover, for a domU on a shared resource.
     guard: Option<HandoverGuard<'a>>,
+    /// The guard has refused the handover, so the stream must end.
     is_refused: bool,
-    /// The `xl list` that answers the controller's doubt.
+    /// A running `xl list`. It answers the controller's doubt whether the guest is suspended
+    /// already.
     listing: Option<Box<dyn Background + 'a>>,
 }
 
@@ -79,15 +81,16 @@ impl<'a> Governor<'a> {
             self.answer_doubt();
         }
         let steering = self.controller.on_event(self.system.clock(), event);
-        // To wait for the answer would lengthen the round, and the guest would seem busier than it
-        // is.
+        // `xl list` runs in the background. Waiting for it would lengthen the round, and the guest
+        // would seem busier than it is.
         if event == CopyEvent::Tick && self.listing.is_none() && self.controller.take_doubt() {
             self.listing = Some(self.system.start(&argv::list(Toolstack::Xl)));
         }
         for note in self.controller.take_notes() {
             self.note(&note);
         }
-        // The stream is ended first, because the guest may be standing still.
+        // If the stream is to end, no time is spent on the cap, because the guest may be standing
+        // still. `finish` lifts it.
         if steering != Steering::Stop && self.controller.percent() != self.percent {
             self.percent = self.controller.percent();
             match self.percent {
@@ -108,8 +111,9 @@ impl<'a> Governor<'a> {
         }
     }
 
+    /// Tells the controller whether the guest is suspended, once `xl list` has answered.
     fn answer_doubt(&mut self) {
-        let Some(answer) = self.listing.as_mut().and_then(|it| it.answer()) else {
+        let Some(answer) = self.listing.as_mut().and_then(|listing| listing.answer()) else {
             return;
         };
         self.listing = None;
@@ -129,7 +133,7 @@ impl<'a> Governor<'a> {
             Ok(slowdown) => {
                 self.controller.set_least_percent(slowdown.least_percent);
                 self.controller
-                    .cap_is_set(self.system.clock(), Some(slowdown.share));
+                    .note_cap_change(self.system.clock(), Some(slowdown.share));
                 self.percent = self.controller.percent();
                 self.note(&CopyNote::Slowed(slowdown.cap));
             }
@@ -147,7 +151,7 @@ impl<'a> Governor<'a> {
             return;
         };
         if throttle.lift().or_else(|_| throttle.lift()).is_ok() {
-            self.controller.cap_is_set(self.system.clock(), None);
+            self.controller.note_cap_change(self.system.clock(), None);
             self.note(&CopyNote::FullSpeed);
         }
     }

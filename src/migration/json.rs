@@ -21,7 +21,7 @@ pub(crate) fn run(
     let print = |event: &Event| console.say(To::Machine, &event.line());
     let events = |event: &Event| {
         // With `--wait` each attempt has its own `done`; one is printed, after the last.
-        if !so_far.borrow_mut().keeps(event) {
+        if !so_far.borrow_mut().holds_back(event) {
             print(event);
         }
     };
@@ -96,8 +96,9 @@ struct SoFar {
 }
 
 impl SoFar {
-    /// Notes an event. Returns true for `done`, which is printed at the end.
-    fn keeps(&mut self, event: &Event) -> bool {
+    /// Notes an event, and returns whether it must not be printed yet. That is so for `done`, which
+    /// `end` returns.
+    fn holds_back(&mut self, event: &Event) -> bool {
         match event {
             Event::Plan { moves, left, .. } => {
                 self.planned = moves.iter().map(|m| m.domu.clone()).collect();
@@ -118,7 +119,8 @@ impl SoFar {
         false
     }
 
-    /// The events that are still to be printed at the end.
+    /// The events that are still to be printed at the end. If the command has reported no `done`,
+    /// one is made from the other events.
     fn end(self, which: &DomuSelection, exit: Exit) -> Vec<Event> {
         let code = exit.code();
         if let Some(done) = self.done {
@@ -201,7 +203,7 @@ mod tests {
         );
         let mut so_far = SoFar::default();
         let (web, beta): (DomuName, HostName) = ("web".parse().unwrap(), "beta".parse().unwrap());
-        assert!(!so_far.keeps(&Event::Begin {
+        assert!(!so_far.holds_back(&Event::Begin {
             domu: web.clone(),
             from: beta.clone(),
             to: beta.clone()
@@ -227,12 +229,12 @@ mod tests {
             jobs: 1,
         };
         let mut dry = SoFar::default();
-        dry.keeps(&plan);
+        dry.holds_back(&plan);
         assert_eq!(ends(dry, &["ALL"], Exit::Done), done(0, "", "", "\"web\""));
 
         let mut rounds = SoFar::default();
         for moved in [vec![web.clone()], vec![]] {
-            assert!(rounds.keeps(&Event::Done(Done {
+            assert!(rounds.holds_back(&Event::Done(Done {
                 exit: 6,
                 moved,
                 ..Done::default()

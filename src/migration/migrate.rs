@@ -44,8 +44,10 @@ pub(crate) fn run(
     let us = hostname::host(system)?;
     let status_file = status_file::read(system, &us)?;
     let fallback_hosts = placement::fallback_hosts(context, domu)?;
-    // The same live `migrate` on both hosts must not send a domU there and back.
-    let is_meant =
+    // A visitor has a route too, but a plain `migrate` does not use it: typed on both hosts, the
+    // same command would send the domU there and back. So a domU without an entry moves only if a
+    // target is named, the move is cold, it was taken over, or its disk has failed here.
+    let may_use_route =
         table.entry(domu).is_some() || to.is_some() || how.cold || !fallback_hosts.is_empty();
     let route = Route::of(
         &us,
@@ -53,7 +55,7 @@ pub(crate) fn run(
         status_file.state_entry(domu),
         &fallback_hosts,
     );
-    let Some(mut route) = route.filter(|_| is_meant || has_failed_disk(context, domu)) else {
+    let Some(mut route) = route.filter(|_| may_use_route || has_failed_disk(context, domu)) else {
         return Err(not_in_table(context, &session::host_state(context)?, domu));
     };
     if let Some(to) = to {
@@ -72,7 +74,8 @@ pub(crate) fn run(
     let snapshots = send::inspect(&mut session, how.transfer())?;
     let options = route.options(snapshots.0.toolstack, how.transfer());
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
-    // Whatever is wrong on this host is said of the first target, as is all without a key.
+    // The target is chosen only if there are several, the domU is ready to leave, and there is a
+    // migration key. Otherwise the first one is tried, and any refusal names that.
     let (here, there) = &snapshots;
     let is_ready = here.running().is_some()
         && !here
@@ -113,8 +116,9 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     }
 }
 
-/// Plans the migration, and returns it with the look at its target. The hosts are inspected in
-/// turn, until the plan has one that no later one can beat. `first` is the look at the first.
+/// Chooses the target, and returns the move with the snapshots of this host and that target. The
+/// hosts of the route are inspected in turn, until one has no drawbacks. If none is found, the best
+/// is taken. `first` has the snapshots for the first host.
 fn choose(
     session: &mut Session<'_>,
     route: &Route<'_>,
@@ -132,7 +136,7 @@ fn choose(
     let mut choices = Vec::new();
     for to in &route.hosts {
         if to.same_host(&session.us) {
-            choices.push(planner.ruled_out(&source, to, precheck::this_very_host(to)));
+            choices.push(planner.ruled_out(&source, to, precheck::target_is_this_host(to)));
             continue;
         }
         session.connect_peer(to);
@@ -216,6 +220,7 @@ fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
     })
 }
 
+/// The failure for a domU that has no route, with the most specific reason that can be found.
 fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &DomuName) -> Failure {
     let usage = |text| Failure::new(Exit::Usage, text);
     if let Some(line) = host_state.table.faulty_line(domu) {

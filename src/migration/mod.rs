@@ -34,7 +34,7 @@ use crate::host::context::Context;
 use crate::msg;
 
 /// Fails after SIGINT or SIGTERM. Only called before the first change.
-pub(crate) fn not_cancelled(context: Context<'_>) -> Result<(), Failure> {
+pub(crate) fn fail_if_cancelled(context: Context<'_>) -> Result<(), Failure> {
     if context.stopping() {
         Err(failed(msg!("Cancelled. No changes made.")))
     } else {
@@ -42,7 +42,7 @@ pub(crate) fn not_cancelled(context: Context<'_>) -> Result<(), Failure> {
     }
 }
 
-/// Like `not_cancelled`, before the move of one domU. In a batch, others may have moved already.
+/// Like `fail_if_cancelled`, before the move of one domU. In a batch, others may have moved already.
 fn move_not_cancelled(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
-    not_cancelled(context).map_err(|_| failed(msg!("Cancelled. {} was not moved.", domu)))
+    fail_if_cancelled(context).map_err(|_| failed(msg!("Cancelled. {} was not moved.", domu)))
 }

@@ -43,6 +43,7 @@ impl PauseBound {
 pub(super) struct PauseWatch<'a, 'p> {
     context: Context<'a>,
     here: &'p DomuSnapshot,
+    /// When the guest's pause began.
     began: Option<Duration>,
     /// The time from the suspend until the guest runs on the target.
     pub pause: Option<Duration>,
@@ -112,7 +113,8 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
             CopyNote::TooLong => {
                 self.cancelled = Some(msg!("the last round took longer than --max-pause"));
             }
-            // A guest without Xen's drivers is not asked through xenstore.
+            // A guest without Xen's drivers is not asked to suspend through xenstore, so
+            // `suspend_is_asked` is not called. Its pause began with the last copy.
             CopyNote::LastCopy(time) => {
                 let time = Duration::from_millis(time.into());
                 let began = context.system.clock().saturating_sub(time);
@@ -144,9 +146,10 @@ pub(super) fn report(context: Context<'_>, here: &DomuSnapshot, pause: Duration)
     }
 }
 
-/// Removes a cap that a migration has left, and says so. `xl migrate` would take it to the target.
+/// Removes a cap that an earlier or killed transport has left on the domU, and says so. Otherwise
+/// `xl migrate` would take it to the target.
 pub(super) fn lift_left_cap(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
-    let was_left = cap::lift_if_left(context.system, domu).map_err(|why| {
+    let was_left = cap::lift_leftover_cap(context.system, domu).map_err(|why| {
         failed(msg!("{} may still be slowed: {}", domu, why)).advise(Advice::recover(domu))
     })?;
     if was_left {
@@ -155,8 +158,8 @@ pub(super) fn lift_left_cap(context: Context<'_>, domu: &DomuName) -> Result<(),
     Ok(())
 }
 
-/// The limit in the table of that host. The migration was asked for without that entry, so an error
-/// in it is only a warning.
+/// The `--max-pause` in the domU's entry on that host. The migration was asked for without that
+/// entry, so an error in it is only a warning.
 pub(super) fn limit_in_entry(context: Context<'_>, host: &DomuSnapshot) -> Option<MaxPause> {
     let limit = host.max_pause.as_ref()?.parse().ok();
     if limit.is_none() {

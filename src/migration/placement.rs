@@ -13,7 +13,7 @@ use crate::migration::session::{self, Session};
 use crate::msg;
 
 /// The hosts to which a domU may migrate because it was taken over. For any other domU there are
-/// none, and no program is run.
+/// none, and the host is not even inspected.
 pub(crate) fn fallback_hosts(
     context: Context<'_>,
     domu: &DomuName,
@@ -24,8 +24,10 @@ pub(crate) fn fallback_hosts(
     Ok(session::host_state(context)?.fallback_hosts(context.system, domu))
 }
 
-/// Records where the domU runs, before the state files are cleaned up, so that `recover` repeats it
-/// after a crash. Returns whether that is known.
+/// Moves the domU's takeover, if it has one, to the host that runs it. Returns false if the outcome
+/// does not say which host that is.
+///
+/// This comes before the state files are cleaned up, so that `recover` repeats it after a crash.
 pub(super) fn record_outcome(
     session: &Session<'_>,
     outcome: &Outcome,
@@ -55,7 +57,12 @@ pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &
         return;
     }
     if session.has_key() {
-        return placement::warn_of_boot(context, &domu, to, msg!("{} does not answer", to));
+        return placement::warn_of_unsaved_takeover(
+            context,
+            &domu,
+            to,
+            msg!("{} does not answer", to),
+        );
     }
     let event = PlacementEvent::RunsOnUnasked {
         host: to,
@@ -66,7 +73,7 @@ pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &
         Ok(change) if !change.writes.is_empty() => placement::save_or_warn(context, &change),
         _ => {
             let why = msg!("there is no migration key for {}", to);
-            placement::warn_of_boot(context, &domu, to, why);
+            placement::warn_of_unsaved_takeover(context, &domu, to, why);
         }
     }
 }

@@ -50,8 +50,9 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Draws the bar, or reports an event to `--json`. A peer that reports only each tenth may
-    /// report less than was known before: the bar never runs backwards.
+    /// Notes that `bytes` of the `memory` have been sent: for the bar, for `status`, and for
+    /// `--json`. A peer that reports only each tenth may report less than was known before. That is
+    /// ignored, so the bar never runs backwards.
     pub(crate) fn sent(&mut self, bytes: u64, memory: u64) {
         let now = self.context.system.clock();
         let before = self.sent.unwrap_or(0);

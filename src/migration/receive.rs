@@ -82,6 +82,7 @@ fn admit<'a>(
         let entry = status_file.state_entry(domu).filter(is_expected).cloned();
         entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
     };
+    // This first check refuses an unannounced domU before its lock is taken.
     expected_entry()?;
     let purpose = format!("migrate2 receiving {domu} from {peer}");
     let lock = system.lock(&domu_lock::receive_lock_name(domu), &purpose);
@@ -89,15 +90,18 @@ fn admit<'a>(
         LockError::Held(holder) => msg!("{} is being received already: {}", domu, holder),
         LockError::Io(why) => msg!("the lock of {}: {}", domu, why),
     })?;
-    // An earlier transfer may have written the entry until it released the lock.
+    // The entry is read again, because an earlier transfer may have written it until it released
+    // the lock.
     let entry = expected_entry()?;
-    // The mark of an earlier transfer under the same entry ([`Leftovers::note_never_ran`]).
+    // An earlier transfer under the same entry has noted that the domU never ran here
+    // ([`Leftovers::note_never_ran`]). This one may let it run, so that note is removed.
     if entry.never {
         let never = false;
         status_file::update(system, |file| file.put(StateEntry { never, ..entry }))?;
     }
     let checks = &coming.checks;
-    // If a hotplug script promotes, the roles do not matter yet.
+    // Only as much of DRBD is read as the checks need. The roles matter at this point only if this
+    // process promotes a disk itself, and not if a hotplug script does.
     let drbd = match (&checks.promote[..], &checks.primary[..]) {
         ([], []) if checks.shared.is_empty() => DrbdState::default(),
         ([], _) => inspect::drbd_files(system, &us),
@@ -182,6 +186,7 @@ struct Receiver<'a> {
     /// DRBD as it was before the transfer. At its end the domU is suspended, so to save time only
     /// the roles and connections are read again.
     drbd: DrbdState,
+    /// The resources that this process has promoted, or has tried to.
     promoted: Vec<ResourceName>,
     /// The memory is complete, and the source has not given permission to run the domU. False if
     /// the format of the memory stream is unknown.
@@ -192,6 +197,7 @@ struct Receiver<'a> {
 }
 
 impl Receiver<'_> {
+    /// Whether a disk has to become Primary that this process does not promote itself.
     fn has_script_disks(&self) -> bool {
         let checks = &self.coming.checks;
         checks
@@ -226,6 +232,8 @@ impl Receiver<'_> {
             return Flow::On;
         }
         let checked = self.check(stage);
+        // From the moment at which the memory is complete until the permission above, it is certain
+        // that the domU has not run here.
         self.never_ran =
             stage != StreamStage::Unknown && (self.never_ran || stage == StreamStage::Complete);
         let checked = if self.context.stopping() {
@@ -233,6 +241,7 @@ impl Receiver<'_> {
         } else {
             checked
         };
+        // If this stage passes, "ready" is relayed to the source.
         self.ready |= stage == StreamStage::Ready && checked.is_ok();
         let Err(why) = checked else { return Flow::On };
         let text = msg!("refused {}: {}", domu, why);
@@ -243,6 +252,8 @@ impl Receiver<'_> {
         Flow::Stop
     }
 
+    /// Does the work of a stage: it promotes when the memory is complete, and checks the disks
+    /// before "ready". An error refuses the domU.
     fn check(&mut self, stage: StreamStage) -> Result<(), Message> {
         // Until the source hears "ready" it resumes the domU when this host refuses it.
         if stage != StreamStage::Go
@@ -300,6 +311,7 @@ impl Receiver<'_> {
         }
     }
 
+    /// Reads the roles and connections again, unless there is nothing to check.
     fn refresh(&mut self) -> Result<(), Message> {
         if self.coming.checks == ReceiveChecks::default() {
             return Ok(());
@@ -377,9 +389,13 @@ impl Leftovers {
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
         let noted = status_file::update(system, |status_file| {
-            let is_its =
+            let is_this_migration =
                 |entry: &&StateEntry| entry.state.in_flight() && entry.host.same_host(&self.peer);
-            if let Some(entry) = status_file.state_entry(domu).filter(is_its).cloned() {
+            if let Some(entry) = status_file
+                .state_entry(domu)
+                .filter(is_this_migration)
+                .cloned()
+            {
                 status_file.put(StateEntry {
                     never: true,
                     ..entry

@@ -23,8 +23,8 @@ use std::time::Duration;
 /// How long a command waits for resyncs.
 pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
-/// How often a repair is tried. The resync that passes a forced generation on leaves marks, which a
-/// second one clears.
+/// How often a repair is tried. A resync that passes on a forced data generation leaves blocks
+/// marked as out of sync, which a second one clears.
 const ATTEMPTS: usize = 2;
 
 /// What is repaired.
@@ -44,8 +44,8 @@ struct Resync {
     target: HostName,
 }
 
-/// Resyncs one pair of disks after the other, and waits for each. Prints what is left, and then
-/// returns [`Exit::Failed`].
+/// Resyncs one pair of disks after the other, and waits for each. If any still disagree, it prints
+/// them and returns [`Exit::Failed`].
 pub(crate) fn repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> Exit {
     try_repair(context, us, domu, what).unwrap_or_else(|failure| {
         context.err(failure.text());
@@ -86,7 +86,8 @@ pub(crate) fn repair_generations(
     exit
 }
 
-/// This host and those with which it can compare disks. `None` if there are none.
+/// Asks the hosts with which this one can compare disks, and returns them with this one as a fleet.
+/// `None` if there are none.
 pub(super) fn ask_connected(context: Context<'_>, us: &HostName) -> CommandResult<Option<Fleet>> {
     let drbd = inspect::drbd_state(context.system, us);
     let mut hosts = Vec::new();
@@ -151,7 +152,9 @@ pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
     !Domu::of_several(here, &others).mismatches().is_empty()
 }
 
-/// Keeps dead hosts dead for the disks of a domU, after these may have been resynced or promoted.
+/// Renews the proofs that dead hosts have been absent from the domU's disks. A resync or a
+/// promotion can rewrite the UUIDs that such a proof rests on, and the host would stop counting as
+/// dead.
 pub(super) fn renew_proofs(system: &dyn System, here: &DomuSnapshot) {
     let mut degraded = Vec::new();
     for resource in here.all_replicas() {
@@ -252,13 +255,13 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
     exit
 }
 
-fn report(context: Context<'_>, here: &DomuSnapshot, left: &[ReplicaMismatch<'_>]) -> Exit {
-    for mismatch in left {
+fn report(context: Context<'_>, here: &DomuSnapshot, mismatches: &[ReplicaMismatch<'_>]) -> Exit {
+    for mismatch in mismatches {
         let Note { what, advice } = mismatch.note(&here.domu);
-        let advice = advice.iter().map(|advice| advice.read_on(&here.host));
+        let advice = advice.iter().map(|advice| advice.as_seen_from(&here.host));
         session::print_note(context, &here.domu, &Note::new(what, advice));
     }
-    if left.is_empty() {
+    if mismatches.is_empty() {
         Exit::Done
     } else {
         Exit::Failed

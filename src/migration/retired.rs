@@ -9,7 +9,10 @@ use crate::migration::session::Session;
 use crate::msg;
 
 /// Makes this host the home of a visitor that its table lists, if the former home has been retired.
-/// That host cannot fetch the domU any more, and nothing else would end the visit.
+/// That host cannot fetch the domU any more, and nothing else would end the visit. Returns whether
+/// it has done so, or would have without `is_dry_run`.
+///
+/// `glance` is a quick snapshot. A full one is taken only for a running visitor.
 pub(super) fn adopt(
     session: &mut Session<'_>,
     host_state: &HostState,

@@ -119,9 +119,11 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     if exit != Exit::Done {
         return Ok(exit);
     }
-    // Also if `rebalance` has asked for it.
+    // This host has a domU again, so it no longer counts as emptied. That also holds if `rebalance`
+    // has asked for the migration.
     shutdown_mark::clear_emptied(context.system);
-    // A peer without a migration key could not tell of a `start` there.
+    // The mark of a `start` on the peer is copied here, because a peer without a migration key
+    // could not send it.
     if let Some(mark) = there.mark().filter(|mark| !mark.off)
         && let Err(why) =
             placement::save_here(context.system, domu, &PlacementWrite::Mark(mark.clone()))
@@ -163,16 +165,17 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
     ))
 }
 
-/// Clears the domU from the hosts through which it went. The hosts that had forwarded the domU
-/// still have that in their state files. After a recovery, the state file here need not lead to
-/// them.
+/// Removes the domU from the state files of the hosts that had forwarded it. Those are the hosts
+/// that the search has passed, and any other with its disks that has such an entry: after a
+/// recovery, the state file here need not lead to them.
 fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'_>) {
     let (context, domu) = (session.context, &before.domu);
     let mut hosts = match before.state_entry {
         Some(_) => found.passed.clone(),
         None => Vec::new(),
     };
-    // A domU that comes back to a host that is not its home stays on the trail.
+    // The other hosts are asked only if the domU is at home now. Otherwise their entries are still
+    // needed to find it.
     let mut thirds = if before.is_at_home() {
         before.hosts_with_all_disks()
     } else {
@@ -238,6 +241,7 @@ fn inspect_here(
     Ok((host_state, here))
 }
 
+/// The migration by which this host, `us`, fetches the domU.
 fn way_here(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -274,8 +278,9 @@ fn both_hosts(
     Ok((source, target))
 }
 
-/// The options of the domU's entry, which are for the migration to the peer, and the checks to
-/// ignore. If an option may not be passed to a peer, none of the entry is used.
+/// The options that are sent to the peer: those of the domU's entry, although they were written for
+/// the way there, and the checks to ignore. If the entry has an option that may not be passed to a
+/// peer, only its `--max-pause` is used.
 fn options(
     context: Context<'_>,
     host_state: &HostState,
@@ -314,7 +319,8 @@ fn options(
         words.extend(ignored.iter().copied().map(migrate_options::ignore_word));
         return words;
     }
-    // An older version does not compare CPUs.
+    // An older version cannot be told to ignore a check. For the CPU check that needs no warning,
+    // because it does not compare CPUs.
     if let Some(check) = ignored.iter().find(|check| **check != Check::Cpu) {
         let to = &host_state.host;
         let command = format!("{} --ignore {check}", OwnCommand::Migrate { domu, to });
@@ -356,13 +362,15 @@ fn hosts_to_ask(
     if here.contact().is_keyless() {
         let text = msg!("There is no migration key for {}.", first);
         let setup = OwnCommand::Setup(first.as_str()).fix().on(us);
-        let setup = setup.read_on(context.asked_by.unwrap_or(us));
+        let setup = setup.as_seen_from(context.asked_by.unwrap_or(us));
         return Err(Failure::new(Exit::Unreachable, text).advise(setup));
     }
     Ok(hosts)
 }
 
-/// The exit code if the domU runs here already. Fails if it is here in another state.
+/// Ends a `reverse` early if the domU is here: with success if it runs here as it should, and with
+/// a failure if it is in any other state or its migration is unfinished. `None`: it has to be
+/// fetched.
 pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Option<Exit>, Failure> {
     let domu = &here.domu;
     if let Some(failure) = session::being_received(here) {
@@ -437,6 +445,6 @@ pub(crate) fn not_running(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure 
             reason: Some("'stopped on both hosts'"),
         }
         .fix(),
-        None => here.how_to_start().read_on(us),
+        None => here.how_to_start().as_seen_from(us),
     })
 }

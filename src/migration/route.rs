@@ -78,6 +78,8 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
     Objection::new(Check::Domu, what, advice)
 }
 
+/// The objection to a target `to` that is not among the `hosts` of the domU's route. Its advice
+/// depends on the likely reason.
 pub(super) fn not_in_entry(
     context: Context<'_>,
     here: &HostState,

@@ -51,9 +51,12 @@ pub(crate) struct Found<'a> {
     pub silent: Option<PeerError>,
 }
 
-/// The host that has the domU: one of these, or one that they lead to, by their state files or
-/// because DRBD is Primary there. If none has it, the first that answered. The domU must be locked,
-/// see [`RemoteHost::connected`]. `early` is a host that was asked already.
+/// Searches for the host that has the domU. It asks these hosts, and those that they lead to, by
+/// their state files or because DRBD is Primary there. If none has the domU, the first that
+/// answered is returned.
+///
+/// The domU must be locked, see [`RemoteHost::connected`]. `early` is the answer of a host that was
+/// asked already.
 pub(crate) fn find<'a>(
     context: Context<'a>,
     here: &DomuSnapshot,

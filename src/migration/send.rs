@@ -31,7 +31,7 @@ use crate::standby;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
-/// Migrates the domU from this host, of which much is known already.
+/// Migrates the domU from this host. `known` is what an earlier inspection has found out about it.
 pub(crate) fn send(
     context: Context<'_>,
     known: KnownHost,
@@ -46,8 +46,8 @@ pub(crate) fn send(
     send_inspected(session, snapshots, to, options, how)
 }
 
-/// Migrates the domU to the peer that has asked for it with these options. Fails if a peer may not
-/// give them.
+/// Migrates the domU to the peer that has asked for it with these options. The outer error is an
+/// option that a peer may not give; the inner result is that of the migration.
 pub(crate) fn send_on_request(
     context: Context<'_>,
     us: &HostName,
@@ -79,7 +79,7 @@ pub(super) fn session_to<'a>(
     to: &HostName,
 ) -> CommandResult<Session<'a>> {
     if to.same_host(us) {
-        let this_host = precheck::this_very_host(to);
+        let this_host = precheck::target_is_this_host(to);
         return Err(checks::refusal(context, domu, to, &[this_host]));
     }
     let purpose = format!("xen-migrate migrate {domu} to {to}");
@@ -95,11 +95,11 @@ pub(super) fn inspect(
 ) -> CommandResult<BothSnapshots> {
     let (mut here, mut there) = session.inspect_both()?;
     let of_config = here.resources_with_those_of_config();
+    // A cold move starts the domU from its config, so the target has to show the resources of that
+    // too, even those that the guest does not use at the moment.
     if transfer == Transfer::Cold
-        && let Some(Ok(resource)) = &there
-        && of_config
-            .iter()
-            .any(|name| resource.replica(name).is_none())
+        && let Some(Ok(target)) = &there
+        && of_config.iter().any(|name| target.replica(name).is_none())
     {
         session.include(&of_config);
         there = session.inspect_peer();
@@ -149,13 +149,14 @@ pub(super) fn send_inspected(
         return moved;
     }
     events::begin(context, &here, to);
-    // Older versions do not take a copy of the domU's config.
+    // The config is sent to the target, which an older version does not accept. That only stops the
+    // migration if the target has no config of its own, and that check is not ignored.
     if let Some(there) = &mut there
         && standby::configs::send(context.system, &here, there).is_err()
-        && let (None, Some(ours)) = (there.config.found(), here.config.found())
+        && let (None, Some(config_here)) = (there.config.found(), here.config.found())
         && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
     {
-        let missing = precheck::no_config(&here, ours, to);
+        let missing = precheck::no_config(&here, config_here, to);
         let missing = [missing];
         let mut failure = checks::refusal(context, domu, to, &missing);
         failure.append(precheck::ignoring(&missing));
@@ -185,7 +186,7 @@ fn send_live(
     move_not_cancelled(context, domu)?;
     pause::lift_left_cap(context, domu)?;
 
-    shutdown_list::went_for_another_reason(context, domu);
+    shutdown_list::unlist_before_migration(context, domu);
     context.step(msg!("{}: {} -> {}", domu, us, to));
     let began = context.system.clock();
     let mut recording = Recording::begin(context, Operation::Migrate, domu)
@@ -321,7 +322,9 @@ fn settle(
 ) -> CommandResult<Settled> {
     let outcome = session.settle(migration, matches!(sent, Ok(true)))?;
     let is_in_order = matches!(outcome.0.ending, Outcome::Stayed(_)) && outcome.0.is_over();
-    // It may have failed because the link was cut, which DRBD notices within ten seconds.
+    // The transfer may have failed because the link was cut, which DRBD notices only within ten
+    // seconds. So after that time DRBD is checked again, and if it is disconnected, the migration
+    // is settled once more.
     if is_in_order
         && sent.as_ref().is_err_and(|failure| !failure.cancelled)
         && session.context.sleep(Duration::from_secs(11)) == SleepEnd::Over
@@ -349,7 +352,8 @@ pub(crate) fn planned(
     let now = Moment::from(context.system.now());
     let mut migration = Migration::planned(here, to, is_fetched, how.transfer(), now);
     migration.empties_source = how.emptying;
-    // The table of the target is newer than the note of a takeover.
+    // For a domU that was taken over, the home is the one noted in the takeover. If the target's
+    // table has the domU as its own, that is newer, and the target is the home.
     let is_noted = here.takeover().is_some() && !here.is_visited() && !here.is_at_home();
     if is_noted && there.is_some_and(|there| DomuOnHost::of(there).is_home_by_table()) {
         migration.home = Some(to.clone());

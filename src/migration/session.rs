@@ -11,7 +11,7 @@ use crate::core::message::Message;
 use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::recover;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
-use crate::core::migration::precheck::does_not_end;
+use crate::core::migration::precheck::recover_if_it_does_not_arrive;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::migration::{Migration, unfinished};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
@@ -67,6 +67,8 @@ pub(crate) struct Session<'a> {
     /// The connection to the peer. `None` without a migration key.
     pub peer: Option<RemoteHost<'a>>,
     has_key: bool,
+    /// The resources that the snapshots of both hosts have to show. It grows with each inspection
+    /// of this host, so a resource stays in view when the domain has gone.
     resources: Vec<ResourceName>,
     /// What an earlier inspection found out about this host; the next one need not ask again.
     pub known: Option<KnownHost>,
@@ -131,7 +133,7 @@ impl<'a> Session<'a> {
             .then(|| RemoteHost::connected(self.context.system, &self.us, host));
     }
 
-    /// Inspects the domU on this host.
+    /// Inspects the domU on this host. The session remembers what it has seen, for its later steps.
     pub(crate) fn inspect_here(&mut self) -> Result<DomuSnapshot, Failure> {
         let host_state = self.inspect_host(KnownHost::inspect)?;
         self.snapshot_from(&host_state)
@@ -199,7 +201,7 @@ impl<'a> Session<'a> {
         let peer = self.peer.as_ref()?;
         self.announce(&peer.host);
         let there = peer.inspect(&self.domu, &self.resources);
-        self.note_reach(&there);
+        self.note_reachability(&there);
         Some(there)
     }
 
@@ -239,7 +241,7 @@ impl<'a> Session<'a> {
             self.announce(&peer.host);
         });
         self.peer = Some(peer);
-        self.note_reach(&there);
+        self.note_reachability(&there);
         let here = here.unwrap_or_else(|| self.inspect_here())?;
         Ok((here, Some(there)))
     }
@@ -285,7 +287,9 @@ impl<'a> Session<'a> {
         self.inspect_here_while(RemoteHost::finish).map(Some)
     }
 
-    fn note_reach(&self, there: &Result<DomuSnapshot, PeerError>) {
+    /// Remembers whether the peer could be reached. If it has answered, that also ends a
+    /// declaration that it is dead.
+    fn note_reachability(&self, there: &Result<DomuSnapshot, PeerError>) {
         let is_unreachable = |error: &PeerError| matches!(error.fault, PeerFault::Unreachable(_));
         self.peer_unreachable
             .set(there.as_ref().is_err_and(is_unreachable));
@@ -366,29 +370,30 @@ impl<'a> Session<'a> {
         migration: &Migration,
         reported: bool,
     ) -> Result<Settled, Failure> {
-        let mut is_followed = false;
-        let settled = self.inspect_and_act(migration, reported, &mut is_followed)?;
-        if matches!(settled.0.ending, Outcome::Arrived(_)) && !is_followed {
+        let mut is_placement_saved = false;
+        let settled = self.inspect_and_act(migration, reported, &mut is_placement_saved)?;
+        if matches!(settled.0.ending, Outcome::Arrived(_)) && !is_placement_saved {
             placement::record_unconfirmed_arrival(self, migration);
         }
         Ok(settled)
     }
 
-    /// The loop of [`Session::settle`]. `is_followed` says whether the domU's takeover, if it has
-    /// one, was moved to the host that runs it.
+    /// The loop of [`Session::settle`]. It sets `is_placement_saved` once it is known where the
+    /// domU runs, and its takeover, if it has one, was moved to that host.
     fn inspect_and_act(
         &mut self,
         migration: &Migration,
         reported: bool,
-        is_followed: &mut bool,
+        is_placement_saved: &mut bool,
     ) -> Result<Settled, Failure> {
         let system = self.context.system;
         let start = system.clock();
         // After SIGINT or SIGTERM the outcome is still needed, and a domU that is on the target
-        // needs its time there. Only a peer that does not answer gets less.
+        // needs its time there. So a signal from before this loop only shortens the wait for a peer
+        // that does not answer.
         let stopped_before = self.context.stopping();
         let mut migration = migration.clone();
-        let (mut rounds, mut failures, mut failed) = (0, 0, None);
+        let (mut rounds, mut failures, mut last_error) = (0, 0, None);
         let mut waiting_for = Message::default();
         let mut finished = if reported {
             self.finish_there(&migration)?
@@ -402,6 +407,7 @@ impl<'a> Session<'a> {
             };
             self.last_there = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(start);
+            // A domain without a name may be this domU, so nothing is decided while there is one.
             let is_nameless = matches!(&there, Some(Ok(there)) if there.nameless > 0);
             if waited < NAMELESS_LIMIT && (is_nameless || here.nameless > 0) {
                 system.sleep_uninterrupted(Duration::from_secs(1));
@@ -412,16 +418,18 @@ impl<'a> Session<'a> {
             migration.was_suspended |= sent.is_some_and(|copy| copy.domain.state.is_suspended());
             migration.now = Moment::from(system.now());
             let verdict = decide(&here, there.as_ref(), &migration, reported);
-            if !*is_followed && let Some(Ok(there)) = &there {
-                *is_followed = placement::record_outcome(self, &verdict.ending, &here, there);
+            if !*is_placement_saved && let Some(Ok(there)) = &there {
+                *is_placement_saved =
+                    placement::record_outcome(self, &verdict.ending, &here, there);
             }
-            let is_away = matches!(&there, Some(Err(error)) if error.may_pass());
-            if is_away {
-                // That the peer is away is reported instead of the step that failed for it.
-                failed = None;
+            let is_peer_silent = matches!(&there, Some(Err(error)) if error.may_pass());
+            if is_peer_silent {
+                // A step has probably failed because the peer is silent, and only the silence is
+                // reported.
+                last_error = None;
             }
-            let away = is_away.then_some(&migration.to);
-            let wait = wait_for(&verdict, &here, away, stopped_before);
+            let silent_peer = is_peer_silent.then_some(&migration.to);
+            let wait = wait_for(&verdict, &here, silent_peer, stopped_before);
 
             if !verdict.steps.is_empty() {
                 rounds += 1;
@@ -433,14 +441,14 @@ impl<'a> Session<'a> {
                         return Ok((verdict, None));
                     }
                     Ok(()) => {
-                        (failed, failures) = (None, 0);
+                        (last_error, failures) = (None, 0);
                         self.note_done(&verdict.steps, &mut migration);
                     }
                     Err(why) => {
                         self.context.step(msg!("  {}: failed: {}", self.us, why));
-                        (failed, failures) = (Some(why), failures + 1);
+                        (last_error, failures) = (Some(why), failures + 1);
                         if failures >= 3 {
-                            return Ok((verdict, failed));
+                            return Ok((verdict, last_error));
                         }
                         system.sleep_uninterrupted(Duration::from_secs(2));
                     }
@@ -453,9 +461,9 @@ impl<'a> Session<'a> {
                 // If a step failed and nothing is left to do, it was done, and only its answer was
                 // lost.
                 let is_over = verdict.is_over() && verdict.steps.is_empty();
-                return Ok((verdict, failed.filter(|_| !is_over)));
+                return Ok((verdict, last_error.filter(|_| !is_over)));
             };
-            let is_told = what == waiting_for || is_away && self.is_announced.get();
+            let is_told = what == waiting_for || is_peer_silent && self.is_announced.get();
             if waited >= SILENCE && !is_told {
                 self.context
                     .warn(msg!("Waiting up to {} s: {}", limit.as_secs(), what));
@@ -464,7 +472,7 @@ impl<'a> Session<'a> {
             if stopped_before {
                 system.sleep_uninterrupted(Duration::from_secs(1));
             } else if self.context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
-                return Ok((verdict, failed));
+                return Ok((verdict, last_error));
             }
         }
     }
@@ -554,7 +562,8 @@ impl<'a> Session<'a> {
                 });
             }
         }
-        // Its own `migrate ALL` has ended after the checks, and before it knew of this domU.
+        // The target's own `migrate ALL` has ended after our checks, and before it knew of this
+        // domU. So it may be rebooted with the domU on it.
         if migration.empties_source
             && matches!(verdict.ending, Outcome::Arrived(_))
             && self
@@ -615,6 +624,7 @@ fn decide(
     }
     let fault = error.map(|error| error.fault);
     if matches!(fault, Some(PeerFault::Unreachable(_))) && verdict.waits {
+        // The plain advice to run `recover` is replaced by one that says when.
         verdict.waits = false;
         let when = msg!("{} is reachable again", migration.to);
         verdict
@@ -624,11 +634,12 @@ fn decide(
     verdict
 }
 
-/// What still needs time, and how long to wait for it. `away`: the peer that does not answer now.
+/// What still needs time, and how long to wait for it. `silent_peer` is the peer if it does not
+/// answer at the moment, and `stopped` says that this process was asked to stop.
 fn wait_for(
     verdict: &Settlement,
     here: &DomuSnapshot,
-    away: Option<&HostName>,
+    silent_peer: Option<&HostName>,
     stopped: bool,
 ) -> Option<(Message, Duration)> {
     match &verdict.ending {
@@ -636,17 +647,17 @@ fn wait_for(
         Outcome::Unwell(what) => Some((what.clone(), STARTUP_LIMIT)),
         _ if verdict.is_over() => None,
         _ => {
-            let away = away?;
+            let silent_peer = silent_peer?;
             let is_alive = here
                 .replicas
                 .iter()
-                .any(|resource| is_connected(resource, away));
+                .any(|resource| is_connected(resource, silent_peer));
             let limit = if is_alive && !stopped {
                 WAIT_LIMIT
             } else {
                 DEAD_PEER_LIMIT
             };
-            Some((msg!("{} does not answer", away), limit))
+            Some((msg!("{} does not answer", silent_peer), limit))
         }
     }
 }
@@ -676,9 +687,10 @@ pub(crate) fn warn_if_unwatched(context: Context<'_>, here: &DomuSnapshot) {
     }
 }
 
+/// Inspects this host. This also ends the declarations about dead hosts that DRBD has met since.
 pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    signs_of_life::note_from_drbd(context.system, &host_state.drbd);
+    signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
     Ok(host_state)
 }
 
@@ -701,6 +713,7 @@ pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
     failure.advise(Advice::If(msg!("it hangs"), fuser))
 }
 
+/// The refusal for a domU whose last migration is unfinished.
 pub(crate) fn interrupted(entry: &StateEntry) -> Failure {
     let text = msg!("{}: {}.", entry.domu, unfinished(entry));
     Failure::new(Exit::Refused, text).advise(Advice::recover(&entry.domu))
@@ -720,5 +733,5 @@ pub(crate) fn being_received(here: &DomuSnapshot) -> Option<Failure> {
     here.receiving.as_ref()?;
     let (domu, us) = (&here.domu, &here.host);
     let text = msg!("{} is being migrated to {}.\nNo changes made.", domu, us);
-    Some(Failure::new(Exit::Refused, text).advise(does_not_end(domu)))
+    Some(Failure::new(Exit::Refused, text).advise(recover_if_it_does_not_arrive(domu)))
 }

@@ -58,9 +58,9 @@ pub(crate) struct TransferOrder<'o> {
     pub how: &'o MigrateFlags,
 }
 
-/// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: it
-/// says that it succeeded. Where the domU is after a failure, only an inspection of both hosts can
-/// tell.
+/// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: that
+/// has printed that it succeeded. `Ok(false)`: it has exited with 0 without saying so, or the plan
+/// has no such step. Where the domU is after a failure, only an inspection of both hosts can tell.
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
@@ -88,9 +88,14 @@ pub(crate) fn run<'a>(
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = context.wire.or(settings.wire);
     let domain = here.running().map(|copy| &copy.domain);
-    // At a `reverse`, the options are those of the host that has asked.
-    let ours = pause::limit_in_entry(context, here);
-    let of_entry = options.max_pause.or(ours).or(order.max_pause_there);
+    // The first limit that is set holds: that of the command line, of the options, of the entry
+    // here, of the entry on the target, and of the settings. At a `reverse`, the options are those
+    // of the host that has asked.
+    let max_pause_here = pause::limit_in_entry(context, here);
+    let of_entry = options
+        .max_pause
+        .or(max_pause_here)
+        .or(order.max_pause_there);
     let max_pause = how.max_pause.or(of_entry).or(settings.max_pause);
     let max_pause = max_pause.filter(|limit| limit.limit().is_some());
     let bound = max_pause.zip(domain).map(|(max_pause, domain)| PauseBound {
@@ -135,7 +140,7 @@ pub(crate) fn run<'a>(
     hotplug_tasks::watch_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
     monitor.timeout = how.live_timeout();
-    // xend goes on without `xm`.
+    // A timeout cannot work with `xm`, because xend goes on without it.
     if !is_xl && monitor.timeout.take().is_some() {
         wire::warn_of_bypass(context, "timeout");
     }
@@ -187,7 +192,8 @@ pub(super) fn timed_out() -> Message {
     msg!("not finished within --timeout")
 }
 
-/// Starts the command again while the target's sshd refuses connections for the moment.
+/// Runs the command under the monitor. It is started again after a pause as long as the target's
+/// sshd refuses connections for the moment.
 fn watch(
     context: Context<'_>,
     call: &Call,
@@ -305,6 +311,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 self.pause.on_line(line, self.progress);
                 self.stopped = self.stopped.take().or(handover::refusal_in(line));
             }
+            // The second line of `watch_for_suspend` means that xl has asked the guest to suspend.
             ProgramEvent::LinesBeside(2) => self.pause.suspend_is_asked(),
             ProgramEvent::Sent(bytes) => self.sent(bytes),
             ProgramEvent::LinesBeside(_) | ProgramEvent::Tick => {}
@@ -359,7 +366,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         let observed = drbd::replicas(system, version, &self.resources).ok()?;
         let lost = observed.iter().find(|now| {
             let before = self.here.any_replica(&now.resource);
-            before.is_some_and(|before| thirds::has_lost_its_way(before, now, self.to))
+            before.is_some_and(|before| thirds::has_lost_needed_peer(before, now, self.to))
         })?;
         Some(msg!("DRBD resource {} lost its connection", lost.resource))
     }
@@ -390,6 +397,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             };
             self.context.console.print_message(to, &text);
         }
+        // More than 105 % of the memory has been sent.
         if !self.sends_again && bytes > self.memory / 20 * 21 {
             self.sends_again = true;
             let (us, domu) = (&self.here.host, &self.here.domu);

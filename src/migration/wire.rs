@@ -52,6 +52,8 @@ impl XlTransport<'_> {
         let has_frames = options.compress != Some(Compression::Never);
 
         let mut words = Vec::new();
+        // The stream passes through this program only if there is something to do with it.
+        // Otherwise xl writes straight to ssh.
         if has_frames || options.limit().is_some() || bound.is_some() || !self.shared.is_empty() {
             words.extend([system.own_program(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());

@@ -12,8 +12,9 @@ struct Cluster {
     hosts: Vec<(HostName, PeerInCluster)>,
 }
 
-/// The hosts that were fenced, or have left the cluster cleanly, so that no domU runs there. None
-/// without fencing or quorum: then Pacemaker may start a domU on both sides of a cut link.
+/// The hosts that were fenced, or have left the cluster cleanly, so that no domU runs there. The
+/// list is empty without fencing or quorum, because then Pacemaker may start a domU on both sides
+/// of a cut link.
 pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
     let cluster = inspect(system).ok().flatten().unwrap_or_default();
     if cluster.has_quorum {
@@ -23,6 +24,7 @@ pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
     }
 }
 
+/// What the cluster says of a host. It only counts while this host has a quorum.
 pub(super) fn view(system: &dyn System, host: &HostName) -> ClusterView {
     match inspect(system) {
         Err(CallError::NotFound(_)) => ClusterView::NoCluster,

@@ -36,7 +36,7 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
         // DRBD is blocked until the handler ends, so there is only one attempt. `monitor` tries
         // again later.
         DrbdEvent::AfterResyncTarget => {
-            if let Err(why) = old_data::remove_outlived(context.system) {
+            if let Err(why) = old_data::remove_obsolete_notes(context.system) {
                 let text = format!("{resource}: {}", why.english());
                 context.system.log(&text);
             }
@@ -66,7 +66,8 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
                 Err(why) => system.log(&format!("{resource}: {}", why.english())),
             }
         }
-        // Without another inspection, which would keep the guest waiting for ssh to a dead host.
+        // After a note, the next step is decided without another inspection. That would keep the
+        // guest waiting for ssh to a dead host.
         if let FenceStep::Answer(exit) = next_step(&lost) {
             let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
             system.log(&text);
@@ -78,7 +79,11 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
     }
 }
 
-/// The lost peer, and what is known of it. `None`: the peer is connected.
+/// The lost peer, and what is known of it. `None`: the peer is connected. If this host is Primary
+/// and up to date, this also asks the peer to mark its data as outdated.
+///
+/// `began` is when the handler started, and `noted` when it noted in the cluster that the peer's
+/// data is old.
 fn inspect(
     context: Context<'_>,
     us: &HostName,
@@ -91,6 +96,7 @@ fn inspect(
         let why = snapshot.read_errors.join("; ");
         return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
     };
+    // If DRBD does not name the peer, a resource with only one peer leaves no doubt.
     let named = lost_host(context.environment);
     let only = file.peers.first().filter(|_| file.peers.len() == 1);
     let named = named.or_else(|| only?.hosts.first()?.parse().ok());

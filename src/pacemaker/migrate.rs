@@ -24,7 +24,7 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
         let why = msg!("the target of the migration is missing");
         return Err(Failure::new(Exit::Usage, why));
     };
-    let host_state = after_a_resync(context, resource)?;
+    let host_state = wait_until_ready(context, resource)?;
     let entry = host_state.table.entry(domu);
     let options = match entry {
         Some(entry) => entry.options.clone(),
@@ -71,9 +71,10 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
     }
 }
 
-/// Waits for a resync and for [`recover_soon`]. Pacemaker migrates a domU back as soon as its host
-/// is up, and does not try again after a refusal until the operator cleans up the resource.
-fn after_a_resync(context: Context<'_>, resource: &Resource) -> CommandResult<HostState> {
+/// Waits for a resync and for [`recover_soon`], for half of the timeout at most, and returns this
+/// host as it is then. Pacemaker migrates a domU back as soon as its host is up, and does not try
+/// again after a refusal until the operator cleans up the resource.
+fn wait_until_ready(context: Context<'_>, resource: &Resource) -> CommandResult<HostState> {
     let until = context.system.clock() + resource.timeout / 2;
     loop {
         let host_state = session::host_state(context)?;
@@ -97,6 +98,7 @@ fn after_a_resync(context: Context<'_>, resource: &Resource) -> CommandResult<Ho
     }
 }
 
+/// The action `migrate_from`, on the target: checks that the domU runs here, and cleans up.
 pub(super) fn migrate_from(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
     let domu = &resource.domu;
     if !monitor::monitor(context, resource)? {

@@ -113,8 +113,9 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "stop" => stop::stop(context, &resource),
         "monitor" | "status" => {
             let runs = monitor::monitor(context, &resource);
-            // DRBD's handler could not remove them if the cluster was down.
-            let _ = old_data::remove_outlived(context.system);
+            // Removes obsolete notes of old data. DRBD's handler could not do that if the cluster
+            // was down.
+            let _ = old_data::remove_obsolete_notes(context.system);
             if matches!(runs, Ok(true)) && resource.is_recurring {
                 migrate::recover_soon(context, &resource.domu);
             }

@@ -26,7 +26,8 @@ enum Seen {
     Broken(String),
 }
 
-/// Whether the domU runs here.
+/// Whether the domU runs here. While it seems to be rebooting, it is checked again, for up to two
+/// thirds of the timeout. An error means that it has failed.
 pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResult<bool> {
     let system = context.system;
     let until = system.clock() + resource.timeout * 2 / 3;
@@ -36,7 +37,7 @@ pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResul
         0
     };
     loop {
-        let ended = match inspect(context, &resource.domu)? {
+        let result_if_time_is_up = match inspect(context, &resource.domu)? {
             Seen::Running => return Ok(true),
             Seen::Broken(why) => return Err(failed(why)),
             Seen::NotRunning if checks_left == 0 => return Ok(false),
@@ -51,7 +52,7 @@ pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResul
         };
         let pause = Duration::from_secs(1);
         if system.clock() + pause > until || context.sleep(pause) == SleepEnd::Stopped {
-            return ended;
+            return result_if_time_is_up;
         }
     }
 }

@@ -56,6 +56,7 @@ fn parse(text: &str) -> Option<Vec<OldDataNote>> {
     Some(notes.collect())
 }
 
+/// The note that `host` has old data of this resource, if there is one.
 pub(super) fn about<'a>(
     notes: &'a [OldDataNote],
     host: &HostName,
@@ -80,7 +81,7 @@ pub(super) fn note(
 }
 
 /// Removes the notes about data that is up to date again.
-pub(super) fn remove_outlived(system: &dyn System) -> Result<(), Message> {
+pub(super) fn remove_obsolete_notes(system: &dyn System) -> Result<(), Message> {
     remove_disproved(system, || {
         let observed = hostname::host(system).map(|us| drbd_state(system, &us).replicas);
         observed.unwrap_or_default()
@@ -120,6 +121,7 @@ fn remove_disproved(
     Ok(())
 }
 
+/// Whether all disks of the resource are connected and up to date.
 fn has_caught_up(replica: &Replica) -> bool {
     // A tiebreaker has no data, whether it is connected or not.
     let mut replica = replica.clone();

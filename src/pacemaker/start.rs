@@ -54,6 +54,8 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         Some(_) => forget(context, domu)?,
         None => {}
     }
+    // The usual start comes first. After a refusal, the domU may still start if the hosts that DRBD
+    // misses are all down according to the cluster, or have all marked their data as unusable.
     let Err(refused) = single::start(context, domu, StartCause::Cluster, false) else {
         return Ok(());
     };
@@ -72,7 +74,7 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     if missing.is_empty() || !are_down && !missing.iter().all(is_outdated) {
         return Err(refused);
     }
-    // DRBD may show old data as UpToDate.
+    // DRBD may show old data as UpToDate, so the notes in the cluster are checked too.
     let notes = old_data::notes(context.system).map_err(failed)?;
     let about = |name: &&ResourceName| old_data::about(&notes, &host_state.host, name);
     if let Some(note) = resources.iter().find_map(about) {

@@ -20,8 +20,9 @@ use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A process that was asked to end is killed after this time.
-const GENTLY: Duration = Duration::from_secs(20);
+/// How long the holder of a lock gets to end after SIGTERM. After that the programs that it has
+/// started are ended, and after twice that time the stop fails.
+const GRACE_TIME: Duration = Duration::from_secs(20);
 
 /// How often `xl list` is tried. One failure is no reason to have the host fenced.
 const LIST_ATTEMPTS: u32 = 3;
@@ -30,13 +31,13 @@ pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<(
     let system = context.system;
     let domu = &resource.domu;
     let until = system.clock() + resource.timeout * 5 / 6;
-    let _received = end_and_lock(context, &domu_lock::receive_lock_name(domu))?;
-    let _sent = end_and_lock(context, &domu_lock::lock_name(domu))?;
-    let disks = disks_of(context, domu);
+    let _receive_lock = end_and_lock(context, &domu_lock::receive_lock_name(domu))?;
+    let _domu_lock = end_and_lock(context, &domu_lock::lock_name(domu))?;
+    let resources = drbd_resources_of(context, domu);
     shut_down(context, resource, until)?;
     destroy(context, domu, until)?;
-    for disk in disks {
-        release(system, &disk)?;
+    for name in resources {
+        release(system, &name)?;
     }
     // The domU is stopped even if the state file cannot be written.
     if let Err(why) = status_file::update(system, |file| file.forget(domu)) {
@@ -51,12 +52,15 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
     let system = context.system;
     let mut checks_left = monitor::REBOOT_CHECKS;
     loop {
-        // Asked first: once the restart is over, its domain is in the list.
+        // This is asked before the domains are listed. In that order a restart that ends in between
+        // is not missed, because its domain is then in the list.
         let is_restarting = xen::is_restarting(system, domu.as_str());
         let is_late = system.clock() > until;
         if let Some((_, domain)) = copies(context, domu)?.first() {
             let toolstack = xen::find(system, context.toolstack).map_err(failed)?;
             let destroyed = xen::destroy(system, toolstack, domain.id, &domain.name);
+            // While there is time, the next pass tries again, whatever came of this one. Only
+            // afterwards does the result count.
             if is_late && destroyed.map_err(failed)?.is_some() {
                 return Err(failed(domain.describe()));
             }
@@ -68,7 +72,7 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
         } else if checks_left == 0 || is_late {
             return Ok(());
         } else {
-            // xend has no log that announces a restart.
+            // xend has no log that announces a restart, so several checks must find no domain.
             checks_left -= 1;
         }
         system.sleep_uninterrupted(SECOND);
@@ -102,10 +106,10 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
         let waited = system.clock() - began;
         let is_gone = |state| state == HolderState::Gone;
         let is_gone = system.lock_holder(lock).is_some_and(|h| is_gone(h.state));
-        if waited > GENTLY * 2 {
+        if waited > GRACE_TIME * 2 {
             return Err(failed(holder));
         }
-        let what = if is_gone || waited > GENTLY {
+        let what = if is_gone || waited > GRACE_TIME {
             LockSignal::StopPrograms
         } else {
             LockSignal::Stop
@@ -116,7 +120,7 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
 }
 
 /// The domU's DRBD resources, as far as the host's state or the boot state shows them.
-fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
+fn drbd_resources_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
     let known =
         autostart_files::try_boot_state(system).map(|boot_state| boot_state.guarded_for(domu));
@@ -133,6 +137,7 @@ fn disks_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     }
 }
 
+/// The domains of the domU on this host.
 fn copies(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<(CopyName, Domain)>> {
     let mut answer = monitor::domains(context.system, context.toolstack);
     for _ in 1..LIST_ATTEMPTS {

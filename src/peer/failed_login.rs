@@ -34,6 +34,7 @@ pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
     if let [only] = same_family[..] {
         facts.source = Some(only);
     }
+    // The peer may accept the key only from this host's address in the other family, IPv4 or IPv6.
     if facts.verdict == KeyVerdict::Unknown && !other_family.is_empty() {
         let family = if address.is_ipv4() { "-6" } else { "-4" };
         let verdict = KeyVerdict::of(&trace_of_ping(remote, &[family]));
@@ -63,7 +64,8 @@ pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
     ))
 }
 
-/// Why the port may be the reason for this error.
+/// A note that ssh has probably tried the wrong port, if the error and the ssh configs suggest
+/// that.
 pub(crate) fn wrong_port(system: &dyn System, peer: &HostName, error: &PeerError) -> Option<Note> {
     let PeerFault::Unreachable(trouble @ (Trouble::NoSession | Trouble::Unreachable)) = error.fault
     else {

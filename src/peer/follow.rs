@@ -3,13 +3,15 @@
 use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
 use crate::core::contact::Ability;
 use crate::core::names::DomuName;
-use crate::core::protocol::{REFUSAL, Request, RequestKind, without_place};
+use crate::core::protocol::{REFUSAL, Request, RequestKind, without_source_location};
 use crate::peer::printable;
 use crate::system::{Console, Flow, ProgramEvent, To};
 use std::time::Duration;
 
 impl RemoteHost<'_> {
-    /// Returns the exit code of the command.
+    /// Runs the command on the peer, and returns its exit code. It asks for tagged lines, and
+    /// repeats the request without that if the peer is too old. `meanwhile` is called while the
+    /// command runs.
     pub(super) fn follow(
         &self,
         console: &dyn Console,
@@ -42,15 +44,17 @@ impl RemoteHost<'_> {
         let mut is_refusal = false;
         let mut failure = None;
         let mut on_event = |event: ProgramEvent<'_>| {
-            // After the parts of a failure, the peer prints only their text.
+            // A peer sends the parts of a failure in one line, and then its English text. That text
+            // is skipped, and the failure is printed from its parts below.
             if let ProgramEvent::Line(line) = event
                 && failure.is_none()
             {
                 failure = reason::of_line(line);
                 let is_answer = protocol_of(line).is_some();
-                // The answer repeats the refusal, and the error has ssh's messages.
+                // A refusal and ssh's own messages are not printed here. The answer repeats the
+                // refusal, and the error of the call has ssh's messages.
                 is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL));
-                if !is_answer && !is_refusal && without_place(line) == line {
+                if !is_answer && !is_refusal && without_source_location(line) == line {
                     let line = printable(line);
                     let (to, text) = if request.wants_tags {
                         lines::untagged(&line)

@@ -1,5 +1,6 @@
-//! What the lines are that a peer prints during a long command. A peer tags them if it is asked to;
-//! those of an older release are told apart by their English.
+//! Tells what kind of line a peer has printed during a long command, such as a step or progress. A
+//! peer tags its lines if it is asked to. Those of an older release are recognised by their English
+//! text.
 
 use crate::core::names::join;
 use crate::core::names::{DomuName, HostName};

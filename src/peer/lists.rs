@@ -18,7 +18,7 @@ impl RemoteHost<'_> {
     }
 
     /// Reads the peer's receipt for a list. `None`: it takes no lists.
-    pub(crate) fn list_taken(
+    pub(crate) fn read_list_receipt(
         &self,
         output: Result<Output, CallError>,
     ) -> Result<Option<ListReceipt>, PeerError> {

@@ -104,6 +104,7 @@ impl Answer {
         }
     }
 
+    /// The answer as it is printed for the host that has asked.
     pub fn line(&self) -> String {
         let json = if let Answer::Survey(_) = self {
             let mut answer = serde_json::to_value(self).unwrap_or_default();
@@ -222,7 +223,7 @@ impl PeerError {
 }
 
 /// A domU and its resources, as this host knows them.
-pub type Meant = (DomuName, Vec<ResourceName>);
+pub type DomuAndResources = (DomuName, Vec<ResourceName>);
 
 /// Another Dom0.
 ///
@@ -303,6 +304,7 @@ impl<'a> RemoteHost<'a> {
         self.call(RequestKind::Ping, 30)
     }
 
+    /// Reads the output of [`RemoteHost::ping_call`].
     pub(crate) fn pinged(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
         match self.read(output)? {
             Answer::Pong(pong) => Ok(pong),
@@ -326,6 +328,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
+    /// Asks for the peer's snapshot of a domU, which is to show these resources too.
     pub fn inspect(
         &self,
         domu: &DomuName,
@@ -397,7 +400,10 @@ impl<'a> RemoteHost<'a> {
 
     /// Asks for several domUs at once. There are several calls, each with its domUs, only if the
     /// names are too long for one request.
-    pub(crate) fn snapshot_calls<'d>(&self, domus: &'d [Meant]) -> Vec<(Call, &'d [Meant])> {
+    pub(crate) fn snapshot_calls<'d>(
+        &self,
+        domus: &'d [DomuAndResources],
+    ) -> Vec<(Call, &'d [DomuAndResources])> {
         self.calls_for(domus, |domus| RequestKind::Snapshots { domus })
     }
 
@@ -434,7 +440,7 @@ impl<'a> RemoteHost<'a> {
 
     pub fn parse_snapshots(
         &self,
-        domus: &[Meant],
+        domus: &[DomuAndResources],
         output: Result<Output, CallError>,
     ) -> Result<Vec<DomuSnapshot>, PeerError> {
         let names = domus.iter().map(|(domu, _)| domu);
@@ -447,10 +453,10 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// Asks the peer an inquiry. What it does not answer stays unknown.
+    /// Asks the peer for the details that an inquiry names. What it does not answer stays unknown.
     pub fn details(&self, inquiry: &Inquiry) -> Details {
         let mut details = Details::default();
-        for part in protocol::parts_of(inquiry) {
+        for part in protocol::split_inquiry(inquiry) {
             match self.ask(RequestKind::Details(part), 60) {
                 Ok(Answer::Details(answer)) => details.merge(answer),
                 _ => break,
@@ -459,7 +465,7 @@ impl<'a> RemoteHost<'a> {
         details
     }
 
-    /// Asks for an [`Inventory`].
+    /// The call that asks for an [`Inventory`]. [`RemoteHost::surveyed`] reads its output.
     pub(crate) fn survey_call(&self, scope: &Scope) -> Call {
         // A Dom0 with a thousand domUs answers within half a minute. With the health of the domUs
         // it runs programs for each of them.
@@ -500,6 +506,7 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
+    /// The state of the peer's data of a resource.
     pub(crate) fn data_state(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
         // The request needs the name of a domU, but any will do: only the resource matters.
         let Ok(domu) = resource.as_str().parse() else {
@@ -596,9 +603,11 @@ impl<'a> RemoteHost<'a> {
         self.ask_by(&self.call(kind, seconds), &mut || ())
     }
 
-    /// Repeats the request for 20 seconds if the connection is lost, which is safe for snapshots
-    /// and actions. If the peer then refuses it, it may have been done the first time, so the first
-    /// error is returned. `work` goes on meanwhile.
+    /// Runs the call and reads its answer, while `work` goes on here.
+    ///
+    /// If the connection is lost, the request is repeated for 20 seconds, which is safe for
+    /// snapshots and actions. If the peer then refuses it, it may have been done the first time, so
+    /// the error of the lost connection is returned.
     fn ask_by(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Answer, PeerError> {
         let until = self.system.clock() + Duration::from_secs(20);
         let mut answer = retry::run_beside(self.system, call, work);

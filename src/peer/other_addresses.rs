@@ -17,11 +17,13 @@ pub(super) const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_c
 /// that takes longer is left to ssh.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
 
-/// The options of a knock. With no host key known, ssh ends before the login.
+/// The options of a knock, which is a connection without a login. No host key is known, so ssh ends
+/// before it would log in.
 const KNOCK: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
     -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null";
 
-/// Attempts to connect to a host, which go on while a request to it does. Dropping them ends them.
+/// The knocks at a host's other addresses. They run in the background while a request to the host
+/// is under way. Dropping this value ends them.
 #[derive(Default)]
 pub(crate) struct Knocks<'a> {
     running: Vec<(Endpoint, Box<dyn Background + 'a>)>,
@@ -71,12 +73,15 @@ impl Endpoint {
     fn knock(&self) -> Call {
         let port = self.port.to_string();
         let words = KNOCK.split(' ').chain(["-p", &port, "--", &self.target]);
-        // ssh's own limit does not cover the resolver.
+        // `ConnectTimeout` does not cover resolving a name, so a name gets that limit from here.
+        // For an address, this limit only ends an ssh that hangs.
         let seconds = if is_address(&self.target) { 30 } else { 10 };
         Call::new("ssh", words).within(Duration::from_secs(seconds))
     }
 
-    /// Whether a knock has shown that nothing comes back. A result that is not understood has not.
+    /// Whether a knock has shown that nothing comes back from here. A result that is not understood
+    /// does not count as silence. A timeout counts only for a name, which may just not have
+    /// resolved.
     fn is_silent(&self, result: &Result<Output, CallError>) -> bool {
         match result {
             Ok(output) => ssh::has_reached_nobody(&output.stderr),
@@ -114,7 +119,8 @@ fn other_endpoints(
     let mut tried_by_request = None;
     for name in unique(names) {
         let addresses = addresses_of(system, &name);
-        // Of several addresses, ssh reports only how the last one has failed.
+        // The request stands in for a knock only if its name has a single address. Of several
+        // addresses, ssh reports only how the last one has failed.
         if name == usual_name
             && usual.is_plain()
             && let [only] = &addresses[..]
@@ -134,7 +140,9 @@ fn other_endpoints(
                 target: target.clone(),
                 port,
             };
-            if tried_by_request.as_ref() != Some(&endpoint) && !is_our_own(system, &target) {
+            if tried_by_request.as_ref() != Some(&endpoint)
+                && !is_address_of_this_host(system, &target)
+            {
                 endpoints.push(endpoint);
             }
         }
@@ -160,7 +168,7 @@ fn addresses_of(system: &dyn System, name: &str) -> Vec<String> {
 
 /// Whether this host would respond itself, as at the end of a tunnel or at an address that it has
 /// taken over.
-fn is_our_own(system: &dyn System, target: &str) -> bool {
+fn is_address_of_this_host(system: &dyn System, target: &str) -> bool {
     let call = Call::new("ip", ["-o", "route", "get", target]);
     is_address(target)
         && system

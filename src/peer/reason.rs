@@ -1,4 +1,5 @@
-//! The line with the parts of a refusal or a failure, which a host prints before the English text.
+//! The reason for a refusal or a failure, as one line of JSON. A host prints it before the English
+//! text, so that the host that asked gets the message in its parts and can translate it.
 //!
 //! It is a line of the protocol on standard error. Released versions look for the answer only on
 //! standard output, and show no line of the protocol, so they ignore it.
@@ -15,7 +16,7 @@ pub(crate) fn line(reason: &Message) -> String {
     format!("xen-migrate/{PROTOCOL} {json}")
 }
 
-/// `None`: it is another line.
+/// Reads the reason back from what [`line()`] has made. `None` for any other line.
 pub(super) fn of_line(line: &str) -> Option<Message> {
     let json = line.strip_prefix(&format!("xen-migrate/{PROTOCOL} "))?;
     let mut value: Value = serde_json::from_str(json).ok()?;

@@ -1,4 +1,5 @@
-//! The version in an inventory, on its way to another host.
+//! Hides this host's version from release 0.1.0 when an inventory is sent. In an answer, the
+//! inventory has the key `survey`.
 //!
 //! `check` of 0.1.0 warns of a peer with any other version, and drops its finding that the peer is
 //! in order, although the two work together. So that the monitoring of such a host does not change

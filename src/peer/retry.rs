@@ -8,6 +8,7 @@ use std::time::Duration;
 /// slow. Together they are longer than the shortest penalty of sshd (15 s, sshd_config(5)).
 pub(crate) const PAUSES: [u64; 4] = [1, 2, 4, 9];
 
+/// Whether the peer's sshd has dropped the connection before the login, or was too slow.
 pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
     let turned_away = |output: &Output| {
         output.ended == ExitStatus::Exit(255)
@@ -34,17 +35,18 @@ pub(super) fn run(system: &dyn System, call: &Call) -> Result<Output, CallError>
     run_all(system, std::slice::from_ref(call), 1).remove(0)
 }
 
-/// Asks several peers at once. A request that is repeated has never reached the peer's program.
+/// Asks several peers, at most `at_once` at a time. Repeating a request is safe, because one that
+/// was turned away has never reached the peer's program.
 pub(crate) fn run_all(
     system: &dyn System,
     calls: &[Call],
-    most: usize,
+    at_once: usize,
 ) -> Vec<Result<Output, CallError>> {
     let answers = match calls {
         [call] => vec![system.run(call)],
-        _ => system.run_all(calls, most),
+        _ => system.run_all(calls, at_once),
     };
-    repeat(system, calls, answers, most)
+    repeat(system, calls, answers, at_once)
 }
 
 /// Repeats the requests that were turned away.
@@ -52,7 +54,7 @@ fn repeat(
     system: &dyn System,
     calls: &[Call],
     mut answers: Vec<Result<Output, CallError>>,
-    most: usize,
+    at_once: usize,
 ) -> Vec<Result<Output, CallError>> {
     for pause in PAUSES {
         let refused: Vec<usize> = (0..answers.len())
@@ -62,7 +64,7 @@ fn repeat(
             break;
         }
         let again: Vec<Call> = refused.iter().map(|n| calls[*n].clone()).collect();
-        for (n, answer) in refused.into_iter().zip(system.run_all(&again, most)) {
+        for (n, answer) in refused.into_iter().zip(system.run_all(&again, at_once)) {
             answers[n] = answer;
         }
     }

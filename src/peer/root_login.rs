@@ -20,8 +20,8 @@ pub(crate) struct RootLogin<'a> {
 }
 
 impl<'a> RootLogin<'a> {
-    /// Takes the address and port of [`ssh::CONFIG`] if root's own config leads nowhere, so that
-    /// they need not be in two files.
+    /// Finds the way to the peer, by trying to log in. If root's own config leads nowhere, it takes
+    /// the address and port from [`ssh::CONFIG`], so that they need not be in two files.
     pub(crate) fn to(system: &'a dyn System, peer: &'a HostName) -> RootLogin<'a> {
         let mut login = RootLogin {
             system,

@@ -7,7 +7,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::login::USUAL_PORT;
 use crate::core::names::HostName;
-use crate::core::protocol::without_place;
+use crate::core::protocol::without_source_location;
 use crate::msg;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -41,9 +41,9 @@ pub(crate) fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
 /// (`PROTOCOL.key`). The older PEM formats have the word `ENCRYPTED`.
 fn is_encrypted(key: &str) -> bool {
     // "openssh-key-v1", the length of "none" and "none", in base64.
-    const OPEN: &str = "b3BlbnNzaC1rZXktdjEAAAAABG5vbmU";
+    const UNENCRYPTED_START: &str = "b3BlbnNzaC1rZXktdjEAAAAABG5vbmU";
     match key.split_once("-----BEGIN OPENSSH PRIVATE KEY-----") {
-        Some((_, rest)) => !rest.trim_start().starts_with(OPEN),
+        Some((_, rest)) => !rest.trim_start().starts_with(UNENCRYPTED_START),
         None => key.contains("ENCRYPTED"),
     }
 }
@@ -80,7 +80,7 @@ pub(crate) fn words(
     } else {
         "none".to_string()
     };
-    // If this process is killed, the connection closes by itself.
+    // `ControlPersist` has a limit, so that the connection closes even if this process is killed.
     let (master, persist, path) = match socket {
         Some(path) => ("auto", "10m", quoted(system.real_path(path))),
         None => ("no", "no", "none".to_string()),
@@ -157,9 +157,9 @@ fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
     chosen.is_none() || chosen != ciphers("none")
 }
 
-/// The options that make ssh say why a login has failed. With `LogLevel=ERROR` ssh does not say why
-/// the login failed (`log.c`, `sshlogdie`), and at the next level it prints the server's banner. So
-/// these messages are enabled alone.
+/// The options that make ssh say why a login has failed. `LogLevel=ERROR` hides that (`log.c`,
+/// `sshlogdie`), and the next level would also print the server's banner. So only these messages
+/// are enabled.
 const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_vfatal*";
 
 /// Puts a path with spaces into double quotes, as ssh_config(5) needs them.
@@ -293,50 +293,52 @@ impl Trouble {
     pub fn of(stderr: &str) -> Option<Trouble> {
         // If a shared connection is lost, ssh reports that first (`mux.c`), and makes a new one.
         let lines = stderr.split_inclusive('\n');
-        let lost: usize = lines
+        let mux_bytes: usize = lines
             .take_while(|line| line.starts_with("mux"))
             .map(str::len)
             .sum();
-        let stderr = &stderr[lost..];
+        let stderr = &stderr[mux_bytes..];
         let has = |words: &str| stderr.contains(words);
         let last = stderr
             .lines()
-            .map(|line| without_place(line.trim_end()))
+            .map(|line| without_source_location(line.trim_end()))
             .rfind(|line| !line.is_empty())?;
         let begins = |words: &str| last.starts_with(words);
         let is_denied = begins("root@") && last.contains(": Permission denied (");
-        let is_open = has("UNPROTECTED PRIVATE KEY FILE") || has("bad permissions");
-        let is_strange = last == "Host key verification failed.";
-        let connects = begins("ssh: connect to host ");
+        let is_key_exposed = has("UNPROTECTED PRIVATE KEY FILE") || has("bad permissions");
+        let is_host_key_rejected = last == "Host key verification failed.";
+        let is_connect_error = begins("ssh: connect to host ");
         let before_banner = stderr.strip_prefix("kex_exchange_identification: ");
         let is_closed =
             |why: &str| why.starts_with("Connection closed") || why.contains("reset by");
-        let is_banner = last.ends_with(" during banner exchange");
+        let is_banner_error = last.ends_with(" during banner exchange");
         Some(match last.rsplit_once(": ").map_or("", |(_, why)| why) {
-            _ if is_denied && is_open => Trouble::KeyMode,
+            _ if is_denied && is_key_exposed => Trouble::KeyMode,
             _ if is_denied => Trouble::NotAuthorised,
-            _ if is_strange && has("REMOTE HOST IDENTIFICATION HAS CHANGED") => {
+            _ if is_host_key_rejected && has("REMOTE HOST IDENTIFICATION HAS CHANGED") => {
                 Trouble::HostKeyChanged
             }
-            _ if is_strange => Trouble::HostKey,
+            _ if is_host_key_rejected => Trouble::HostKey,
             _ if begins("Disconnected from ") && has("Too many authentication failures") => {
                 Trouble::NotAuthorised
             }
             _ if begins("ssh: Could not resolve hostname ") => Trouble::NoSuchHost,
-            "Network is unreachable" | "Network is down" if connects => Trouble::NoNetwork,
-            // strerror(3) if there was no reply. `Connection refused` is one, from the peer's
-            // kernel.
-            "Connection timed out" | "Operation timed out" if connects => Trouble::Unreachable,
-            "No route to host" | "Host is down" if connects => Trouble::Unreachable,
-            _ if connects => Trouble::NoSession,
+            "Network is unreachable" | "Network is down" if is_connect_error => Trouble::NoNetwork,
+            // The texts of strerror(3) that mean no reply. `Connection refused` is not among them:
+            // it is a reply from the peer's kernel.
+            "Connection timed out" | "Operation timed out" if is_connect_error => {
+                Trouble::Unreachable
+            }
+            "No route to host" | "Host is down" if is_connect_error => Trouble::Unreachable,
+            _ if is_connect_error => Trouble::NoSession,
             _ if begins("Unable to negotiate with ") => Trouble::NoAlgorithm,
             _ if before_banner.is_some_and(is_closed) => Trouble::TurnedAway,
             _ if before_banner.is_some() => Trouble::NoSession,
-            // Only before a session. The end of a session is `Connection to HOST closed`
-            // (`packet.c`, `clientloop.c`).
+            // ssh uses these words only before a session has begun. At the end of a session it says
+            // `Connection to HOST closed` (`packet.c`, `clientloop.c`).
             _ if begins("Connection closed by ") && last.contains(" port ") => Trouble::TurnedAway,
-            _ if is_banner && last.contains("timed out") => Trouble::Slow,
-            _ if is_banner => Trouble::NoSession,
+            _ if is_banner_error && last.contains("timed out") => Trouble::Slow,
+            _ if is_banner_error => Trouble::NoSession,
             _ => return None,
         })
     }
@@ -404,7 +406,8 @@ impl Trouble {
 /// Whether ssh says that nothing came back, or that this host could send nothing.
 pub(super) fn has_reached_nobody(stderr: &str) -> bool {
     match Trouble::of(stderr) {
-        // An address that no request uses may be of a family or a network that is off here.
+        // A failure to connect counts too, unless the peer has replied. An address that no request
+        // uses may be of a family or a network that is off here.
         Some(Trouble::NoSession) => {
             let is_reply = stderr.contains("Connection refused") || stderr.contains("reset by");
             stderr.contains("ssh: connect to host ") && !is_reply

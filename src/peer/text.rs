@@ -1,7 +1,7 @@
 //! Prepares what a peer or ssh has printed for a person.
 
 use super::printable;
-use crate::core::protocol::without_place;
+use crate::core::protocol::without_source_location;
 use crate::system::Output;
 use serde_json::Value;
 
@@ -16,19 +16,21 @@ pub(super) fn make_printable(answer: &mut Value) {
     }
 }
 
-/// Why ssh lost the connection. Mostly it does not say so, and its last line is a message of the
-/// peer.
+/// Why ssh lost the connection. Its last line is used only if it speaks of that, because mostly ssh
+/// says nothing and the last line is a message of the peer.
 pub(super) fn connection_error(output: &Output) -> String {
-    let lost = [
+    let signs_of_loss = [
         "closed by",
         "Broken pipe",
         "not responding",
         "reset by peer",
         "Connection reset",
     ];
-    let mut lines = output.stderr.lines().map(without_place);
+    let mut lines = output.stderr.lines().map(without_source_location);
     match lines.rfind(|line| !line.trim().is_empty()) {
-        Some(last) if lost.iter().any(|words| last.contains(words)) => printable(last.trim_end()),
+        Some(last) if signs_of_loss.iter().any(|words| last.contains(words)) => {
+            printable(last.trim_end())
+        }
         _ => format!("connection lost, or program killed (ssh: {})", output.ended),
     }
 }
@@ -38,7 +40,7 @@ pub(super) fn connection_error(output: &Output) -> String {
 pub(super) fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text
         .lines()
-        .map(without_place)
+        .map(without_source_location)
         .filter(|l| !l.trim().is_empty() && !l.starts_with(['@', ' ']))
         .collect();
     printable(&lines[lines.len().saturating_sub(3)..].join("; "))

@@ -21,7 +21,8 @@ use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 use std::path::Path;
 
-/// Keeps the config that a peer sends on standard input. A broken connection can cut it short.
+/// Stores the config that a peer sends on standard input. A broken connection can cut it short, so
+/// it must have the `length` that the peer has announced.
 pub(crate) fn keep_from_input(
     context: Context<'_>,
     peer: &HostName,
@@ -35,8 +36,8 @@ pub(crate) fn keep_from_input(
     keep(context, peer, domu, bytes)
 }
 
-/// Keeps the config that an older release has sent. A list from before its downgrade is out of
-/// date.
+/// Stores the config that an older release has sent, and discards that peer's list. The peer can
+/// only have sent a list before a downgrade, so it is out of date.
 pub(crate) fn keep_from_older_peer(
     context: Context<'_>,
     peer: &HostName,
@@ -47,6 +48,8 @@ pub(crate) fn keep_from_older_peer(
     domu_lists::discard_received(context.system, peer)
 }
 
+/// Stores a peer's config as a copy, if the peer may send it. If the operator has a file for the
+/// domU here, the config is only offered beside that.
 fn keep(
     context: Context<'_>,
     peer: &HostName,
@@ -55,16 +58,16 @@ fn keep(
 ) -> Result<(), Message> {
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
-    let (ours, disks) = host_state.config(system, domu);
+    let (config_here, disks) = host_state.config(system, domu);
     permit_config(&host_state.snapshot_with_disks(system, domu, &disks), peer)?;
-    if ours.is_some_and(|config| !config.is_copy()) {
+    if config_here.is_some_and(|config| !config.is_copy()) {
         config_copies::save_offer(system, peer, domu, bytes)
     } else {
         config_copies::save_copy(system, peer, domu, bytes)
     }
 }
 
-/// Sends the config to a peer, if it needs a copy.
+/// Sends the config to a peer if it needs a copy, and updates `there` to show that copy.
 pub(crate) fn send(
     system: &dyn System,
     here: &DomuSnapshot,
@@ -82,11 +85,11 @@ pub(crate) fn send_to(
     host: &HostName,
 ) -> Result<(), PeerError> {
     if here.copies_config_to(there)
-        && let Some(ours) = transmit(system, here, there, host)?
+        && let Some(config_here) = transmit(system, here, there, host)?
     {
         there.config = Asked::Yes(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
-            ..ours.clone()
+            ..config_here.clone()
         }));
     }
     Ok(())
@@ -99,18 +102,18 @@ fn transmit<'a>(
     there: &DomuSnapshot,
     host: &HostName,
 ) -> Result<Option<&'a ConfigSnapshot>, PeerError> {
-    let Some(ours) = here.config.found() else {
+    let Some(config_here) = here.config.found() else {
         return Ok(None);
     };
-    let Ok(text) = system.read(Path::new(&ours.path)) else {
+    let Ok(text) = system.read(Path::new(&config_here.path)) else {
         return Ok(None);
     };
     RemoteHost::new(system, &here.host, host).keep_config(there.contact(), &here.domu, text)?;
-    Ok(Some(ours))
+    Ok(Some(config_here))
 }
 
-/// Does `check --sync` for one domU and one peer: sends its config, and whether it is kept off.
-/// Both snapshots follow the changes.
+/// Does `check --sync` for one domU and one peer: sends its config, and gives the newer mark to the
+/// host that lacks it. Both snapshots are updated to show the changes.
 pub(crate) fn sync(
     system: &dyn System,
     here: &mut DomuSnapshot,
@@ -118,20 +121,20 @@ pub(crate) fn sync(
     host: &HostName,
 ) -> Result<(), Message> {
     let (peer, domu) = (RemoteHost::new(system, &here.host, host), here.domu.clone());
-    let told = |error: PeerError| error.message();
+    let to_message = |error: PeerError| error.message();
     match configs::update(here, there) {
-        Some(ConfigUpdate::Copy) => send_to(system, here, there, host).map_err(told)?,
+        Some(ConfigUpdate::Copy) => send_to(system, here, there, host).map_err(to_message)?,
         Some(ConfigUpdate::Offer) => {
-            let sent = transmit(system, here, there, host).map_err(told)?;
-            there.notes.get_or_insert_default().config = sent.map(|ours| ReceivedConfig {
+            let sent = transmit(system, here, there, host).map_err(to_message)?;
+            there.notes.get_or_insert_default().config = sent.map(|config_here| ReceivedConfig {
                 from: here.host.clone(),
                 since: Moment::from(system.now()),
-                digest: ours.digest.clone(),
+                digest: config_here.digest.clone(),
             });
         }
         Some(ConfigUpdate::Hide) => {
             peer.lifecycle(&domu, &LifecycleRequest::HideConfig)
-                .map_err(told)?;
+                .map_err(to_message)?;
             there.config = Asked::Yes(None);
         }
         None => {}
@@ -144,7 +147,7 @@ pub(crate) fn sync(
         && there.contact().has(Ability::Lifecycle)
     {
         peer.lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
-            .map_err(told)?;
+            .map_err(to_message)?;
         there.notes.get_or_insert_default().mark = Some(mark.clone());
     }
     Ok(())

@@ -1,5 +1,6 @@
-//! Makes the copies of configs follow the operator's files, which may come and go between two
-//! lists.
+//! Makes a copy of a config when the operator's file is missing, and hides the copy when such a
+//! file replaces it. The operator may add or remove files at any time, not only when a list
+//! arrives.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -12,14 +13,15 @@ use crate::system::System;
 /// Copies each listed config that this host has no file for. Returns whether a copy was made,
 /// which `host_state` may not know of.
 pub(crate) fn make_missing(system: &dyn System, host_state: &HostState) -> bool {
-    let mut is_any = false;
+    let mut has_copied = false;
     for list in host_state.received_lists(system).values() {
+        // Reads all configs in one go, instead of one for each domU below.
         host_state.all_configs(system);
         for (domu, _) in list.all_kept() {
-            is_any |= make_if_missing(system, host_state, domu);
+            has_copied |= make_if_missing(system, host_state, domu);
         }
     }
-    is_any
+    has_copied
 }
 
 /// Like [`make_missing`], for one domU.
@@ -33,10 +35,11 @@ pub(crate) fn make_if_missing(
         let config = list.kept(domu).and_then(|listed| listed.config.as_ref());
         sources.extend(config.map(|config| (list.has_entry(domu), host, &config.digest)));
     }
+    // If several lists have the config, prefer one with the domU's entry, which is its home's.
     let Some((_, host, digest)) = sources.into_iter().max() else {
         return false;
     };
-    // At its home, the operator removes the config to remove the domU.
+    // The home makes no copy, because there the operator removes the config to remove the domU.
     if host_state.config(system, domu).0.is_some() || is_home(host_state, domu) {
         return false;
     }
@@ -62,7 +65,7 @@ pub(super) fn hide_replaced(
             && host_state
                 .config(system, domu)
                 .0
-                .is_some_and(|it| !it.is_copy())
+                .is_some_and(|config| !config.is_copy())
         {
             config_copies::hide(system, domu)?;
         }

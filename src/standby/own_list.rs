@@ -20,7 +20,8 @@ use crate::system::System;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// The list that follows `previous`, and the texts of the configs that could be read.
+/// Builds the list that replaces `previous`. Also returns the texts of the configs that could be
+/// read.
 pub(super) fn build(
     system: &dyn System,
     host_state: &HostState,
@@ -29,7 +30,8 @@ pub(super) fn build(
     if !host_state.drbd.read_errors.is_empty() {
         return Err(Message::plain(host_state.drbd.read_errors.join("; ")));
     }
-    // The search for configs takes an unreadable folder for an empty one.
+    // Fail if the folder of configs cannot be read. The search below would take it for empty, and
+    // its domUs for removed.
     autostart_files::names(system)?;
     let configs = host_state.all_configs(system);
     let configs: BTreeMap<&DomuName, &Config> = configs
@@ -50,7 +52,7 @@ pub(super) fn build(
         ..DomuList::default()
     };
     let mut texts = ConfigTexts::new();
-    let others = host_state.received_lists(system);
+    let received_lists = host_state.received_lists(system);
     for domu in names {
         let before = previous.domus.get(&domu);
         let config = configs.get(&domu).copied();
@@ -61,7 +63,7 @@ pub(super) fn build(
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
             volumes: disks_of_domain(system, host_state, &domu).map(volumes::of_disks),
-            other_lists: InOtherLists::of(others, &domu),
+            other_lists: InOtherLists::of(received_lists, &domu),
         };
         if let Some(mut listed) = describe(before, &facts) {
             listed.home = other_home(system, host_state, &domu, &facts.placement);
@@ -98,7 +100,8 @@ fn entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
 }
 
 /// Finds the config file of a domU, and adds its text to `texts`. `config` is the first file that
-/// the toolstack accepts, which can stand behind the right one while that has an error.
+/// the toolstack accepts. While the right file has an error, that can be another one, which must
+/// not be listed in its place.
 fn config_file(
     system: &dyn System,
     host_state: &HostState,
@@ -111,7 +114,9 @@ fn config_file(
     let has_error = observed
         .as_ref()
         .is_some_and(|observed| observed.trouble.is_some());
-    if has_error || before.is_some_and(|it| has_lost_its_file(system, host_state, it, config)) {
+    if has_error
+        || before.is_some_and(|listed| has_broken_boot_file(system, host_state, listed, config))
+    {
         return FileLookup::Unreadable;
     }
     let (Some(observed), Some(config)) = (observed, config) else {
@@ -132,7 +137,7 @@ fn config_file(
 }
 
 /// Whether the file from which the domU started at boot is still there, and defines no domU at all.
-fn has_lost_its_file(
+fn has_broken_boot_file(
     system: &dyn System,
     host_state: &HostState,
     before: &ListedDomu,

@@ -37,14 +37,15 @@ struct NewConfig {
     parsed: DomuConfig,
 }
 
-/// Reads the list from standard input. `None`: this host takes no lists.
+/// Reads the peer's list from standard input, and stores it with its configs. `None`: this host
+/// takes no lists, because it uses `xm`.
 pub(crate) fn answer(
     context: Context<'_>,
     peer: &HostName,
 ) -> Result<Option<ListReceipt>, Message> {
     let system = context.system;
     let input = system.read_input(LONGEST_LIST)?;
-    // The error of the parser could quote a config.
+    // The parser's error is dropped, because it could quote a config with its passwords.
     let transfer: ListTransfer = serde_json::from_str(&String::from_utf8_lossy(&input))
         .map_err(|_| msg!("the list of domUs is incomplete or damaged"))?;
     let _lock = domu_lists::lock_received(system)?;
@@ -58,6 +59,7 @@ pub(crate) fn answer(
     host_state
         .configs
         .adopt(parsed_configs::read(system, ConfigCache::Lists));
+    // Reads all configs in one go, instead of one for each domU of the list.
     host_state.all_configs(system);
     let standby = Standby {
         system,
@@ -94,6 +96,8 @@ impl Standby<'_> {
                 Err(why) => refused.push((domu.clone(), why.english())),
             }
         }
+        // So far, `refused` has only the domUs that the peer may not describe. Those with a bad
+        // config are added below.
         let denied: Vec<DomuName> = refused.iter().map(|(domu, _)| domu.clone()).collect();
         let mut configs = BTreeMap::new();
         for (domu, config) in self.parse(wanted)? {
@@ -102,14 +106,14 @@ impl Standby<'_> {
                 Err(why) => refused.push((domu, why.english())),
             }
         }
-        let is_back = |domu: &DomuName| {
+        let is_back_home_here = |domu: &DomuName| {
             let placement = self.host_state.placement(self.system, domu, None);
             placement.home == Home::Here
                 && placement.keeper == Keeper::Home
                 && !self.host_state.is_written_elsewhere(self.system, domu)
         };
         let Accepted { mut list, receipt } =
-            accept(&self.stored, transfer, &denied, refused, is_back);
+            accept(&self.stored, transfer, &denied, refused, is_back_home_here);
         // The list is saved last, so that the next sync repeats whatever a crash has left out.
         for (domu, config) in configs {
             if !receipt.newer.contains(&domu) {
@@ -117,7 +121,7 @@ impl Standby<'_> {
             }
         }
         for (domu, _) in self.stored.all_kept() {
-            if let Some(gone) = list.domus.get_mut(domu).filter(|it| it.is_removed) {
+            if let Some(gone) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
                 gone.is_handed_over = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;
             }
@@ -168,15 +172,17 @@ impl Standby<'_> {
         Ok(())
     }
 
-    /// Ends the takeover of a domU that runs at its home again. On other disks, only the list shows
-    /// that.
+    /// Ends the takeover of a domU that runs at its home again. If it runs there on other disks
+    /// than the config here names, only the home's list shows that.
     fn end_takeover_if_home(&self, domu: &DomuName, listed: &ListedDomu) {
         let (system, host_state) = (self.system, self.host_state);
         let is_used_by_peer = |name: &ResourceName| {
             let resource = host_state.drbd.replica_without_options(name);
-            let is_it = |link: &DrbdLink<'_>| link.is_primary() && link.may_lead_to(self.peer);
+            let is_peer_primary =
+                |link: &DrbdLink<'_>| link.is_primary() && link.may_lead_to(self.peer);
             resource.is_some_and(|resource| {
-                resource.replica.role == Role::Secondary && resource.links().iter().any(is_it)
+                resource.replica.role == Role::Secondary
+                    && resource.links().iter().any(is_peer_primary)
             })
         };
         if listed.entry.is_some()
@@ -240,7 +246,7 @@ impl Standby<'_> {
                     bytes: file.bytes,
                     parsed,
                 }),
-                // The error can quote a password.
+                // xl's error is not passed on, because it can quote a password.
                 Err(_) => Err(msg!("its xl does not accept the config")),
             };
             configs.insert(domu, config);
@@ -267,13 +273,14 @@ impl Standby<'_> {
         if !ours.is_copy() {
             return self.offer(domu, ours.settings.as_ref(), new);
         }
-        // After a takeover, the copy may be all that tells where the newest data is.
-        let new_disks = self.host_state.standby_disks(system, &new.parsed.disks);
-        let has_other_disks = only_in(&disks, &new_disks).next().is_some();
+        // After a takeover, the copy may be all that tells where the newest data is. So it is not
+        // replaced by a config that lacks one of its disks.
+        let new_disks = self.host_state.disks_of_config(system, &new.parsed.disks);
+        let would_lose_a_disk = only_in(&disks, &new_disks).next().is_some();
         let is_same = system
             .read(Path::new(&ours.path))
-            .is_ok_and(|it| it == new.bytes);
-        if is_same || has_other_disks && self.host_state.taken_over(system).contains_key(domu) {
+            .is_ok_and(|bytes| bytes == new.bytes);
+        if is_same || would_lose_a_disk && self.host_state.taken_over(system).contains_key(domu) {
             return Ok(());
         }
         config_copies::save_copy(system, self.peer, domu, new.bytes)
@@ -311,7 +318,8 @@ impl Standby<'_> {
         config_copies::hide(system, domu)
     }
 
-    /// Catches up on a `stop` or `start`, as far as the peer could have asked for it.
+    /// Saves the list's mark if this host has missed that `stop` or `start`. The peer needs the
+    /// same permission as for a request to set the mark.
     fn save_mark(&self, domu: &DomuName, listed: &ListedDomu) -> Result<(), Message> {
         let system = self.system;
         let Some(mark) = listed.mark.as_ref().filter(|mark| mark.is_well_formed()) else {
@@ -326,7 +334,8 @@ impl Standby<'_> {
         Ok(())
     }
 
-    /// The texts of the configs in the list, for a host that has lost its own.
+    /// The texts of the configs in the list. They are stored with it, so that a host that has lost
+    /// a config can get it back.
     fn texts(&self, list: &DomuList, transfer: &ListTransfer) -> ConfigTexts {
         let stored = domu_lists::received_configs(self.system, self.peer);
         let mut texts = ConfigTexts::new();

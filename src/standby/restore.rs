@@ -38,7 +38,7 @@ pub(crate) struct Restoration {
     pub outside_boot_folder: BTreeMap<DomuName, String>,
     /// The domUs in `entries` of which no standby has a list, and so no config.
     pub without_list: Vec<DomuName>,
-    /// The records that this host's own list has lost.
+    /// What this host's own list has lost about each domU, as a standby still has it.
     records: BTreeMap<DomuName, ListedDomu>,
 }
 
@@ -47,7 +47,8 @@ pub(crate) struct Restoration {
 pub(crate) struct RestoredConfig {
     path: String,
     bytes: Vec<u8>,
-    /// The older file of the operator, beside which it is only offered.
+    /// The path of the operator's older file, if there is one. Then the config is only put into
+    /// [`FROM_STANDBYS`], for comparison.
     older: Option<String>,
 }
 
@@ -58,6 +59,7 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
         return found;
     }
     let own = domu_lists::own(system);
+    // The first inventory is this host's.
     let mut standbys = fleet.inventories().split_off(1);
     standbys.retain(|standby| standby.release().has(Ability::Lists));
     for host in standbys
@@ -68,7 +70,9 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
         let transfer = peer.stored_list().unwrap_or_default();
         for (domu, listed) in transfer.list.all_kept() {
             let ours = own.list.domus.get(domu);
-            // What this host remembers and no longer has was removed on purpose.
+            // The standby's config is newer only if this host's own list does not know that
+            // version. A config that the list knows, and whose file is gone, was removed on
+            // purpose.
             let is_newer = match (ours.and_then(|it| it.config.as_ref()), &listed.config) {
                 (_, None) => false,
                 (None, Some(_)) => true,
@@ -77,6 +81,7 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
             if !is_shared(host_state, host, listed) {
                 continue;
             }
+            // The domU has another home by now, so nothing of it is restored.
             if host_state.table.entry(domu).is_none()
                 && let Some(home) = other_home(fleet, domu)
             {
@@ -114,6 +119,7 @@ pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -
     found
 }
 
+/// Whether the domU has DRBD resources, and drbd.conf here shares all of them with `host`.
 fn is_shared(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
     let mut files = listed
         .resources
@@ -134,9 +140,9 @@ fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
 }
 
 impl Restoration {
-    /// Creates the configs, and takes back the records. So this host knows the domUs as its own
-    /// although they run elsewhere, and its next edits replace what the standbys have. Returns why
-    /// a config was not created, for each.
+    /// Creates the configs, and puts the lost records back into this host's own list. So this host
+    /// knows the domUs as its own although they run elsewhere, and its next edits replace what the
+    /// standbys have. Returns a message for each config that could not be created.
     pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<Vec<Message>, Message> {
         let mut records = self.records.clone();
         let mut failures = Vec::new();
@@ -174,7 +180,8 @@ impl Restoration {
         let Some(mut entry) = listed.entry.clone().filter(|entry| !entry.hosts.is_empty()) else {
             return;
         };
-        // Some options name a program or a file, and these come from a peer.
+        // The options come from a peer, and some can name a program or a file. Unless all are
+        // harmless, the entry gets only `--live`.
         if !are_harmless(&entry.options) {
             entry.options = vec!["--live".to_string()];
         }
@@ -249,8 +256,8 @@ impl Restoration {
                 continue;
             };
             let placement = host_state.placement(system, domu, Some(&copy.path));
-            let is_kept = host_state.own_list(system).has_entry(domu);
-            if !is_kept || host_state.has_other_home(system, domu) {
+            let is_listed_with_entry = host_state.own_list(system).has_entry(domu);
+            if !is_listed_with_entry || host_state.has_other_home(system, domu) {
                 continue;
             }
             let listed = ListedDomu {
@@ -269,12 +276,14 @@ impl Restoration {
     }
 }
 
+/// Whether these options of an entry are valid, fit on one line of the table, and name neither a
+/// transport nor a config file.
 fn are_harmless(options: &[String]) -> bool {
     let line = format!("domu host {}", options.join(" "));
     let table = migrate_tab::parse(&line);
     let is_one_entry = matches!(&table.entries[..], [entry] if entry.options == options);
     let checked = migrate_options::check(Toolstack::Xl, options);
-    is_one_entry && checked.is_ok_and(|it| !it.own_transport && it.config.is_none())
+    is_one_entry && checked.is_ok_and(|parsed| !parsed.own_transport && parsed.config.is_none())
 }
 
 impl RestoredConfig {

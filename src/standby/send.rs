@@ -76,16 +76,17 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     }
     let _lock = domu_lists::lock_own(system)?;
     let host_state = inspect::host_state(system, context.toolstack)?;
-    // A host that DRBD has met no longer counts as dead. Without the timer, that waits for a
-    // command.
-    signs_of_life::note_from_drbd(system, &host_state.drbd);
+    // A host that DRBD has met stops counting as dead. This sync runs every minute; without the
+    // timer, only the next command would notice it.
+    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     // `xm` runs a config as a program, so none is sent or taken.
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());
     }
     let mut own = domu_lists::own(system);
     let standbys = connected_standbys(&host_state);
-    // A host that was away gets the list again when it is back.
+    // Forget what was sent to a host that is disconnected, so that it gets the list again when it
+    // is back.
     own.deliveries.retain(|host, _| standbys.contains(host));
     if standbys.is_empty() {
         return domu_lists::save_own(system, &own);
@@ -98,13 +99,16 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     own.list = list;
     copies::make_missing(system, &host_state);
     copies::hide_replaced(system, &host_state, &own.list)?;
-    // Before anything is sent: a standby must not get a config that this host could forget.
+    // The list is saved before it is sent, so that no standby gets a config that this host could
+    // forget in a crash.
     domu_lists::save_own(system, &own)?;
     deliver(system, &host_state, &standbys, &mut own, &texts, cause)?;
     domu_lists::save_own(system, &own)
 }
 
-/// The hosts with a connected disk, and those of the table that drbd.conf has under another name.
+/// The hosts to send the list to: those with a connected disk, and those of the table that
+/// drbd.conf has under another name. No link can be matched to the latter, so they count while any
+/// link is connected.
 fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
     let drbd = &host_state.drbd;
     let mut hosts = Vec::new();
@@ -166,7 +170,8 @@ fn deliver(
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);
-        // A standby keeps the list under the sender's name, which can change.
+        // The digest includes this host's name. A standby keeps the list under that name, so the
+        // list must be sent again when it changes.
         let sent = serde_json::to_vec(&(&host_state.host, &transfer))?;
         let digest = hex(&Sha256::digest(sent));
         if let SyncCause::Operator { domus, peer } = cause {
@@ -190,9 +195,11 @@ fn deliver(
         .collect();
     for (sent, output) in due.into_iter().zip(system.run_all(&calls, peers::AT_ONCE)) {
         let host = &sent.peer.host;
-        let result = match sent.peer.list_taken(output) {
+        let result = match sent.peer.read_list_receipt(output) {
             Ok(Some(mut receipt)) => {
-                // A host that has two names here gets a part of the list under each.
+                // A host that has two names here gets a part of the list under each, and reports
+                // the other part as unmentioned. So only domUs that are not in the whole list
+                // count.
                 let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
                 receipt.unmentioned.retain(is_unknown);
                 own.takers.insert(host.clone());
@@ -215,7 +222,8 @@ fn deliver(
     Ok(())
 }
 
-/// The part of the list that concerns one host. Configs can have passwords, so it gets no others.
+/// The part of the list that concerns one host. Configs can have passwords, so the host gets only
+/// those of the domUs that it shares.
 fn transfer_for(
     host_state: &HostState,
     host: &HostName,
@@ -224,7 +232,8 @@ fn transfer_for(
 ) -> ListTransfer {
     let is_named = is_in_drbd_conf(host_state, host);
     let mut transfer = ListTransfer::default();
-    // Otherwise it gets only the domUs whose entries name it, and has to guess the others.
+    // A host that drbd.conf does not name gets only the domUs whose entries name it. It has to
+    // guess the others, so it must not rely on the list.
     transfer.list.is_kept_current = list.is_kept_current && is_named;
     for (domu, listed) in &list.domus {
         let is_shared = if is_named {
@@ -253,6 +262,6 @@ fn has_all_disks(host_state: &HostState, host: &HostName, listed: &ListedDomu) -
     let has_disk = |file: &Configured| {
         file.is_floating() || file.peer_on(host).is_some_and(|peer| !peer.diskless)
     };
-    let has = |name: &ResourceName| host_state.drbd.file(name).is_some_and(has_disk);
-    listed.resources.iter().all(has)
+    let has_replica = |name: &ResourceName| host_state.drbd.file(name).is_some_and(has_disk);
+    listed.resources.iter().all(has_replica)
 }

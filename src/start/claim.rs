@@ -30,7 +30,7 @@ use crate::system::{Call, LockError, LockGuard, System};
 use crate::xen;
 use std::path::Path;
 
-/// The place of a creation among those of other processes.
+/// Makes the creation of a domU wait for its turn, when other processes must create theirs first.
 pub(crate) trait CreationTurn {
     /// Returns when the domU may be created. An error rolls the claim back.
     fn wait(&mut self) -> Result<(), Message>;
@@ -82,7 +82,8 @@ fn create_in_turn<'a>(
                 let answer = answers.next();
                 let answer = answer.ok_or_else(|| msg!("nobody created it"))?;
                 let created = creation.result(system, answer);
-                let (domain, warning) = created.map_err(|failure| claim.not_created(failure))?;
+                let (domain, warning) =
+                    created.map_err(|failure| claim.note_create_failure(failure))?;
                 claim.created = domain;
                 Ok(warning)
             });
@@ -100,7 +101,7 @@ pub(crate) struct Claim<'a> {
     host_state: HostState,
     planned: &'a PlannedStart,
     permit: Permit,
-    /// The domain that this claim has created.
+    /// The domain that this claim has created, also if it is unfinished. A rollback destroys it.
     created: Option<Domain>,
     /// Another process has created a domU with this name. It uses the disks, so they stay Primary.
     name_taken: bool,
@@ -118,8 +119,8 @@ pub(crate) struct Claim<'a> {
 }
 
 impl<'a> Claim<'a> {
-    /// Takes the domU's lock, and does the steps before the creation. An error is the result if the
-    /// claim has ended.
+    /// Takes the domU's lock, asks the gate, and does the steps before the creation. `Err` is the
+    /// outcome of a start that has ended before the creation.
     pub(crate) fn begin(
         system: &'a dyn System,
         before: &HostState,
@@ -215,6 +216,7 @@ impl<'a> Claim<'a> {
         }
     }
 
+    /// Chooses the next step by how this one has ended, and keeps its warning or error.
     fn finish_step(&mut self, step: ClaimStep, ended: Result<Option<Message>, Message>) {
         self.next = step.next(ended.is_ok());
         match ended {
@@ -231,8 +233,8 @@ impl<'a> Claim<'a> {
         match self.errors.split_first() {
             None => {
                 // A failover has printed its reasons before it asked, and prints only the warning.
-                let is_told = self.permit.cause().is_failover();
-                let evidence = (!is_told).then(|| self.permit.evidence().clone());
+                let has_printed_evidence = self.permit.cause().is_failover();
+                let evidence = (!has_printed_evidence).then(|| self.permit.evidence().clone());
                 let texts = [evidence, self.warning].into_iter().flatten();
                 let texts = texts.filter(|text| !text.is_empty());
                 StartOutcome::Started(Message::join(texts, "; "))
@@ -283,13 +285,13 @@ impl<'a> Claim<'a> {
             }
             ClaimStep::Demote if self.name_taken => {}
             ClaimStep::Demote => {
-                let mut left = Vec::new();
+                let mut not_demoted = Vec::new();
                 let ended = self.for_each_resource(|name| {
                     let ended = actions::demote(system, name);
-                    left.extend(ended.is_err().then(|| name.clone()));
+                    not_demoted.extend(ended.is_err().then(|| name.clone()));
                     ended
                 });
-                self.still_primary = left;
+                self.still_primary = not_demoted;
                 ended?;
             }
             ClaimStep::RestoreOptions => self.restore_options(boot_state)?,
@@ -299,10 +301,11 @@ impl<'a> Claim<'a> {
 
     fn promote_one(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {
         let (system, drbd) = (self.system, &self.host_state.drbd);
-        // An interrupted start has left it Primary. DRBD refuses to demote it while the disk is in
-        // use; a promotion would succeed although another program uses it.
+        // If an interrupted start has left the resource Primary, it is demoted first. DRBD refuses
+        // that while another program uses the disk, whereas a promotion would just succeed.
         if drbd.shown(name).is_some_and(|r| r.role == Role::Primary) {
-            // Whatever holds it open did so while the guest ran, too.
+            // A cold move that is rolled back skips this test: whatever holds the disk open did so
+            // while the guest ran, too.
             if self.permit.cause() == StartCause::ColdRollback {
                 return Ok(());
             }
@@ -311,6 +314,7 @@ impl<'a> Claim<'a> {
         promote(system, drbd, name, proof)
     }
 
+    /// Reads DRBD again after the promotion, and checks that what the permit rests on still holds.
     fn check_drbd(&self) -> Result<(), Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.replicas_now(self.system)?;
@@ -346,7 +350,7 @@ impl<'a> Claim<'a> {
         }
         self.check_config()?;
         create::prepare(system, self.host_state.toolstack, self.planned)
-            .map_err(|failure| self.not_created(failure))
+            .map_err(|failure| self.note_create_failure(failure))
     }
 
     /// Checks that the config file is still the one that the decision was about.
@@ -359,7 +363,8 @@ impl<'a> Claim<'a> {
         }
     }
 
-    fn not_created(&mut self, failure: CreateFailure) -> Message {
+    /// Notes what a failed creation has left behind, for the rollback, and returns its reason.
+    fn note_create_failure(&mut self, failure: CreateFailure) -> Message {
         (self.created, self.name_taken) = (failure.unfinished, failure.name_taken);
         failure.why
     }

@@ -49,7 +49,7 @@ impl<M: Into<Message>> From<M> for CreateFailure {
     }
 }
 
-fn taken(why: Message) -> CreateFailure {
+fn name_taken_failure(why: Message) -> CreateFailure {
     CreateFailure {
         name_taken: true,
         ..why.into()
@@ -66,12 +66,13 @@ pub(crate) fn prepare<'a>(
     let domu = &planned.domu;
     let before = domains(system, toolstack)?;
     if let Some(other) = before.iter().find(|d| d.name == domu.as_str()) {
-        return Err(taken(msg!(
+        return Err(name_taken_failure(msg!(
             "already started by another process (id {})",
             other.id
         )));
     }
-    // A migration may have slowed its last domain. The new one has the cap of its config.
+    // Forget the cap that a migration has saved while it slowed the domU's last domain. The new
+    // domain has the cap of its config.
     let _ = caps::remove(system, domu);
     login_scope::leave(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
@@ -102,18 +103,18 @@ impl Creation<'_> {
                 return Err(msg!("{}; cannot see what is there now: {}", error, why).into());
             }
         };
-        let new = |d: &Domain| {
+        let is_new = |d: &Domain| {
             d.name == self.planned.domu.as_str() && !self.before.iter().any(|b| b.id == d.id)
         };
-        match (created, domains.into_iter().find(new)) {
-            (Ok(_), Some(ours)) => Ok((Some(ours), None)),
+        match (created, domains.into_iter().find(is_new)) {
+            (Ok(_), Some(domain)) => Ok((Some(domain), None)),
             (Ok(created), None) => Err(msg!("created, but gone at once: {}", created).into()),
             (Err(error), None) => Err(error.into()),
             // If the toolstack reports an error by itself, it has already removed its own domain
             // (`create_domain` in xl_vmcontrol.c: `error_out`). So this domain belongs to another
             // process.
             (Err(error), Some(other)) if !matches!(error, XenError::Unclear(_)) => {
-                Err(taken(msg!(
+                Err(name_taken_failure(msg!(
                     "{}; already started by another process (id {})",
                     error,
                     other.id
@@ -151,12 +152,12 @@ pub(crate) fn check(
         let Some(id) = created.map(|d| d.id) else {
             return Ok(Some(msg!("created, but cannot be checked")));
         };
-        let ours = |d: &&Domain| d.name == domu.as_str();
+        let has_its_name = |d: &&Domain| d.name == domu.as_str();
         // The guest rebooted at once, so the toolstack has given it a new id.
-        if let Some(rebooted) = domains.iter().filter(ours).find(|d| d.id > id) {
+        if let Some(rebooted) = domains.iter().filter(has_its_name).find(|d| d.id > id) {
             return Ok(Some(msg!("rebooted at once (id {})", rebooted.id)));
         }
-        let domain = domains.iter().filter(ours).find(|d| d.id == id);
+        let domain = domains.iter().filter(has_its_name).find(|d| d.id == id);
         let blocks = match domain {
             Some(domain) => match xen::vital_block_devices(system, toolstack, domain.id) {
                 Ok(blocks) => blocks,

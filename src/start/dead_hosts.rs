@@ -15,10 +15,10 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
     let until = system.clock() + CONNECTING_TIME;
     let mut replicas = drbd.replicas.clone();
     loop {
-        let mut ours = replicas
+        let mut needed = replicas
             .iter()
             .filter(|replica| resources.contains(&&replica.resource));
-        if !ours.any(|replica| !replica.has_connected_peer())
+        if !needed.any(|replica| !replica.has_connected_peer())
             || system.clock() >= until
             || system.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
         {
@@ -28,8 +28,9 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
     }
 }
 
-/// Reads the metadata again after the promotion. Since the decision, the host may have come back,
-/// taken the guest, and been cut off again. `drbd` is the state at the decision.
+/// Checks after the promotion, in the metadata, that no dead host has been connected meanwhile.
+/// Since the decision, it may have come back, taken the guest, and been cut off again. `drbd` is
+/// the state at the decision.
 pub(super) fn check_again(
     system: &dyn System,
     drbd: &DrbdState,

@@ -64,7 +64,7 @@ impl StartInquiry {
         resources: &[ResourceName],
     ) -> StartInquiry {
         for name in resources {
-            let absent = host_state.drbd.absent_disks(name).into_iter();
+            let absent = host_state.drbd.absent_links(name).into_iter();
             for link in absent.filter(|link| link.is_standalone()) {
                 for host in &link.hosts {
                     self.peers.assume(host, PeerState::LeftOut);
@@ -82,7 +82,7 @@ impl StartInquiry {
         planned: &PlannedStart,
     ) -> StartInquiry {
         for name in all_resources_of(&planned.disks) {
-            for link in host_state.drbd.absent_disks(name) {
+            for link in host_state.drbd.absent_links(name) {
                 for host in &link.hosts {
                     self.peers.assume(host, PeerState::Unreached);
                 }
@@ -91,7 +91,8 @@ impl StartInquiry {
         self
     }
 
-    /// What the other hosts say of the domU. Their stop marks are saved here.
+    /// Asks the other hosts about the domU. It also stores what it learns on the way: their marks,
+    /// and the signs of life of hosts that were declared dead.
     pub(crate) fn ask(
         &mut self,
         system: &dyn System,
@@ -101,7 +102,7 @@ impl StartInquiry {
         let resources = all_resources_of(&planned.disks);
         let hosts = hosts_to_ask(host_state, planned);
         survivors::renew_proofs(system, &host_state.host, &host_state.drbd, &resources);
-        let declared_here = signs_of_life::note_from_drbd(system, &host_state.drbd);
+        let declared_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
         self.probe_dead(system, host_state, &declared_here, &resources);
         let snapshots = self.ask_hosts(
             system,
@@ -109,8 +110,10 @@ impl StartInquiry {
             &hosts,
             &[(&planned.domu, resources.clone())],
         );
-        let declared_there = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
-        let mut called_dead: Vec<DeadHost> = declared_there.collect();
+        // The other hosts' declarations count too, unless the dead host responds. Then the host
+        // that has the declaration is told so.
+        let declared_by_peers = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
+        let mut called_dead: Vec<DeadHost> = declared_by_peers.collect();
         self.probe_dead(system, host_state, &called_dead, &resources);
         called_dead.retain(|dead| !self.peers.has_responded(&dead.host));
         for there in &snapshots {
@@ -151,8 +154,10 @@ impl StartInquiry {
         let here = host_state.snapshot_to_permit(system, &planned.domu, &[]);
         let until = system.clock() + RIVAL_TIME;
         loop {
+            // While another host is at work on the domU and is expected to give up, this one waits
+            // and begins again with the first round.
             if !shared::asks_again(&here, &first.snapshots, cause) {
-                if shared::is_settled_by(&here, &first.snapshots, cause) {
+                if shared::first_answers_forbid_start(&here, &first.snapshots, cause) {
                     return first;
                 }
                 let second = self.ask(system, host_state, planned);
@@ -165,7 +170,8 @@ impl StartInquiry {
             }
             if system.clock() >= until || system.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
             {
-                // Without earlier answers, these permit nothing.
+                // The wait is over. These answers lack a first round, so the gate will not permit
+                // the start on them.
                 return self.ask(system, host_state, planned);
             }
             first = self.ask(system, host_state, planned);
@@ -202,8 +208,8 @@ impl StartInquiry {
             PeerState::NotAsked | PeerState::NoKey | PeerState::Answered | PeerState::Reached => {
                 true
             }
-            // These errors come at once, and a host that is booting may have its sshd and Xen a
-            // moment later.
+            // Asking again costs little, because these errors come at once. And a host that is
+            // booting may have its sshd and Xen a moment later.
             PeerState::Failed(error) => matches!(
                 error.fault,
                 PeerFault::Refused | PeerFault::Unreachable(Trouble::NoSession)
@@ -212,8 +218,9 @@ impl StartInquiry {
         }
     }
 
-    /// The decision before the domU's lock is taken. This host may have been down at a `stop` or at
-    /// a later `start`, so the others are asked about a domU that seems to be off.
+    /// The decision before the domU's lock is taken. The other hosts are asked only if their
+    /// answers may change it. Asking saves their marks here, and a domU that turns out to be off is
+    /// recorded as ended.
     pub(crate) fn first_decision(
         &mut self,
         system: &dyn System,
@@ -225,6 +232,7 @@ impl StartInquiry {
         let not_asked = PeerAnswers::default();
         let decision = wanted.decision(system, host_state, boot_state, &not_asked);
         let is_shared = is_shared_only(&wanted.planned.disks);
+        // What this host sees is not enough for a start, but another host may know more.
         if matches!(decision, Decision::Wait(_))
             && (is_shared
                 || has_witness(host_state, wanted.planned)
@@ -234,6 +242,8 @@ impl StartInquiry {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.decision(system, host_state, boot_state, &answers);
         }
+        // This host may have been down at a `stop` or at a later `start`. So the others are asked
+        // about a domU that seems to be off, or that has migrated away and may have ended there.
         let has_ended_away = matches!(&decision, Decision::Migrated(evidence) if !evidence.well);
         let may_have_ended_away = is_shared && matches!(decision, Decision::Migrated(_));
         let may_be_off = wanted.cause.heeds_stop()
@@ -243,6 +253,8 @@ impl StartInquiry {
             return decision;
         }
         let answers = self.ask(system, host_state, wanted.planned);
+        // Only on a shared resource are the answers themselves used. Otherwise the marks that
+        // asking has saved are all that was wanted.
         let answers = if is_shared { &answers } else { &not_asked };
         let decision = wanted.decision(system, host_state, boot_state, answers);
         if matches!(&decision, Decision::Ignored(evidence) if evidence.stopped)
@@ -260,12 +272,13 @@ impl StartInquiry {
     /// Whether DRBD misses a host that has answered. Its answer about the domU tells why.
     fn absent_host_answers(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
         let resources = resources_of(&planned.disks).into_iter();
-        let mut absent = resources.flat_map(|name| host_state.drbd.absent_disks(name));
+        let mut absent = resources.flat_map(|name| host_state.drbd.absent_links(name));
         let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
         absent.any(|link| link.hosts.iter().any(has_answered))
     }
 
-    /// Learns what became of the domUs that are not started at boot, but by a failover.
+    /// Fetches and saves the marks that this host has missed, for the domUs that it does not start
+    /// at boot but might start in a failover. `planned` are those that it starts at boot.
     pub(crate) fn learn_missed_marks(
         &mut self,
         system: &dyn System,
@@ -279,8 +292,9 @@ impl StartInquiry {
                 .as_ref()
                 .is_some_and(ResourceSnapshot::is_secondary_everywhere)
         };
-        // Mostly there is none, and then no config has to be read.
-        let taken: Vec<_> = planned
+        // Return early if no other domU can be off or have unused disks. That is the usual case,
+        // and then no config has to be read.
+        let planned_resources: Vec<_> = planned
             .iter()
             .flat_map(|start| resources_of(&start.disks))
             .collect();
@@ -290,7 +304,7 @@ impl StartInquiry {
             .iter()
             .map(|replica| &replica.resource);
         let marks = placement::marks(system);
-        if !resources.any(|name| !taken.contains(&name) && is_unused(name))
+        if !resources.any(|name| !planned_resources.contains(&name) && is_unused(name))
             && !marks
                 .iter()
                 .any(|(domu, mark)| mark.off && !is_planned(domu))
@@ -324,7 +338,7 @@ impl StartInquiry {
         hosts.retain(|host| self.is_worth_asking(host));
         let wanted: Vec<_> = domus
             .iter()
-            .map(|(it, _)| ((*it).clone(), vec![]))
+            .map(|(domu, _)| ((*domu).clone(), vec![]))
             .collect();
         let snapshots = self.peers.ask_all(system, &hosts, &wanted);
         for host in &hosts {
@@ -354,8 +368,7 @@ impl StartInquiry {
     }
 }
 
-/// The hosts that this one knows, and those without a disk that may run the domU on a shared
-/// resource.
+/// The peers of this host, and the hosts without a disk that may run the domU on a shared resource.
 fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
     for name in shared_resources_of(&planned.disks) {
@@ -373,14 +386,14 @@ fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName>
     hosts
 }
 
-/// Whether a host with a disk is absent, and another one is connected. That one may know more about
-/// it.
+/// Whether a host with a disk is absent, and another one is connected. The connected one may know
+/// more about the absent one.
 fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
     let drbd = &host_state.drbd;
     all_resources_of(&planned.disks).into_iter().any(|name| {
         drbd.shown(name)
             .is_some_and(|replica| replica.has_connected_peer())
-            && !drbd.absent_disks(name).is_empty()
+            && !drbd.absent_links(name).is_empty()
     })
 }
 

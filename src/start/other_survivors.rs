@@ -1,6 +1,6 @@
 //! Keeps the connected disks in step when a resource is promoted while a third one is absent.
 //!
-//! DRBD 9 leaves them behind in two ways, and shows neither as a fault:
+//! DRBD 9 lets the connected disks fall behind in two ways, and shows neither as a fault:
 //!
 //! * A promotion that is forced, or of a disk that is only Consistent, begins a data generation that
 //!   the peers do not get.
@@ -21,7 +21,7 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
 use crate::msg;
-use crate::start::promotion::{Promoted, read_if_primary};
+use crate::start::promotion::{Promoted, begin_generation_if_primary};
 use crate::system::System;
 use std::slice;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(super) fn exist(drbd: &DrbdState, name: &ResourceName) -> bool {
         .shown(name)
         .into_iter()
         .flat_map(Replica::peers_in_step);
-    in_step.next().is_some() && !drbd.absent_disks(name).is_empty()
+    in_step.next().is_some() && !drbd.absent_links(name).is_empty()
 }
 
 /// A resource between its preparation and the end of its promotion.
@@ -45,7 +45,9 @@ pub(super) struct OtherSurvivors<'a> {
     drbd: &'a DrbdState,
     file: &'a Configured,
     absent: Vec<AbsentPeer>,
+    /// The data generation of the disk here before the promotion.
     generation: Option<DataGeneration>,
+    /// Whether the disk here was UpToDate just before the promotion.
     was_up_to_date: bool,
 }
 
@@ -80,6 +82,8 @@ impl<'a> OtherSurvivors<'a> {
 
     fn bring_along(&self, promoted: Promoted) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
+        // Whether the promotion has begun a generation that the peers lack. If the old one could
+        // not be read, assume so.
         let has_own_generation = (promoted == Promoted::ByForce || !self.was_up_to_date)
             && (self.generation.is_none() || self.generation != generation(system, &file.resource));
         self.carry_proofs_over();
@@ -90,7 +94,8 @@ impl<'a> OtherSurvivors<'a> {
         let mut has_resynced = false;
         for peer in replica.peers.iter().filter(|peer| has_whole_disk(peer)) {
             if has_own_generation {
-                // Its side of the link may wait for a resync that the peer knows nothing of.
+                // Reconnect, so that a handshake finds the new generation. The link may be waiting
+                // for a resync that the peer knows nothing of.
                 self.reconnect(peer)?;
                 has_resynced = true;
             } else if peer.is_in_step() && peer.is_only_consistent() {
@@ -110,7 +115,8 @@ impl<'a> OtherSurvivors<'a> {
     fn become_up_to_date(&self) -> Result<Replica, Message> {
         let replica = self.inspect()?;
         let is_consistent = replica.volumes.iter().any(|v| v.disk == Disk::Consistent);
-        // A handshake between equal generations drops the marks of blocks that differ.
+        // Only a peer for which no blocks are marked will do. A handshake between equal generations
+        // drops the marks of blocks that differ.
         let peer = replica.peers_in_step().find(|peer| peer.marked_kib() == 0);
         match peer {
             Some(peer) if is_consistent && !replica.peer_is_primary() => {
@@ -121,15 +127,15 @@ impl<'a> OtherSurvivors<'a> {
         }
     }
 
-    /// Carries what rewritten bitmap UUIDs stand for into the generation that the guest would
-    /// begin.
+    /// Keeps the records of rewritten bitmap UUIDs valid after the promotion. It begins the
+    /// generation that the guest would begin, and saves each record again for that generation.
     fn carry_proofs_over(&self) {
         if self.absent.iter().all(|peer| peer.rewritten.is_none()) {
             return;
         }
         let (system, name) = (self.system, &self.file.resource);
         let now = self.drbd.clone().with_replicas(system);
-        read_if_primary(system, &now, name);
+        begin_generation_if_primary(system, &now, name);
         for peer in now.absent_peers(system, name) {
             let before = self.absent.iter().find(|before| before.host == peer.host);
             if let Some(rewritten) = before.and_then(|before| peer.carry_over(before)) {

@@ -56,7 +56,8 @@ pub(crate) fn check<'a>(
         let answers = inquiry.ask_under_lock(system, before, planned, cause);
         (answers, before.known().inspect(system)?)
     };
-    // A cold move holds that lock itself, and a failover ends the receiver.
+    // A domU that is being received must not be started. That does not stop a cold move, which
+    // holds that lock itself, nor a failover, which ends the receiver.
     let receiving = system.lock_holder(&domu_lock::receive_lock_name(&planned.domu));
     let busy = receiving.filter(|_| !cause.is_cold_move() && !cause.is_failover());
     Ok(StartCheck {
@@ -89,6 +90,7 @@ impl<'a> Starter<'a> {
         let lock = lock_round(context, purpose)?;
         let mut boot_state =
             autostart_files::boot_state_to_continue(context.system, context.console);
+        // Version 0 would mean that nothing has run since the boot.
         boot_state.version = 1;
         Ok(Starter {
             context,
@@ -140,8 +142,9 @@ impl<'a> Starter<'a> {
     ) -> StartResult {
         let (context, domu) = (self.context, &wanted.planned.domu);
         let mut boot_state = self.boot_state;
-        // The failovers of one host overlap. Other starts see by now that the disks are in use,
-        // so the domU's own lock is enough.
+        // A failover releases the lock for starts here, so that the failovers of one host can
+        // overlap. Other starts see by now that the disks are in use, so the domU's own lock is
+        // enough.
         let lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
         let result = match claim {
             Ok(claim) => claim.finish(&mut boot_state, turn),

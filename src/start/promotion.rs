@@ -37,8 +37,13 @@ pub(crate) fn promote(
     Ok(())
 }
 
-/// Makes a Primary of DRBD 9 begin the generation that its guest has not caused yet.
-pub(crate) fn read_if_primary(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
+/// Makes a Primary of DRBD 9 begin a new data generation without its absent peers, by reading a
+/// block. DRBD would wait for the guest's first request. Returns whether the block was read.
+pub(crate) fn begin_generation_if_primary(
+    system: &dyn System,
+    drbd: &DrbdState,
+    name: &ResourceName,
+) -> bool {
     let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) else {
         return false;
     };
@@ -59,8 +64,8 @@ fn make_primary(
     proof: Proof,
 ) -> Result<Promoted, Message> {
     match (drbd::promote(system, name), drbd.major_version) {
-        // Only the missing peer may be overruled: a connected one may see a Primary that this host
-        // does not see.
+        // Force may overrule only a missing peer. A refusal by a connected peer stands, because
+        // that peer may see a Primary that this host does not see.
         (Err(refusal), Some(version)) if proof.allows_force() && refusal.why == Why::NotSafe => {
             drbd::promote_by_force(system, version, name)?;
             Ok(Promoted::ByForce)
@@ -81,7 +86,10 @@ pub(crate) fn check_promoted(
     let name = &replica.resource;
     let file = before.file(name);
     let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    if let Some(before) = before.shown(name).filter(|_| proof.names_peers()) {
+    if let Some(before) = before
+        .shown(name)
+        .filter(|_| proof.covers_only_known_peers())
+    {
         lost_no_peer(before, replica)?;
     }
     holds(replica, file, proof)?;
@@ -101,6 +109,8 @@ pub(crate) fn set_fencing(
 ) -> Result<(), Message> {
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
+    // A failover normally forces the promotion, and changes no option. Where force does harm, it
+    // sets the same options as a start without a host that was declared dead.
     let proof = match proof {
         Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::CalledDead,
         proof => proof,

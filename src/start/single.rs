@@ -46,7 +46,7 @@ pub(crate) fn start_with(
     domu: &DomuName,
     cause: StartCause,
     trust_quorum: bool,
-    answering: &[HostName],
+    answered_hosts: &[HostName],
 ) -> CommandResult<i32> {
     let system = context.system;
     let mut starter = Starter::begin(context, "xen-drbd-auto start")?;
@@ -54,7 +54,7 @@ pub(crate) fn start_with(
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
     let planned = &find_config(context, &host_state, domu)?;
 
-    let inquiry = &mut StartInquiry::new(system, &host_state).after_answers_of(answering);
+    let inquiry = &mut StartInquiry::new(system, &host_state).after_answers_of(answered_hosts);
     let wanted = WantedStart {
         planned,
         cause,
@@ -134,7 +134,7 @@ pub(crate) fn find_config(
 }
 
 /// Claims the domU's disks if that is safe. If the domU may be rebooting on another host, this
-/// waits a minute and decides again.
+/// waits a minute and decides again. The outer error means that the wait was cancelled.
 fn claim_patiently<'a>(
     context: Context<'a>,
     host_state: &HostState,
@@ -177,9 +177,9 @@ fn record_start(
     placement::record(context, &Domu::of_several(&here, others), event);
 }
 
-/// The absent hosts from which a start takes the domU over. The failover that declared a host dead
-/// has decided that for its domUs. Any other domU was this host's own then, and a restart does not
-/// change that.
+/// The absent hosts from which this start takes the domU over. Hosts that were declared dead are
+/// left out: the failover that declared them has taken over their domUs already. Any other domU was
+/// this host's own then, and a restart does not change that.
 fn absent_and_not_called_dead(
     system: &dyn System,
     host_state: &HostState,
@@ -190,11 +190,11 @@ fn absent_and_not_called_dead(
     called_dead.extend(others.iter().flat_map(|there| there.dead_hosts.clone()));
     let mut hosts = Vec::new();
     for name in storage::all_resources_of(&planned.disks) {
-        let links = host_state.drbd.absent_disks(name);
+        let links = host_state.drbd.absent_links(name);
         for host in links.iter().filter_map(DrbdLink::host) {
-            let is_it =
+            let declares_it_dead =
                 |dead: &DeadHost| dead.host.same_host(host) && dead.disks.contains_key(name);
-            if !called_dead.iter().any(is_it) {
+            if !called_dead.iter().any(declares_it_dead) {
                 add_host(&mut hosts, host);
             }
         }
@@ -214,7 +214,8 @@ pub(crate) fn check_domu<'a>(
     let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
     let mut resources = resources_of(&planned.disks).into_iter();
     let two_primaries = resources.any(|name| host_state.allows_two_primaries(name));
-    // xend does not tell of a guest that is between two domains of a reboot.
+    // With xend, a start that relies on the other hosts' answers needs the same delay: xend does
+    // not tell of a guest that is between two domains of a reboot.
     let two_primaries = two_primaries
         || host_state.toolstack == Toolstack::Xm && storage::needs_answers(&planned.disks);
     let now = Moment::from(system.now());

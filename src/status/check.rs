@@ -43,7 +43,7 @@ use std::time::Duration;
 
 /// The length of all names in one request. A request has at most 4096 characters, and other words
 /// before the names.
-const MOST_WORDS: usize = 3500;
+const MAX_NAMES_LENGTH: usize = 3500;
 
 /// The output of `check --json`.
 #[derive(Serialize)]
@@ -77,23 +77,27 @@ impl<'a> FindingJson<'a> {
     }
 }
 
-/// This host, the findings, and the number of domUs that were checked.
+/// Runs the checks, and with `--sync` also sends configs, marks and lists. Returns this host's
+/// name, the findings, and the number of domUs that were checked.
 pub(super) fn inspect(
     context: Context<'_>,
     args: &CheckArgs,
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
     let host_state = session::host_state(context)?.for_many(context.system);
-    let named = names(context, &host_state, &args.domus)?;
+    let named = domus_to_check(context, &host_state, &args.domus)?;
     let domus = named
         .into_iter()
-        .map(|domu| wanted(context, &host_state, domu));
+        .map(|domu| checked_domu(context, &host_state, domu));
     let mut domus: Vec<CheckedDomu> = domus.collect();
     if let Some(peer) = &args.peer {
         domus.retain(|domu| concerns(&host_state, domu, peer));
     }
-    let everything = args.domus.is_empty() || args.domus.iter().any(|w| w == "ALL");
+    let everything = args.domus.is_empty() || args.domus.iter().any(|word| word == "ALL");
     let scope = Scope {
-        domus: domus.iter().map(|w| (w.domu.clone(), vec![])).collect(),
+        domus: domus
+            .iter()
+            .map(|checked| (checked.domu.clone(), vec![]))
+            .collect(),
         health: true,
     };
     let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
@@ -106,7 +110,7 @@ pub(super) fn inspect(
     }
     add_details(context, &mut here, &mut asked);
     let checked = domus.len();
-    let named: Vec<DomuName> = domus.iter().map(|w| w.domu.clone()).collect();
+    let named: Vec<DomuName> = domus.iter().map(|checked| checked.domu.clone()).collect();
     let table = fleet::table_faults(context.system, &host_state, (!everything).then_some(&named));
     let owners = host_state.owners(context.system).into_iter();
     let running = host_state
@@ -114,6 +118,7 @@ pub(super) fn inspect(
         .iter()
         .filter_map(|domain| domain.name.parse().ok());
     let between = (began, Moment::from(context.system.now()).0);
+    // The rehearsal of each host's death needs the whole fleet, so `--peer` goes without it.
     let mut all_hosts = None;
     let mut rehearsal = Rehearsal::default();
     if args.peer.is_none() {
@@ -205,6 +210,7 @@ fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> V
         dependents
     };
     let present = keeping_it_up(&[]);
+    // Where each resource would be in use after `migrate ALL`.
     let mut planned = Vec::new();
     for one in facts.plan_of_all(PlanRules::default()).moves {
         let config = facts.here.config(&one.domu);
@@ -245,7 +251,10 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
 
 /// Whether a domU may migrate to this host, went there, or came from there.
 fn concerns(host_state: &HostState, domu: &CheckedDomu, host: &HostName) -> bool {
-    let mut hosts = domu.partners.iter().chain(at(host_state, &domu.domu));
+    let mut hosts = domu
+        .partners
+        .iter()
+        .chain(host_of_state_entry(host_state, &domu.domu));
     hosts.any(|h| h.same_host(host))
 }
 
@@ -309,7 +318,7 @@ fn for_each_migration(
 
 fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
     let cause = SyncCause::Operator {
-        domus: domus.iter().map(|wanted| wanted.domu.clone()).collect(),
+        domus: domus.iter().map(|checked| checked.domu.clone()).collect(),
         peer: args.peer.clone(),
     };
     if let Err(why) = standby::send::sync(context, &cause) {
@@ -340,7 +349,7 @@ fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
 
 /// The domUs to check: those that were named, or all in migrate-tab.txt, in the state file, and
 /// running here on DRBD.
-fn names(
+fn domus_to_check(
     context: Context<'_>,
     host_state: &HostState,
     words: &[String],
@@ -352,19 +361,19 @@ fn names(
     if !named.is_empty() {
         return Ok(named);
     }
-    let mut all = fleet::known_domus(context, host_state);
-    all.retain(|domu| {
+    let mut domus = fleet::known_domus(context, host_state);
+    domus.retain(|domu| {
         let runs = host_state.domains.iter().any(|d| d.name == domu.as_str());
         let table = &host_state.table;
         runs && table.faulty_line(domu).is_none()
             || table.entry(domu).is_some()
             || host_state.status_file.state_entry(domu).is_some()
     });
-    Ok(all)
+    Ok(domus)
 }
 
 /// The host that a domU was migrated to, or came from.
-fn at<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
+fn host_of_state_entry<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
     host_state
         .status_file
         .state_entry(domu)
@@ -372,7 +381,7 @@ fn at<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a HostName> {
 }
 
 /// A domU with its entry, for the checks. The home of a visitor comes first among its partners.
-fn wanted(context: Context<'_>, host_state: &HostState, domu: DomuName) -> CheckedDomu {
+fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) -> CheckedDomu {
     let entry = host_state.table.entry(&domu);
     let options = entry.and_then(|e| migrate_options::check(host_state.toolstack, &e.options).ok());
     let mut partners: Vec<HostName> = entry.map(|e| e.hosts.clone()).unwrap_or_default();
@@ -420,7 +429,9 @@ fn ask_peers(
     }
     let mut hosts = Vec::new();
     let partners = domus.iter().flat_map(|domu| &domu.partners);
-    let present = domus.iter().filter_map(|domu| at(host_state, &domu.domu));
+    let present = domus
+        .iter()
+        .filter_map(|domu| host_of_state_entry(host_state, &domu.domu));
     for host in partners.chain(present) {
         add_host(&mut hosts, host);
     }
@@ -445,7 +456,7 @@ fn ask_peers(
             .state_entries
             .iter()
             .filter(|entry| entry.state == MigrationState::Passed)
-            .filter(|entry| at(host_state, &entry.domu).is_some())
+            .filter(|entry| host_of_state_entry(host_state, &entry.domu).is_some())
             .map(|entry| entry.host.clone())
             .collect()
     })
@@ -462,7 +473,7 @@ fn scopes(here: &Inventory) -> Vec<Scope> {
         length += word;
         let domu = (end.domu.clone(), resources);
         match parts.last_mut() {
-            Some(part) if length <= MOST_WORDS => part.push(domu),
+            Some(part) if length <= MAX_NAMES_LENGTH => part.push(domu),
             _ => {
                 parts.push(vec![domu]);
                 length = word;
@@ -500,19 +511,23 @@ struct Group<'a> {
 fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, verbose: bool) {
     let mut groups: Vec<Group<'_>> = Vec::new();
     let mut positions = BTreeMap::new();
-    // Nothing is wrong with a domU whose home is another host, and still it is not ready.
-    let is_well = |finding: &Finding| finding.level() == Level::Ok && !finding.ready;
-    let tells_why = found.iter().all(is_well);
+    // A domU whose home is another host has no problem, and still is not ready. If all findings are
+    // of that kind, those about domUs are shown, to explain why none is ready.
+    let is_ok_but_not_ready = |finding: &Finding| finding.level() == Level::Ok && !finding.ready;
+    let explains_none_ready = found.iter().all(is_ok_but_not_ready);
     let is_shown = |finding: &&Finding| {
         verbose
             || finding.level() != Level::Ok
             || finding.is_left_out()
-            || tells_why && finding.check == "domu"
+            || explains_none_ready && finding.check == "domu"
     };
     for finding in found.iter().filter(is_shown) {
         let key = (finding.level(), finding.what().english());
         let position = *positions.entry(key).or_insert(groups.len());
-        let advice = finding.advice().iter().map(|advice| advice.read_on(us));
+        let advice = finding
+            .advice()
+            .iter()
+            .map(|advice| advice.as_seen_from(us));
         match groups.get_mut(position) {
             Some(group) => {
                 group.about.push(finding.subject());
@@ -537,7 +552,7 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
             Level::Warning => "WARNING  ",
             Level::Fault => "ERROR    ",
         };
-        // The text of such a finding begins with the name of a file.
+        // A finding about a file needs no subject, because its text begins with the file's name.
         let what = if matches!(group.first.subject(), Subject::File(_)) {
             msg!("{}{}", level, what)
         } else {

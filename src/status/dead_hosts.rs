@@ -24,7 +24,7 @@ pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostNa
         let advice = take_back.on(&inventory.host);
         context
             .console
-            .advise(To::Err, &text, &[advice.read_on(reader)], 2);
+            .advise(To::Err, &text, &[advice.as_seen_from(reader)], 2);
     }
 }
 
@@ -41,9 +41,9 @@ pub(super) struct DeadHostJson<'a> {
 }
 
 pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
-    let mut all = Vec::new();
+    let mut hosts = Vec::new();
     for dead in &inventory.dead_hosts {
-        all.push(DeadHostJson {
+        hosts.push(DeadHostJson {
             host: &dead.host,
             since: dead.since.to_string(),
             by: &dead.by,
@@ -52,8 +52,9 @@ pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
             taken_over: inventory
                 .taken_over
                 .iter()
-                .filter(|(_, it)| {
-                    it.home
+                .filter(|(_, takeover)| {
+                    takeover
+                        .home
                         .as_ref()
                         .is_none_or(|home| home.same_host(&dead.host))
                 })
@@ -61,5 +62,5 @@ pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
                 .collect(),
         });
     }
-    all
+    hosts
 }

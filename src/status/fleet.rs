@@ -24,7 +24,8 @@ pub(super) fn run(
     let named = super::named(&args.domus)?;
     let mut fleet = ask_all(context, &named)?;
     if needs_confirming(&fleet, &named) {
-        // What a host has shown stands until it shows something else.
+        // The second answers replace the first only if no host has fallen silent in between.
+        // Otherwise what that host has shown would be lost.
         let has_lost_none = |again: &Fleet| {
             let mut answered = fleet.inventories().into_iter();
             answered.all(|first| again.has_answered(&first.host))
@@ -114,6 +115,7 @@ pub(super) fn problems<'a>(
         report.add_read_errors(host, &inventory.read_errors);
         let lost = fleet.lost_entries(inventory, None);
         for problem in inventory.problems.iter().chain(&lost) {
+            // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {
                 report.add_of_host(host, problem, us);

@@ -63,7 +63,8 @@ struct LocalDomuJson<'a> {
     shown: ShownJson<'a>,
 }
 
-/// The line of the table. The older keys cannot tell a stopped domU from one that runs on a peer.
+/// What the domU's line in the table shows. It is there because the keys beside it cannot tell a
+/// stopped domU from one that runs on a peer.
 #[derive(Serialize)]
 struct ShownJson<'a> {
     state: &'static str,
@@ -294,7 +295,11 @@ pub(super) fn print_fleet(
     missing: &MissingHosts<'_>,
     failover_risks: Vec<FailoverRiskJson<'_>>,
 ) -> Result<(), Failure> {
-    let mut hosts: Vec<HostJson<'_>> = fleet.inventories().into_iter().map(answered).collect();
+    let mut hosts: Vec<HostJson<'_>> = fleet
+        .inventories()
+        .into_iter()
+        .map(answering_host)
+        .collect();
     for (host, no_answer) in fleet.missing() {
         hosts.push(HostJson {
             host,
@@ -319,7 +324,7 @@ pub(super) fn print_fleet(
     print(context, &report)
 }
 
-fn answered(inventory: &Inventory) -> HostJson<'_> {
+fn answering_host(inventory: &Inventory) -> HostJson<'_> {
     let domains = &inventory.domains;
     HostJson {
         host: &inventory.host,

@@ -39,16 +39,16 @@ pub(super) fn run(
     for domu in &known {
         report.add_problems(&domu.problems(), &here.host);
     }
-    let mut of_configs = Vec::new();
+    let mut config_problems_here = Vec::new();
     if named.is_empty() {
         add_unlisted_resources(system, &status, report);
-        of_configs = status.config_problems(system);
+        config_problems_here = status.config_problems(system);
     }
-    for problem in &of_configs {
+    for problem in &config_problems_here {
         report.add_of_host(&here.host, problem, &here.host);
     }
     if args.json {
-        json::print_local(context, &status, &domus, of_configs)?;
+        json::print_local(context, &status, &domus, config_problems_here)?;
     } else {
         table::begin_screen(context, args);
         if named.is_empty() && host_state.table.missing {
@@ -70,7 +70,8 @@ pub(super) fn run(
         }
         report.print(context);
     }
-    // Only for `--notify`: they were printed above, with the line in question.
+    // The table's faults join the report only after it is printed, for `--notify` and Nagios. They
+    // were printed above, with the line in question.
     for fault in &faults {
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
         report.add(Subject::Place(place), Note::new(fault.what.clone(), None));

@@ -88,7 +88,7 @@ impl<'a> MissingHosts<'a> {
             )));
         }
         let orphans = self.all_orphans(dead);
-        advice.extend(self.places(&orphans.to_start));
+        advice.extend(self.where_they_can_start(&orphans.to_start));
         for (orphan, reason) in &orphans.skipped {
             if reason.may_be_missed() {
                 let text = msg!(
@@ -101,25 +101,26 @@ impl<'a> MissingHosts<'a> {
         }
         let us = &self.fleet.here.host;
         let mut commands = self.commands(dead, &orphans);
-        let read_errors = self.fleet.listed_without_config(std::slice::from_ref(dead));
-        if !read_errors.is_empty() {
+        let without_config = self.fleet.listed_without_config(std::slice::from_ref(dead));
+        if !without_config.is_empty() {
             let text = msg!(
                 "These were running there, and have no usable config here: {}",
-                join(read_errors, ", ")
+                join(without_config, ", ")
             );
             advice.push(Advice::Do(text));
-            // It makes the domains that are missing, or says what is wrong.
+            // `failover ALL` here replaces the other commands: it starts the domUs that are
+            // missing, or says what is wrong.
             commands = vec![failover_all(dead).when(msg!("{} is dead", dead)).on(us)];
         }
         commands.extend(self.for_next_starts(dead, &commands));
-        advice.extend(commands.iter().map(|command| command.read_on(us)));
+        advice.extend(commands.iter().map(|command| command.as_seen_from(us)));
         advice
     }
 
     /// The advice to declare the host dead on each survivor on which none of the `failovers` is
     /// typed. Otherwise the domUs that run there stay down after its next boot.
     fn for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
-        let is_told = |on: &DomuOnHost<'_>| {
+        let gets_a_failover = |on: &DomuOnHost<'_>| {
             let is_typed_there =
                 |advice: &Advice| matches!(advice, Advice::On(host, _) if host == on.host);
             on.disks.iter().any(|disk| !disk.is_diskless()) && failovers.iter().any(is_typed_there)
@@ -132,7 +133,7 @@ impl<'a> MissingHosts<'a> {
         {
             if let Some(runner) = domu.runner()
                 && would_wait_for(runner, dead)
-                && !domu.hosts.iter().any(is_told)
+                && !domu.hosts.iter().any(gets_a_failover)
             {
                 domus.push(&domu.name);
                 let command = failover_all(dead).when(msg!("{} is dead", dead));
@@ -149,7 +150,7 @@ impl<'a> MissingHosts<'a> {
         [vec![Advice::Do(text)], unique(commands)].concat()
     }
 
-    fn places(&self, orphans: &[Orphan]) -> Vec<Advice> {
+    fn where_they_can_start(&self, orphans: &[Orphan]) -> Vec<Advice> {
         let mut lines = Vec::new();
         for inventory in self.fleet.inventories() {
             let host = &inventory.host;
@@ -173,6 +174,7 @@ impl<'a> MissingHosts<'a> {
         lines.into_iter().map(Advice::Do).collect()
     }
 
+    /// The failover commands that start the dead host's domUs, each with the host to type it on.
     fn commands(&self, dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
         let startable: Vec<(&Orphan, &HostName)> = orphans
             .to_start
@@ -182,15 +184,17 @@ impl<'a> MissingHosts<'a> {
             .collect();
         let failover_all = failover_all(dead);
         if orphans.skipped.iter().any(|(_, why)| why.may_be_missed()) {
-            // It says what each of them needs.
+            // Some domUs would be skipped, and `failover ALL` says what each of them needs.
             let command = failover_all.when(msg!("{} is dead", dead));
             return vec![command.on(&self.fleet.here.host)];
         }
+        // None of them is sure to have the newest data, so the advice warns of lost writes.
         if startable.iter().all(|(orphan, _)| orphan.disk.is_some()) {
             let condition = msg!("{} is dead and its last writes may be lost", dead);
             let mut commands = Vec::new();
             for (orphan, host) in startable {
-                // After a power failure, these are all domUs.
+                // After a power failure, every domU has uncertain data. So several of them on one
+                // host get one command together.
                 let together = orphans.to_start.iter();
                 let together: Vec<_> = together
                     .filter(|orphan| orphan.is_uncertain_on(host))
@@ -208,7 +212,7 @@ impl<'a> MissingHosts<'a> {
             [(only, _)] => OwnCommand::failover(&only.domu),
             _ => failover_all,
         };
-        // Here, if one of them can start here.
+        // The first host on which one of them can start. This host comes first.
         let first = self.fleet.inventories().into_iter().find(|inventory| {
             let host = &inventory.host;
             startable.iter().any(|(orphan, _)| orphan.is_ready_on(host))
@@ -218,8 +222,9 @@ impl<'a> MissingHosts<'a> {
     }
 }
 
-/// Whether a running domU would start without that host only once it counts as dead. No host does
-/// with DRBD 8.3, nor for a disk that is only in the config so far.
+/// Whether a running domU would start without `dead` only once that host is declared dead. False
+/// with DRBD 8.3, where a declaration does not help. A disk that is only in the config so far does
+/// not count.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
     let version = runner.snapshot.and_then(|snapshot| snapshot.major_version);
     let mut in_use = runner.clone();

@@ -60,14 +60,17 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
         let domu = outage.subject.domu();
         domu.and_then(|it| report.state_of(it.as_str())) == Some(&DomuState::Unreachable)
     };
-    let (lost, stopped): (Vec<_>, Vec<_>) = report.outages.iter().partition(is_unreachable);
+    let (unreachable_outages, other_outages): (Vec<_>, Vec<_>) =
+        report.outages.iter().partition(is_unreachable);
     let mut alerts = Vec::new();
-    if let Some(first) = lost.first() {
-        let domus = lost.iter().filter_map(|outage| outage.subject.domu());
+    if let Some(first) = unreachable_outages.first() {
+        let domus = unreachable_outages
+            .iter()
+            .filter_map(|outage| outage.subject.domu());
         let subject = Subject::Domus(domus.cloned().collect());
         alerts.push(Diagnostic::new(subject, first.severity, first.note.clone()));
     }
-    alerts.extend(stopped.into_iter().chain(&report.entries).cloned());
+    alerts.extend(other_outages.into_iter().chain(&report.entries).cloned());
     alerts
 }
 
@@ -83,8 +86,8 @@ fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic>
 }
 
 fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
-    let count = |is_meant: fn(&DomuSummary) -> bool| {
-        report.domus.iter().filter(|domu| is_meant(domu)).count()
+    let count = |counts_it: fn(&DomuSummary) -> bool| {
+        report.domus.iter().filter(|domu| counts_it(domu)).count()
     };
     vec![
         ("domus", report.domus.len()),

@@ -33,24 +33,25 @@ pub(super) fn notify(
     let before = String::from_utf8_lossy(&before).into_owned();
     let known: BTreeSet<&str> = before.lines().collect();
     let problems = report.entries.iter().chain(&report.outages);
-    let all: Vec<(String, String)> = problems.map(key_and_text).collect();
+    let current: Vec<(String, String)> = problems.map(key_and_text).collect();
     let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
-    let mut news: Vec<String> = all
+    let mut news: Vec<String> = current
         .iter()
         .filter(is_new)
         .map(|(_, text)| text.clone())
         .collect();
-    let mut open: Vec<String> = all.iter().map(|(key, _)| key.clone()).collect();
+    let mut unresolved: Vec<String> = current.iter().map(|(key, _)| key.clone()).collect();
+    // With `--resolved`, look at the problems that were reported before and are not found now.
     for line in before.lines().filter(|_| args.resolved) {
         let key = line.strip_prefix(DOUBTFUL).unwrap_or(line);
         // A problem that has turned into another one is not over.
-        if all.iter().any(|(other, _)| about(other) == about(key)) {
+        if current.iter().any(|(other, _)| about(other) == about(key)) {
             continue;
         }
-        if is_seen(about(key), args, report, result) {
+        if would_be_found(about(key), args, report, result) {
             news.push(format!("Resolved: {key}"));
         } else {
-            open.push(format!("{DOUBTFUL}{key}"));
+            unresolved.push(format!("{DOUBTFUL}{key}"));
         }
     }
     if !news.is_empty() {
@@ -60,12 +61,13 @@ pub(super) fn notify(
             Ok(output) => Some(msg!("{}: {}", program, output.ended)),
             Err(why) => Some(why.to_string().to_message()),
         };
-        // Without an entry in the file, the problem is reported again at the next run.
+        // If the program has failed, the file stays as it is, so that the next run reports the same
+        // problems again.
         if let Some(why) = why {
             return context.console.print_message(To::Err, &why);
         }
     }
-    let notified: String = open.iter().map(|key| format!("{key}\n")).collect();
+    let notified: String = unresolved.iter().map(|key| format!("{key}\n")).collect();
     if notified != before
         && let Err(why) = system.replace(Path::new(NOTIFIED_FILE), notified.as_bytes())
     {
@@ -81,7 +83,12 @@ fn about(key: &str) -> &str {
 }
 
 /// Whether a problem of this domU or host would have been found. One that is hidden is not over.
-fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &CommandResult) -> bool {
+fn would_be_found(
+    about: &str,
+    args: &StatusArgs,
+    report: &ProblemReport,
+    result: &CommandResult,
+) -> bool {
     let Ok(exit) = result else {
         return false;
     };
@@ -98,7 +105,8 @@ fn is_seen(about: &str, args: &StatusArgs, report: &ProblemReport, result: &Comm
             state,
             DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
         ),
-        // Such a resource may since be listed with its domU, which then has the problem.
+        // The problem of a resource without a domU may have passed to a domU that the table lists
+        // by now. So it is not over while a domU lacks a peer.
         None if about == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
         None => args.domus.iter().all(|word| word == "ALL"),
     }

@@ -17,7 +17,7 @@ use crate::system::To;
 #[derive(Default)]
 pub(super) struct ProblemReport {
     pub entries: Vec<Diagnostic>,
-    /// The places of the entries that one `rebalance` solves.
+    /// The indexes of the entries that one `rebalance` solves.
     for_rebalance: Vec<usize>,
     /// See [`Domu::outage`]. The table shows them, so only monitoring is told.
     pub outages: Vec<Diagnostic>,
@@ -42,7 +42,7 @@ impl ProblemReport {
     }
 
     pub(super) fn add_of_host(&mut self, host: &HostName, found: &HostProblem, reader: &HostName) {
-        let fix = found.advice().map(|fix| fix.on(host).read_on(reader));
+        let fix = found.advice().map(|fix| fix.on(host).as_seen_from(reader));
         let severity = if found.is_critical {
             Severity::Critical
         } else {
@@ -65,6 +65,7 @@ impl ProblemReport {
         for found in problems {
             let state = self.state_of(found.domu.as_str());
             let entry = found.diagnostic(state.unwrap_or(&DomuState::Unknown), reader);
+            // Several domUs can have the same problem of DRBD. It is reported once.
             if entry.subject == Subject::Drbd
                 && self.entries.iter().any(|other| other.note == entry.note)
             {

@@ -105,15 +105,15 @@ pub(super) fn print_left_out(
     if args.output == Some(StatusColumns::Name) {
         return;
     }
-    let mut is_any = false;
+    let mut is_any_left_out = false;
     for inventory in inventories {
         for LeftOutDomain { name, why } in &inventory.left_out {
             let text = msg!("{} on {} is left out: {}", name, inventory.host, why);
             context.console.print_message(To::Err, &text);
-            is_any = true;
+            is_any_left_out = true;
         }
     }
-    if listed.is_empty() && !is_any {
+    if listed.is_empty() && !is_any_left_out {
         context
             .console
             .print_message(To::Err, &msg!("No domUs here."));

@@ -28,7 +28,7 @@ impl<'a> BackgroundProgram<'a> {
         }
     }
 
-    fn broken_limit(&self, program: &Running) -> Option<CallError> {
+    fn error_of_broken_limit(&self, program: &Running) -> Option<CallError> {
         if program.has_printed_too_much() {
             return Some(process::too_much(&self.call));
         }
@@ -60,7 +60,7 @@ impl Background for BackgroundProgram<'_> {
             }
             Ok(None) => {}
         }
-        if let Some(why) = self.broken_limit(&program) {
+        if let Some(why) = self.error_of_broken_limit(&program) {
             program.send(Signal::KILL);
             return Some(Err(why));
         }

@@ -87,18 +87,19 @@ pub trait Console {
         }
         for row in &rows {
             let mut line = String::new();
-            let (mut spaces, mut begin) = (0, 0);
+            // The spaces are written before the next cell, so that no line ends in any.
+            let (mut spaces, mut cell_start) = (0, 0);
             for (column, (text, color)) in row.iter().enumerate() {
                 let style = style(*color, colors);
                 let is_text = ends_in_text && column + 1 == row.len();
                 let shown = if is_text {
-                    layout::fit_cell(text, begin)
+                    layout::fit_cell(text, cell_start)
                 } else {
                     text.clone()
                 };
                 line += &format!("{:spaces$}{style}{shown}{style:#}", "");
                 spaces = widths[column] + 2 - text.chars().count();
-                begin += widths[column] + 2;
+                cell_start += widths[column] + 2;
             }
             self.say(To::Out, &line);
         }
@@ -150,9 +151,10 @@ pub enum To {
     Copied { sent_mib: u64, wire_mib: u64 },
     /// A step that tells how long the guest has stood still.
     Paused { pause_ms: u32 },
-    /// A warning during a migration, which a peer that has asked for it shows at once.
+    /// A warning during a migration. If a peer has asked for the migration, it shows this at once.
     Notice,
-    /// Standard error: a migration was cancelled, which a peer that has asked for it records.
+    /// Standard error: a migration was cancelled. If a peer has asked for the migration, it records
+    /// that.
     Cancelled,
 }
 

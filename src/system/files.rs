@@ -1,5 +1,5 @@
-//! Reads and replaces files as root must: symbolic links are not followed where this program
-//! writes, and nothing endless is read.
+//! Reads and replaces files with the care that root needs: symbolic links are not followed where
+//! this program writes, and nothing endless is read.
 //!
 //! Errors of the kernel are passed on (`ENOSPC`, `EROFS`, `EACCES`…) without the path, which the
 //! caller knows.
@@ -33,7 +33,7 @@ pub(crate) fn read(path: &Path, is_kernel_file: bool) -> io::Result<Vec<u8>> {
     read_limited(file, LARGEST)
 }
 
-/// Reads to the end, unless that is more than `limit` bytes away.
+/// Reads to the end. More than `limit` bytes are an error.
 pub(crate) fn read_limited(source: impl Read, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     source.take(limit + 1).read_to_end(&mut bytes)?;
@@ -61,7 +61,8 @@ pub(crate) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<V
         return Err(refused("not a disk, not read"));
     }
     let mut flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-    // DRBD and the guests write past the page cache, which keeps what was read before.
+    // A disk is read with O_DIRECT. DRBD and the guests bypass the page cache when they write, so
+    // the cache may have old data.
     flags.set(OFlags::DIRECT, kind.is_block_device());
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
     read_in_blocks(&file, offset, length)
@@ -114,8 +115,8 @@ pub(crate) fn list(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// An open folder and the name of a file in it. Nobody can exchange the folder between a check and
-/// a write.
+/// A file, given by its open folder and its name. Because the folder stays open, nobody can
+/// exchange it between a check and a write.
 pub(crate) struct OpenedFolder {
     folder: OwnedFd,
     name: OsString,
@@ -129,12 +130,12 @@ impl OpenedFolder {
         let (Some(parent), Some(name)) = (at.parent(), at.file_name()) else {
             return Err(refused("not the path of a file"));
         };
-        let is_own = is_own(path);
+        let is_program_folder = is_program_folder(path);
         let mut flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        flags.set(OFlags::NOFOLLOW, is_own);
+        flags.set(OFlags::NOFOLLOW, is_program_folder);
         let folder = rustix::fs::open(parent, flags, Mode::empty()).map_err(|why| match why {
             // For a link, Linux returns ENOTDIR if DIRECTORY is set with NOFOLLOW; POSIX has ELOOP.
-            Errno::NOTDIR | Errno::LOOP if is_own => {
+            Errno::NOTDIR | Errno::LOOP if is_program_folder => {
                 refused("its folder is a symbolic link or no folder, not followed")
             }
             other => other.into(),
@@ -147,7 +148,7 @@ impl OpenedFolder {
 
     /// Like `new`, but creates a missing folder (mode 0700) below `/run` and `/var`.
     pub(crate) fn made(real: &RealSystem, path: &Path) -> io::Result<OpenedFolder> {
-        if let (true, Some(parent)) = (is_own(path), real.at(path).parent()) {
+        if let (true, Some(parent)) = (is_program_folder(path), real.at(path).parent()) {
             DirBuilder::new()
                 .recursive(true)
                 .mode(0o700)
@@ -240,7 +241,7 @@ pub(crate) fn replace(file: &OpenedFolder, text: &[u8]) -> io::Result<()> {
 fn write(mut file: &File, text: &[u8], old: Option<&Stat>) -> io::Result<()> {
     file.write_all(text)?;
     if let Some(old) = old {
-        // Only root can change the owner. Another user becomes the owner.
+        // Only root can change the owner. For any other user this fails, and the file stays theirs.
         let (uid, gid) = (Uid::from_raw(old.st_uid), Gid::from_raw(old.st_gid));
         let _ = rustix::fs::fchown(file, Some(uid), Some(gid));
         rustix::fs::fchmod(file, Mode::from(old.st_mode & 0o777))?;
@@ -260,7 +261,7 @@ fn new_name(name: &OsStr) -> OsString {
 
 /// Whether a path is below `/run` or `/var`. Those folders belong to programs, and those in `/etc`
 /// to the operator.
-fn is_own(path: &Path) -> bool {
+fn is_program_folder(path: &Path) -> bool {
     ["/run", "/var"].iter().any(|top| path.starts_with(top))
 }
 

@@ -30,9 +30,9 @@ pub(crate) struct Locks {
 }
 
 impl Locks {
-    /// Second descriptors of the locks that a program keeps, which it inherits. They must be
-    /// dropped as soon as it has been started. The daemon's lock tells others that the daemon runs,
-    /// so it is not handed on with the others.
+    /// Duplicates the descriptors of the locks that a program is to inherit. They must be dropped
+    /// as soon as it has been started. A call that changes something gets all locks but the
+    /// daemon's, because that one tells others that the daemon runs.
     pub(crate) fn kept_by(&self, call: &Call) -> io::Result<Vec<OwnedFd>> {
         let held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let wanted = call.keeps_lock.as_ref();
@@ -45,7 +45,7 @@ impl Locks {
         let is_kept = |name| wanted == Some(name) || (call.is_change && name != DAEMON_LOCK);
         let kept = held.iter().filter(|(name, _)| is_kept(name));
         let files = kept.filter_map(|(_, file)| file.upgrade());
-        // dup(2): copies made by std have CLOEXEC.
+        // dup(2) is called directly, because the copies that std makes have CLOEXEC.
         files.map(|file| Ok(rustix::io::dup(&file)?)).collect()
     }
 
@@ -112,7 +112,7 @@ fn open_held(real: &RealSystem, name: &str) -> io::Result<Option<File>> {
 pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<Holder> {
     match open_held(real, name) {
         Ok(file) => file.map(|mut file| read_holder(&mut file)),
-        // The lock may be held, so it counts as held.
+        // It is unknown whether the lock is held, so it counts as held.
         Err(why) => Some(Holder {
             state: HolderState::Unknown,
             ..Holder::awake(format!("unknown, the lock file cannot be read ({why})"))
@@ -171,13 +171,14 @@ fn invalid(why: &str) -> io::Error {
 
 /// See [`System::signal_lock_holder`].
 pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io::Result<bool> {
-    // The programs of a killed holder are no longer its children.
+    // The programs of a killed holder are no longer its children, so they are found by the lock
+    // that they have inherited.
     if what == LockSignal::StopPrograms
         && let Some(mut file) = open_held(real, name)?
         && read_holder(&mut file).state == HolderState::Gone
     {
         let lock = file.metadata()?;
-        return Ok(transport::end_those(|pid| holds(pid, &lock)));
+        return Ok(transport::terminate_matching(|pid| holds(pid, &lock)));
     }
     let Some(pid) = holder_pid(real, name)? else {
         return Ok(false);
@@ -221,8 +222,8 @@ fn read_holder(file: &mut File) -> Holder {
         state: process_state(pid),
         ..Holder::awake(purpose)
     });
-    // The text of an earlier holder: this one was stopped before it wrote its own, or `/run` is
-    // full.
+    // If the file names no living process, the text may be that of an earlier holder: the present
+    // one was stopped before it wrote its own, or `/run` is full. Then the kernel is asked.
     let is_gone = |holder: &Holder| holder.state == HolderState::Gone;
     let unnamed = Holder::awake("somebody who has not written who it is");
     if written.as_ref().is_none_or(is_gone)

@@ -149,7 +149,7 @@ pub trait System {
         false
     }
 
-    /// Whether whether the processor has instructions for AES-GCM.
+    /// Whether the processor has instructions for AES-GCM.
     fn has_aes(&self) -> bool {
         true
     }
@@ -316,7 +316,8 @@ pub enum SleepEnd {
 /// sent, the other end has read some of it.
 const BUFFERED: u64 = 8 * 1024 * 1024;
 
-/// Which of a call's two limits applies while it makes no progress, after `sent` bytes.
+/// How long a call may make no progress, after `sent` bytes. `quiet` is its [`Call::quiet_limit`],
+/// and `turn` its [`Call::turn_limit`].
 pub fn limit_of_silence(
     quiet: Option<Duration>,
     turn: Option<Duration>,
@@ -338,9 +339,9 @@ pub struct Call {
     /// [`System::watch`] only: how long it may make no progress. Progress is a line, or 64 KiB
     /// through its transport. Then it is ended as by [`Flow::Stop`].
     pub quiet_limit: Option<Duration>,
-    /// Replaces `quiet_limit` until 8 MiB have gone through its transport. That is more than the
-    /// buffers hold, so until then the target may not have begun to read: it receives one domU
-    /// after the other.
+    /// How long it may wait for its turn at the target, which receives one domU after the other. It
+    /// replaces `quiet_limit` until 8 MiB have gone through the transport. That is more than the
+    /// buffers hold, so by then the target has begun to read.
     pub turn_limit: Option<Duration>,
     pub quiet_after: Option<QuietAfter>,
     /// The program keeps this lock, which this process must hold, as long as it runs, even if this
@@ -364,8 +365,8 @@ pub struct Call {
     /// [`System::watch`] only: another program that runs as long as this one at most. It is no
     /// error if it cannot be started.
     pub beside: Option<Box<Call>>,
-    /// How long after the success of [`Call::beside`] a stop ends only the transport of this
-    /// program.
+    /// For this long after [`Call::beside`] has succeeded, a stop ends only the transport of this
+    /// program. The program itself gets no signal until then.
     pub spared_after_beside: Duration,
 }
 

@@ -1,4 +1,5 @@
-//! Starts programs, reads their output, and ends those that take too long. Nothing else starts any.
+//! Starts programs, reads their output, and ends those that take too long. No other module starts a
+//! program.
 //!
 //! A child keeps a lock by inheriting the descriptor of the lock file. Without `unsafe` nothing can
 //! run between fork and exec, so that descriptor has no CLOEXEC while the child is being started. A
@@ -29,8 +30,8 @@ use std::time::Duration;
 /// `migrate ALL` keeps starting the version that it began with.
 pub(crate) const OURSELVES: &str = "/proc/self/exe";
 
-/// How often a program is checked when it neither prints anything nor ends, and the watchdog is
-/// told so.
+/// How often a program is checked when it neither prints anything nor ends. Each check also tells
+/// systemd's watchdog that this process is alive.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// How often a program is polled on Linux before 5.3, which has no pidfd and does not report its
@@ -47,7 +48,8 @@ pub(crate) fn run(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
     if !call.keeps_lock_alone && !call.dies_with_us {
         return run_command(real, call, command(real, call)?);
     }
-    // The helper process could not report that the program is not installed.
+    // These calls run through a helper process, which could not report that the program is not
+    // installed. So that is checked here.
     find(call, &search_path(real))?;
     if call.keeps_lock_alone {
         let keeper = service::keeper(call);
@@ -69,14 +71,15 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
         if let Some(status) = program.status()? {
             break status;
         }
-        let left = deadline.map_or(PAUSE, |deadline| deadline.saturating_duration_since(now()));
-        if left.is_zero() || program.has_printed_too_much() {
+        let time_left =
+            deadline.map_or(PAUSE, |deadline| deadline.saturating_duration_since(now()));
+        if time_left.is_zero() || program.has_printed_too_much() {
             if !program.end(real) {
                 return Err(not_ended(call));
             }
             program.read();
             return Err(match call.limit {
-                Some(limit) if left.is_zero() => CallError::TimedOut {
+                Some(limit) if time_left.is_zero() => CallError::TimedOut {
                     call: call.to_string(),
                     limit,
                     detail: program.output_tail(),
@@ -84,7 +87,7 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
                 _ => too_much(call),
             });
         }
-        running::wait_for(real, iter::once(&program), left.min(PAUSE));
+        running::wait_for(real, iter::once(&program), time_left.min(PAUSE));
     };
     program.read_rest(real);
     if program.has_printed_too_much() {
@@ -253,7 +256,8 @@ fn find(call: &Call, path: &OsStr) -> Result<PathBuf, CallError> {
     };
     let mut files = files.iter();
     let found = files.find(|file| rustix::fs::access(**file, Access::EXEC_OK).is_ok());
-    // It is installed, so its answer is unknown. Where there is no xl or DRBD, nothing can run.
+    // A file that may not be executed is installed, so its answer is unknown. That is not
+    // `NotFound`, from which callers conclude that nothing can run here.
     found.map(|file| file.to_path_buf()).ok_or_else(|| {
         let why = format!("{} may not be executed", first.display());
         not_started(call, &why)

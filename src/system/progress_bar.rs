@@ -48,7 +48,7 @@ fn hidden(length: u64, template: &str) -> ProgressBar {
         ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
     let style = style.progress_chars("##.");
     ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::hidden())
-        .with_style(style.with_key("mib", mib).with_key("rest", rest))
+        .with_style(style.with_key("mib", mib).with_key("rest", time_left))
 }
 
 fn mib(state: &ProgressState, out: &mut dyn fmt::Write) {
@@ -58,15 +58,15 @@ fn mib(state: &ProgressState, out: &mut dyn fmt::Write) {
 /// The figures beside the bar. The guest goes on while its memory is copied, and what it changes is
 /// sent again. How much that will be is unknown.
 fn copied(sent: u64, memory: u64) -> String {
-    let (sent, all) = (sent >> 20, memory >> 20);
-    if sent > all {
-        format!("{} MiB changed meanwhile", sent - all)
+    let (sent, memory_mib) = (sent >> 20, memory >> 20);
+    if sent > memory_mib {
+        format!("{} MiB changed meanwhile", sent - memory_mib)
     } else {
-        format!("{sent}/{all} MiB")
+        format!("{sent}/{memory_mib} MiB")
     }
 }
 
-fn rest(state: &ProgressState, out: &mut dyn fmt::Write) {
+fn time_left(state: &ProgressState, out: &mut dyn fmt::Write) {
     if state.pos() < state.len().unwrap_or_default() {
         let _ = write!(out, "  ETA {:#}", HumanDuration(state.eta()));
     }

@@ -174,7 +174,8 @@ impl System for RealSystem {
     }
 
     fn own_program(&self) -> String {
-        // After an upgrade the file is gone, and only this process still has it.
+        // After an upgrade the file is gone, and can be reached only through this process in
+        // `/proc`.
         let file = env::current_exe().ok().filter(|file| file.exists());
         file.and_then(|file| file.into_os_string().into_string().ok())
             .unwrap_or_else(|| format!("/proc/{}/exe", std::process::id()))
@@ -228,7 +229,8 @@ impl System for RealSystem {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        // `/proc/PID/fd/N` is a link to anything, also to a terminal or a pipe.
+        // `/proc/PID/fd/N` does not count as a file of the kernel, because it can be a link to
+        // anything, also to a terminal or a pipe.
         let is_descriptor = path.parent().is_some_and(|folder| folder.ends_with("fd"));
         files::read(&self.at(path), path.starts_with("/proc") && !is_descriptor)
     }
@@ -359,7 +361,7 @@ impl Console for RealSystem {
             return None;
         }
         self.print_message(To::Err, question);
-        // A read would go on after Ctrl-C.
+        // Wait for the input before reading it, because Ctrl-C would not interrupt the read.
         let stdin = io::stdin();
         loop {
             if self.stopping() || self.signals.is_hung_up() {

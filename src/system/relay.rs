@@ -82,7 +82,8 @@ fn relay(
     let mut last_heard = now();
     let mut is_cancelled = false;
     let status = loop {
-        // While xl takes nothing, as when it receives another domU first, the sender has to wait.
+        // The sender's silence counts only while xl takes data. Otherwise, as when xl receives
+        // another domU first, the sender has to wait.
         let is_senders_turn = memory
             .as_ref()
             .is_some_and(|stream| stream.room != Room::Wanted);
@@ -115,7 +116,8 @@ fn relay(
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
         }
-        // Until the memory is complete, the source goes on with the domU if the stream ends.
+        // SIGINT and SIGTERM cancel the migration only until the memory is complete. Until then,
+        // the source goes on with the domU if the stream ends.
         let is_copying = memory
             .as_ref()
             .is_some_and(|stream| stream.progress == StreamProgress::Copying);
@@ -133,8 +135,9 @@ fn relay(
             break status;
         }
     };
-    // The last answers may still be in the pipe. xl's monitor has other outputs. As xl has ended,
-    // it is not ready, whatever it has said.
+    // The last answers may still be in the pipe; xl's monitor has other outputs, and does not keep
+    // it open. As xl has ended, it is not ready, whatever it has said, so the gate here is always
+    // `Stop`.
     let until = now() + real.timeouts.late_output;
     while let Some(from) = &answers.from
         && now() < until
@@ -158,7 +161,8 @@ fn wait_for<const N: usize>(
     let mut polled: Vec<PollFd<'_>> = polled
         .map(|(fd, flags)| PollFd::from_borrowed_fd(*fd, *flags))
         .collect();
-    // Without a pidfd nothing tells that xl has ended.
+    // The last entry is xl's pidfd. Without one nothing tells that xl has ended, so the caller has
+    // to poll.
     let timeout = match fds.last() {
         Some(None) => Some(process::POLL),
         _ => limit,
@@ -185,12 +189,15 @@ struct MemoryStream {
     passed: u64,
 }
 
-/// Whether the pipe to xl takes at least a page. Headers are not written before that is known,
-/// because whoever waits there does not read xl's answers.
+/// Whether the pipe to xl has room for at least a page. Headers are not written before that is
+/// known, because a write that blocks would keep this thread from reading xl's answers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Room {
+    /// Not checked since the last write.
     Unknown,
+    /// There is something to write, and the relay waits for room.
     Wanted,
+    /// poll(2) has reported room.
     Seen,
 }
 
@@ -203,6 +210,7 @@ enum StreamProgress {
     LastByte,
     /// Next comes the permission to run the domU here.
     Complete,
+    /// The permission has begun to arrive.
     Permitted,
 }
 
@@ -227,7 +235,8 @@ impl MemoryStream {
         }
     }
 
-    /// Goes on after [`MemoryStream::waits_for`]. `None`: the stream ends here.
+    /// Moves the next part of the stream, once the descriptor of [`MemoryStream::waits_for`] is
+    /// ready. `None`: the stream ends here.
     fn copy(&mut self, gate: &mut Gate<'_>) -> Option<()> {
         if self.room == Room::Wanted {
             self.room = Room::Seen;
@@ -254,7 +263,7 @@ impl MemoryStream {
                     self.room = Room::Wanted;
                     return Some(());
                 }
-                // The source's end is something that the kernel cannot splice.
+                // The kernel cannot splice from this kind of input, so the bytes are copied below.
                 Err(Errno::INVAL) => {}
                 Err(_) => return None,
             }
@@ -271,6 +280,8 @@ impl MemoryStream {
         }
     }
 
+    /// Writes bytes to xl, and asks the gate at each stage that they reach. `None`: the gate has
+    /// said stop, or the write has failed.
     fn copy_bytes(&mut self, mut rest: &[u8], gate: &mut Gate<'_>) -> Option<()> {
         let mut may_go_on = |stage| (gate(stage) == Flow::On).then_some(());
         while !rest.is_empty() {

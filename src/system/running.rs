@@ -147,11 +147,11 @@ pub(crate) fn wait_for<'a>(
     programs: impl Iterator<Item = &'a Running> + Clone,
     at_most: Duration,
 ) {
-    // Without these descriptors the kernel does not tell it.
-    let is_told = |program: &Running| {
+    // Without a pidfd, or without inotify for a log, nothing would end the wait. Then it is short.
+    let can_wake_us = |program: &Running| {
         program.exit.is_some() && program.log.as_ref().is_none_or(|log| log.changes.is_some())
     };
-    let at_most = if programs.clone().all(is_told) {
+    let at_most = if programs.clone().all(can_wake_us) {
         at_most
     } else {
         at_most.min(POLL)
@@ -182,9 +182,10 @@ impl Printed {
         }
     }
 
+    /// Reads what is there, without waiting. True: the pipe is closed.
     fn read(&mut self) -> bool {
         while let Some(from) = &self.from {
-            // The program may write faster than this reads, so it stops at some point.
+            // The program may write faster than this reads, so reading also stops at `MOST_OUTPUT`.
             if self.text.len() > MOST_OUTPUT
                 || is_readable([from.as_fd()].into_iter(), Duration::ZERO) != Ok(true)
             {
@@ -199,9 +200,9 @@ impl Printed {
         true
     }
 
-    /// The lines that are new and complete; `is_ended`: also the last one without an end. A
-    /// carriage return ends a line too: xl and ssh show progress that way. Of the text before them
-    /// at least `kept` bytes stay.
+    /// Returns the complete lines that are new since the last call, and with `is_ended` also an
+    /// unfinished last one. A carriage return ends a line too: xl and ssh show progress that way.
+    /// Of the text that was returned, at least the last `kept` bytes stay; the rest may be dropped.
     pub(crate) fn lines(&mut self, is_ended: bool, kept: usize) -> Vec<String> {
         let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
         let new = &self.text[self.returned..];
@@ -216,7 +217,7 @@ impl Printed {
         });
         let lines = lines.collect();
         self.returned += length;
-        // Not at each call, because that moves the rest.
+        // Old text is not dropped at each call, because that moves all the rest.
         if self.returned > 2 * kept {
             self.text.drain(..self.returned - kept);
             self.returned = kept;
@@ -255,7 +256,8 @@ impl LogFile {
 
     fn read(&mut self, into: &mut Vec<u8>) {
         let mut buffer = vec![0; 64 * 1024];
-        // The events first: what is written after this makes a new one, and is not missed.
+        // The inotify events are cleared before the file is read. So a later write makes a new
+        // event, and is not missed.
         if let Some(changes) = &self.changes {
             let _ = rustix::io::read(changes, &mut buffer);
         }

@@ -13,7 +13,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Keeps descriptors that the caller of this process left open from the programs that it starts.
+/// Prevents the programs that this process starts from inheriting descriptors that its own caller
+/// has left open.
 ///
 /// debconf waits until its descriptor 3 is closed everywhere, and an ssh session until its pipes
 /// are; but the daemon runs for days, and xl's monitor as long as its domU. Descriptors that this

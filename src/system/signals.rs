@@ -29,7 +29,7 @@ pub(crate) struct Signals {
     is_nohup: bool,
 }
 
-/// How long a wait can be without the wakeup.
+/// The longest wait when there is no wakeup socket, or poll(2) fails.
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
 impl Signals {

@@ -31,8 +31,8 @@ impl Transport {
 
     /// Looks for the child with the name of a transport, or else for the eldest child.
     ///
-    /// The eldest is replaced only by such a one. After the memory has been copied, the youngest
-    /// child may be a hotplug script that releases the disks.
+    /// Once a child is found, only one with the name of a transport replaces it. After the memory
+    /// has been copied, a new child may be a hotplug script that releases the disks.
     pub(crate) fn inspect(&mut self) {
         if !self.found.as_ref().is_some_and(Process::is_transport) {
             let new = transport(children(self.program));
@@ -73,7 +73,7 @@ pub(crate) fn end_children(parent: u32) {
 }
 
 /// Sends SIGTERM to every process whose pid passes the test. False if there is none.
-pub(crate) fn end_those(is_wanted: impl Fn(u32) -> bool) -> bool {
+pub(crate) fn terminate_matching(is_wanted: impl Fn(u32) -> bool) -> bool {
     let mut wanted = processes();
     wanted.retain(|process| is_wanted(process.pid));
     for process in &wanted {
@@ -151,7 +151,8 @@ impl Process {
 /// The children of a process, zombies included. This reads all of `/proc`, because not every kernel
 /// has `/proc/PID/task/TID/children`, and that can leave one out while another ends.
 fn children(parent: u32) -> Vec<Process> {
-    // Such as the ssh of `reverse`, which is watched every second on a host that is busy receiving.
+    // This saves reading `/proc` for a program such as the ssh of `reverse`, which is watched every
+    // second on a host that is busy receiving.
     if is_childless(parent) {
         return Vec::new();
     }
@@ -181,7 +182,7 @@ fn processes() -> Vec<Process> {
 
 /// The child with the name of a transport, or else the one that was started first and can be one.
 fn transport(children: Vec<Process>) -> Option<Process> {
-    // The kernel cuts the name after 15 characters.
+    // `libxl-save-helper` is never the transport. The kernel cuts its name after 15 characters.
     let children = children.into_iter();
     let children = children.filter(|child| child.name != "libxl-save-help");
     children.min_by_key(|child| (!child.is_transport(), child.started, child.pid))

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// The least bytes through the transport that count as progress. Keepalives and progress messages
 /// are not memory.
-const PROGRESS: u64 = 64 * 1024;
+const LEAST_PROGRESS: u64 = 64 * 1024;
 
 /// See [`System::watch`].
 pub(crate) fn watch(
@@ -45,6 +45,7 @@ pub(crate) fn watch(
     let mut next_tick = now() + real.timeouts.tick;
     let mut was_stopping = real.stopping();
     let status = loop {
+        // Reports what the other program has printed, and drops it once it has ended.
         beside.take_if(|beside| !beside.follow(&mut watched));
         watched.program.read();
         watched.emit_lines(false);
@@ -118,7 +119,7 @@ struct Watched<'a> {
     program: Running,
     transport: Transport,
     on_event: &'a mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    /// Whether the caller has stopped the program, which it can do only once.
+    /// Whether the caller has asked to stop the program. That cannot be taken back.
     flow: Flow,
     started: Instant,
     /// When it last made progress, and how much had gone through the transport then.
@@ -172,12 +173,14 @@ impl Watched<'_> {
     fn end_if_due(&mut self, timeouts: Timeouts) -> Result<Option<Instant>, CallError> {
         let due = match self.next_step {
             None if self.flow == Flow::Stop => Some(now()),
-            None => self.limit(),
+            None => self.deadline(),
             step => step,
         };
         if due.is_none_or(|due| now() < due) {
             return Ok(due);
         }
+        // Steps 0 and 1 signal the transport, and steps 2 and 3 the program. Without a transport,
+        // the first two are skipped.
         if self.steps == 0 {
             self.transport.inspect();
             if !self.transport.was_seen() {
@@ -207,7 +210,7 @@ impl Watched<'_> {
     }
 
     /// When it breaks one of its limits, if nothing happens until then.
-    fn limit(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         let (call, (last, sent)) = (self.call, self.last_progress);
         let quiet = limit_of_silence(self.quiet_limit, call.turn_limit, sent);
         let limits = [(call.limit, self.started), (quiet, last)].into_iter();
@@ -217,7 +220,7 @@ impl Watched<'_> {
 }
 
 fn is_progress(sent: u64, last: u64) -> bool {
-    sent >= last.saturating_add(PROGRESS)
+    sent >= last.saturating_add(LEAST_PROGRESS)
 }
 
 #[cfg(test)]
@@ -228,12 +231,12 @@ mod tests {
     fn only_memory_is_progress_through_the_transport() {
         let mut last = 0;
         for (sent, progress) in [
-            (PROGRESS - 1, false),
-            (PROGRESS, true),
+            (LEAST_PROGRESS - 1, false),
+            (LEAST_PROGRESS, true),
             // Keepalives add up, but slowly.
-            (PROGRESS + 1, false),
-            (2 * PROGRESS - 1, false),
-            (2 * PROGRESS, true),
+            (LEAST_PROGRESS + 1, false),
+            (2 * LEAST_PROGRESS - 1, false),
+            (2 * LEAST_PROGRESS, true),
         ] {
             assert_eq!(is_progress(sent, last), progress, "{sent}");
             if progress {

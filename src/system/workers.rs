@@ -51,7 +51,7 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
             return;
         }
         let before = workers.len();
-        workers.retain_mut(|worker| worker.is_running(real, handler));
+        workers.retain_mut(|worker| worker.follow(real, handler));
         if workers.len() == before {
             let programs = workers.iter().map(|worker| &worker.program);
             running::wait_for(real, programs, Duration::from_secs(1));
@@ -60,8 +60,9 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
 }
 
 impl WorkerProcess {
-    /// Passes on what the worker has printed and, when it has ended, its exit code.
-    fn is_running(&mut self, real: &RealSystem, handler: &mut Handler<'_>) -> bool {
+    /// Passes on what the worker has printed and, when it has ended, its exit code. Sends it
+    /// SIGTERM once if this process is stopping. Returns whether it still runs.
+    fn follow(&mut self, real: &RealSystem, handler: &mut Handler<'_>) -> bool {
         let (who, program) = (self.who, &mut self.program);
         if real.stopping() && !self.is_stopping {
             self.is_stopping = true;

@@ -27,7 +27,8 @@ pub(crate) fn read(socket: &Path, keys: &[String]) -> Option<Vec<String>> {
     for key in keys {
         values.push(store.ask(READ, &format!("{key}\0"))?);
     }
-    // `xenstore-read` would escape the others.
+    // A value that `xenstore-read` would escape is left to that program, so that both ways give the
+    // same text.
     let is_plain = |c: char| c == ' ' || c.is_ascii_graphic() && c != '\\';
     let all_plain = values.iter().all(|value| value.chars().all(is_plain));
     all_plain.then_some(values)
@@ -71,9 +72,9 @@ impl Connection {
 
         let mut header = [[0; 4]; 4];
         self.stream.read_exact(header.as_flattened_mut()).ok()?;
-        let [answered, _, _, length] = header.map(u32::from_ne_bytes);
-        // An error is of another kind.
-        if answered != kind || length as usize > LONGEST {
+        let [answer_kind, _, _, length] = header.map(u32::from_ne_bytes);
+        // xenstored reports an error with an answer of another kind.
+        if answer_kind != kind || length as usize > LONGEST {
             return None;
         }
         let mut answer = vec![0; length as usize];
@@ -102,14 +103,14 @@ mod tests {
         let serve = || {
             let (mut stream, _) = listener.accept().unwrap();
             let mut heard = Vec::new();
-            for (answered, answer) in answers {
+            for (answer_kind, answer) in answers {
                 let mut header = [[0; 4]; 4];
                 stream.read_exact(header.as_flattened_mut()).unwrap();
                 let [kind, id, transaction, length] = header.map(u32::from_ne_bytes);
                 let mut payload = vec![0; length as usize];
                 stream.read_exact(&mut payload).unwrap();
                 heard.push((kind, transaction, String::from_utf8(payload).unwrap()));
-                let header = [*answered, id, transaction, answer.len() as u32];
+                let header = [*answer_kind, id, transaction, answer.len() as u32];
                 let header = header.map(u32::to_ne_bytes);
                 let _ = stream.write_all(&[header.as_flattened(), answer.as_bytes()].concat());
             }

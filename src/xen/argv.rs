@@ -1,4 +1,5 @@
-//! The commands of `xl` and `xm` that are run beside others, or watched.
+//! The calls of `xl` and `xm` that callers run themselves, in parallel with others or while they
+//! watch the output.
 
 use crate::core::names::{DomuName, HostName};
 use crate::core::xen::Toolstack;

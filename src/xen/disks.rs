@@ -1,4 +1,4 @@
-//! Tells the DRBD disks among the block devices of a domain.
+//! Finds the block devices of a domain whose state shows whether its disks work.
 
 use crate::core::xen::{BlockDevice, Toolstack};
 use crate::system::System;
@@ -16,8 +16,8 @@ pub(crate) fn vital_block_devices(
         return Ok(devices);
     }
     for disk in long(system, toolstack, id)?.disks {
-        let is_other = disk.cdrom || disk.drbd_use().is_ok_and(|used| !used.is_drbd());
-        if is_other && let Some(number) = device_number(&disk.vdev) {
+        let may_be_closed = disk.cdrom || disk.drbd_use().is_ok_and(|used| !used.is_drbd());
+        if may_be_closed && let Some(number) = device_number(&disk.vdev) {
             devices.retain(|device| !device.is_closed() || device.vdev != number.to_string());
         }
     }

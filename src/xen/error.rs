@@ -86,7 +86,8 @@ fn secrets(config: &str) -> Vec<String> {
         let line = rest.lines().next().unwrap_or_default();
         let after_key = line.trim_start_matches(|c: char| c.is_ascii_alphanumeric());
         let mut words = after_key.split(['=', ' ', '\t', '"', '\'', ',']);
-        // A shorter word could as well be the number of a line.
+        // A shorter word is not hidden, because the same characters could be a line number in a
+        // message.
         found.extend(words.find(|word| word.len() > 2).map(String::from));
     }
     found

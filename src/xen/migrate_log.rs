@@ -11,7 +11,7 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use crate::core::protocol::{REFUSAL, without_place};
+use crate::core::protocol::{REFUSAL, without_source_location};
 use crate::system::shortened;
 
 /// The line with which xl says that the domU runs on the target. Next, it destroys the old domain.
@@ -207,6 +207,6 @@ fn messages(stderr: &str) -> impl Iterator<Item = &str> {
                 .unwrap_or(line.len());
             [&line[..cut], &line[cut..]]
         })
-        .map(|message| without_place(message.trim()))
+        .map(|message| without_source_location(message.trim()))
         .filter(|message| !message.is_empty())
 }

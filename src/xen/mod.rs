@@ -86,7 +86,7 @@ pub fn info(system: &dyn System, ts: Toolstack) -> Result<Info, XenError> {
 /// Parses the [`Info`] from the output of [`argv::info`].
 pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
     let call = argv::info(ts);
-    let output = answered(ts, &call, answer)?;
+    let output = successful_output(ts, &call, answer)?;
     parse::info::info(&output.stdout).map_err(|misread| {
         // `xl info` exits 0 even if it cannot reach the hypervisor, with a message on standard
         // error.
@@ -97,7 +97,7 @@ pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenE
     })
 }
 
-/// The version of Xen as the kernel shows it, which takes no program.
+/// The version of Xen, read from sysfs so that no program has to be started.
 pub fn version(system: &dyn System) -> Option<String> {
     let part = |name: &str| {
         let text = system.read(&Path::new("/sys/hypervisor/version").join(name));
@@ -107,7 +107,7 @@ pub fn version(system: &dyn System) -> Option<String> {
     Some(numbers + &part("extra")?)
 }
 
-/// Whether this is Xen on ARM, by `xen_caps` as the kernel shows it, which takes no program.
+/// Whether this is Xen on ARM. `xen_caps` is read from sysfs, so that no program has to be started.
 pub(crate) fn is_arm(system: &dyn System) -> bool {
     let caps = system.read(Path::new("/sys/hypervisor/properties/capabilities"));
     let caps = String::from_utf8_lossy(&caps.unwrap_or_default()).into_owned();
@@ -151,7 +151,7 @@ pub fn long(system: &dyn System, ts: Toolstack, id: u32) -> Result<Long, XenErro
 ///
 /// `xl` leaves out a domain whose configuration it cannot read, and up to 4.4 Domain-0, so compare
 /// the ids with [`domains`]. `xm` also prints managed domains that are halted, without an id.
-pub(crate) fn long_all(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
+pub(crate) fn parse_all_longs(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
     let call = argv::list_long(ts, None);
     let found = longs(ts, &call, answer)?;
     if ts == Toolstack::Xl || found.iter().any(|long| long.id == Some(0)) {
@@ -162,7 +162,7 @@ pub(crate) fn long_all(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, X
 }
 
 fn longs(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
-    let output = answered(ts, call, answer)?;
+    let output = successful_output(ts, call, answer)?;
     let read = match ts {
         Toolstack::Xl => parse::json::domains(&output.stdout),
         Toolstack::Xm => parse::sxp::domains(&output.stdout),
@@ -263,7 +263,7 @@ pub fn creation(
 /// What the command of [`creation`] has printed. `xl` prints to standard error, `xm` to standard
 /// output.
 pub fn created(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<String, XenError> {
-    let output = answered(ts, call, answer)?;
+    let output = successful_output(ts, call, answer)?;
     let text = [output.stdout.trim(), output.stderr.trim()].join("\n");
     Ok(text.trim().to_string())
 }
@@ -376,19 +376,19 @@ fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result
 /// is an error if that now belongs to another domain. False: neither the id nor the name exists.
 fn is_there(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<bool, XenError> {
     let Listing { domains, halted } = listing(ts, system.run(&argv::list(ts)))?;
-    let is_called = |name: &str| domains.iter().find(|domain| domain.name == name);
+    let domain_named = |name: &str| domains.iter().find(|domain| domain.name == name);
     let word = id.to_string();
     let found = match domains.iter().find(|domain| domain.id == id) {
         _ if id == 0 => "it is Domain-0, this host itself".to_string(),
         // `xm` takes a number for a name if a domain has that name, running or not
         // (`XendDomain.py`, `domain_lookup_nr`).
-        _ if ts == Toolstack::Xm && (is_called(&word).is_some() || halted.contains(&word)) => {
+        _ if ts == Toolstack::Xm && (domain_named(&word).is_some() || halted.contains(&word)) => {
             format!("another domain has the name {word}, and xm would take that one")
         }
         Some(domain) if domain.name == name => return Ok(true),
         Some(domain) => format!("it is {:?}", domain.name),
         // A guest gets a new id when it reboots.
-        None => match is_called(name) {
+        None => match domain_named(name) {
             Some(domain) => format!("that one has the id {} now", domain.id),
             None => return Ok(false),
         },
@@ -400,17 +400,18 @@ fn is_there(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<b
 
 fn listing(ts: Toolstack, answer: ToolAnswer) -> Result<Listing, XenError> {
     let call = argv::list(ts);
-    let output = answered(ts, &call, answer)?;
+    let output = successful_output(ts, &call, answer)?;
     parse::list::list(ts, &output.stdout).map_err(|misread| not_understood(&call, misread))
 }
 
+/// Runs a command of the toolstack. Any exit code but 0 is an error.
 fn ask(system: &dyn System, ts: Toolstack, call: &Call) -> Result<Output, XenError> {
-    answered(ts, call, system.run(call))
+    successful_output(ts, call, system.run(call))
 }
 
 type ToolAnswer = Result<Output, CallError>;
 
-fn answered(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Output, XenError> {
+fn successful_output(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Output, XenError> {
     let output = answer?;
     if output.ok() {
         Ok(output)

@@ -39,6 +39,7 @@ pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Cra
     let (domid, rest) = rest.split_once(") to die [pid ")?;
     let (pid, rest) = rest.split_once(']')?;
     let (_, reason) = rest.split_once(&format!("Domain {domid} has shut down, reason code "))?;
+    // Xen's reason code 3 is a crash, and 4 the watchdog.
     if !reason.starts_with("3 ") && !reason.starts_with("4 ") {
         return None;
     }
@@ -53,8 +54,8 @@ pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Cra
 pub(crate) enum MonitorState {
     /// The monitor's domain is complete, and has not shut down.
     Waiting,
-    /// The monitor has decided on a restart, and does not wait for the new domain yet. Nothing else
-    /// shows `on_poweroff="restart"`, or of `rename-restart`.
+    /// The monitor has decided on a restart, and does not wait for the new domain yet. Only the log
+    /// shows a restart by `on_poweroff="restart"` or by `rename-restart`.
     Restarting,
     /// The monitor's domain has shut down, and is not to be restarted.
     Other,
@@ -69,8 +70,8 @@ pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
         .any(|(pid, state)| state == MonitorState::Restarting && is_xl(system, pid))
 }
 
-/// Whether a monitor waits for a domain of this domU. After a boot its pid may be that of another
-/// `xl`, which has another log.
+/// Whether a monitor waits for a domain of this domU. After a boot, the pid in the log may be that
+/// of another `xl`, so the log must also be that process's standard error.
 pub(crate) fn is_watched(system: &dyn System, name: &str) -> bool {
     logs(system, name).iter().any(|log| {
         let Some((pid, MonitorState::Waiting)) = last_state(log) else {
@@ -90,8 +91,8 @@ pub(crate) fn monitor_state(system: &dyn System, pid: u32) -> Option<MonitorStat
 /// The pid of the monitor that has written a log, and what it is doing.
 fn last_state(log: &str) -> Option<(u32, MonitorState)> {
     let (_, last_wait) = log.rsplit_once(" to die [pid ")?;
-    let (pid, since) = last_wait.split_once(']')?;
-    let action = since
+    let (pid, after_wait) = last_wait.split_once(']')?;
+    let action = after_wait
         .lines()
         .find(|line| line.starts_with("Action for shutdown reason"));
     let state = match action {

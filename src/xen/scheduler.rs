@@ -53,7 +53,8 @@ pub(crate) fn set_cap(
 ) -> Result<(), XenError> {
     let mut call = call(scheduler, id);
     call.args.extend(["-c".to_string(), cap.to_string()]);
-    // Or it could take effect after another process has cleaned up.
+    // A command that sets a cap dies with this process. Otherwise it could take effect after
+    // another process has cleaned up.
     call.dies_with_us = cap != 0;
     ask(system, Toolstack::Xl, &call).map(drop)
 }

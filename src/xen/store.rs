@@ -1,5 +1,5 @@
-//! The block backends in xenstore, through Xen's `xenstore-*` programs. What a paused guest waits
-//! for is first tried without them.
+//! The block backends in xenstore, through Xen's `xenstore-*` programs. Where a paused guest waits
+//! for the result, xenstored's socket is tried first, which is faster.
 
 use crate::core::message::Message;
 use crate::core::start::hotplug::{DRBD_MAJOR, Mode};
@@ -92,7 +92,8 @@ pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<Stri
     Ok(Some(checked(&call, output)?.trim_end().to_string()))
 }
 
-/// libxl writes the type of a domain before it adds the disks.
+/// Whether the domain is an HVM guest. A hotplug script can ask that, because libxl writes the type
+/// of a domain before it adds the disks.
 pub(crate) fn is_hvm(system: &dyn System, domid: u32) -> bool {
     let call = Call::new("xenstore-read", [format!("/libxl/{domid}/type")]);
     run(system, &call).is_ok_and(|kind| kind.trim() == "hvm")

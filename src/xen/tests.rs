@@ -187,7 +187,7 @@ fn an_empty_answer_is_not_an_empty_host() {
         error.to_string().starts_with("xl list: not understood"),
         "{error}"
     );
-    let error = long_all(
+    let error = parse_all_longs(
         Xm,
         script(vec![("xm list --long", Says(0, "", ""))]).run(&argv::list_long(Xm, None)),
     )

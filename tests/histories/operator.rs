@@ -231,14 +231,17 @@ fn problems(ran: &Ran) -> Vec<Problem> {
 }
 
 /// Reads `Fix: COMMAND`, `If CONDITION: COMMAND` and `Then: COMMAND`, each also with `(on HOST)`.
-fn advice(line: &str, read_on: &str) -> Option<Advice> {
+fn advice(line: &str, as_seen_from: &str) -> Option<Advice> {
     let (head, command) = line.split_once(": ")?;
     let program = command.split(' ').next()?;
     if !["xen-migrate", "xen-drbd-auto", "xl", "xm", "drbdadm"].contains(&program) {
         return None;
     }
     let on = |host| Some((head.strip_suffix(&format!(" (on {host})"))?, host));
-    let (head, host) = HOSTS.into_iter().find_map(on).unwrap_or((head, read_on));
+    let (head, host) = HOSTS
+        .into_iter()
+        .find_map(on)
+        .unwrap_or((head, as_seen_from));
     let when = match head {
         "Fix" => When::Always,
         "Then" => When::Then,

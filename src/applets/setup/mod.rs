@@ -30,6 +30,8 @@ fn program(args: &Setup) -> String {
     args.program.clone().unwrap_or_else(program_here)
 }
 
+/// The path of `xen-migrate` on this host: the link beside this executable if that is in a `bin` or
+/// `sbin` folder, and otherwise [`PROGRAM`].
 fn program_here() -> String {
     let here = || {
         let executable = std::env::current_exe().ok()?;
@@ -66,7 +68,8 @@ pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
     status_file::begin(system).map_err(failed)?;
     let public = key::public_half(context, &us, &args.key_type)?;
     let answer = RemoteHost::new(system, &us, peer).ping();
-    // With --from or --program the line must be checked, although the key works.
+    // With --from or --program the operator wants a certain line, so the one on the peer is
+    // compared with it even if the key works already.
     let is_new_line = args.install && (args.from.is_some() || args.program.is_some());
     match answer {
         Ok(_) if !is_new_line => confirm(context, args, &us),
@@ -81,7 +84,8 @@ pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
     }
 }
 
-/// Reports a key that works already. With `--install`, the way back may still be missing.
+/// Reports a key that works already. With `--install` it also installs the peer's key here, which
+/// may still be missing.
 fn confirm(context: Context<'_>, args: &Setup, us: &HostName) -> CommandResult {
     let peer = &args.host;
     let text = msg!("Key already installed on {}.", peer);
@@ -179,7 +183,8 @@ fn leave_to_operator(
 }
 
 fn not_accepted(peer: &HostName, error: &PeerError) -> Failure {
-    // Without the advice of an unreachable host, which is this command.
+    // For an unreachable host, print only the detail. The full message would advise `setup`, which
+    // is running right now.
     let printed = match error.fault {
         PeerFault::Unreachable(_) => error.detail.clone(),
         _ => error.to_message(),
@@ -211,7 +216,8 @@ fn still_denied(
     }
 }
 
-/// The failure for a known obstacle. The line is shown if it is needed to remove that.
+/// The failure for a known obstacle. It also prints the key's line if the operator needs it to
+/// remove the obstacle.
 fn blocked(
     context: Context<'_>,
     peer: &HostName,

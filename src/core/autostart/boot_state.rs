@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of entries that are kept for each domU. Repeated decisions share one entry, so this
 /// is enough even for a domU that waits for a year.
-const KEPT: usize = 50;
+const MOST_ENTRIES: usize = 50;
 
 /// The decisions since the boot, as stored in `diary.json` in `/run`. They are lost when the host
 /// reboots.
@@ -53,8 +53,8 @@ pub struct BootState {
     /// [`REBOOTS_WITHIN`] seconds ago.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub rebooting: BTreeSet<String>,
-    /// Resources that are being resynced while a host counts as dead. That proof has to be renewed
-    /// when the resync has ended.
+    /// Resources that are being resynced while a host counts as dead. The proof that it has stayed
+    /// away has to be renewed when the resync has ended (see [`crate::core::absence`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resyncing: Vec<ResourceName>,
 }
@@ -117,8 +117,9 @@ pub enum StartOutcome {
 /// that somebody has shut the domU down, and it is not started here.
 pub(crate) const PRIMARY_FOR_GOOD: u64 = 60;
 
-/// How many seconds a domU is watched that is in an odd state on another host.
-const ODD_FOR_GOOD: u64 = 600;
+/// For how many seconds the daemon goes on checking a domU that is left to another host, but is not
+/// known to run well there.
+const WATCH_ODD_STATE_FOR: u64 = 600;
 
 /// How many seconds the disks of a domU must be Secondary everywhere after another host had them
 /// Primary. A domU that reboots there does not exist for a moment: its toolstack destroys it, waits
@@ -126,8 +127,8 @@ const ODD_FOR_GOOD: u64 = 600;
 /// domU takes longer than that.
 pub(crate) const REBOOTS_WITHIN: u64 = 60;
 
-/// The shortest and the longest pause between two checks of the daemon, in seconds. Two hosts that
-/// boot together would otherwise always check at the same time.
+/// The shortest and the longest pause between two checks of the daemon, in seconds. The pause is
+/// random, because two hosts that boot together would otherwise always check at the same time.
 pub(crate) const SHORTEST_PAUSE: u64 = 240;
 pub(crate) const LONGEST_PAUSE: u64 = 360;
 
@@ -147,11 +148,12 @@ impl DecisionEntry {
             StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.well => {
                 self.stood >= PRIMARY_FOR_GOOD
             }
-            // That host may have just booted after a power failure, and may start the domU in a
-            // moment.
+            // The domU is left to another host, and is not known to run well there. Keep checking
+            // for a while: that host may have just booted after a power failure, and may start it
+            // in a moment.
             StartOutcome::Decided(
                 Decision::Ignored(_) | Decision::Migrated(LeftAlone { well: false, .. }),
-            ) => self.stood >= ODD_FOR_GOOD,
+            ) => self.stood >= WATCH_ODD_STATE_FOR,
             StartOutcome::Decided(_) | StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
         }
     }
@@ -285,7 +287,7 @@ impl BootState {
                 outcome,
             }),
         }
-        let surplus = known.entries.len().saturating_sub(KEPT);
+        let surplus = known.entries.len().saturating_sub(MOST_ENTRIES);
         known.entries.drain(..surplus);
     }
 
@@ -310,7 +312,8 @@ impl BootState {
     /// Delays a claim for [`REBOOTS_WITHIN`] seconds if the domU may be rebooting on another host.
     /// That is so if its disks were Primary there at the last check. If drbd.conf always allows two
     /// Primaries (`two_primaries`), DRBD would not stop a second domain, so the first claim is
-    /// delayed as well: the check may have fallen into a reboot.
+    /// delayed as well: the check may have fallen into a reboot. Returns the decision to act on,
+    /// and notes in `rebooting` whether it was delayed.
     pub fn delay_claim(
         &mut self,
         file: &str,
@@ -350,8 +353,8 @@ impl BootState {
         self.rebooting.iter().any(waits)
     }
 
-    /// Whether a peer has not been Primary for [`PRIMARY_FOR_GOOD`] yet. DRBD sends no event when
-    /// it has.
+    /// Whether a domU seems to run on a peer, but for less than [`PRIMARY_FOR_GOOD`] seconds so
+    /// far. DRBD sends no event when that time is over.
     pub(crate) fn awaits_a_peers_start(&self) -> bool {
         let mut waiting = self.waiting().filter_map(|(_, domu)| domu.entries.last());
         waiting.any(|last| {
@@ -416,16 +419,21 @@ impl BootState {
             .retain(|file, _| !file.starts_with('/') || files.contains(file));
     }
 
-    /// Removes the domUs of all other files, but with `or_waiting` not those that still wait.
-    /// Returns the files of these.
-    pub(crate) fn keep_only(&mut self, files: &BTreeSet<&String>, or_waiting: bool) -> Vec<String> {
+    /// Removes the domUs whose config is not among `files`. With `keeps_waiting`, those that still
+    /// wait are kept, and their files are returned.
+    pub(crate) fn keep_only(
+        &mut self,
+        files: &BTreeSet<&String>,
+        keeps_waiting: bool,
+    ) -> Vec<String> {
         self.domus
-            .retain(|file, domu| files.contains(file) || or_waiting && domu.waits());
+            .retain(|file, domu| files.contains(file) || keeps_waiting && domu.waits());
         let files = self.domus.keys().filter(|file| !files.contains(file));
         files.cloned().collect()
     }
 
-    /// Whether a domU waits, or DRBD options must still be restored.
+    /// Whether the daemon has work: a domU waits, DRBD options must still be restored, or a resync
+    /// must be followed to its end.
     pub fn must_wait(&self) -> bool {
         self.waiting().next().is_some() || !self.guarded.is_empty() || !self.resyncing.is_empty()
     }
@@ -600,7 +608,10 @@ mod tests {
             );
         }
         let entries = &boot_state.domus["web.cfg"].entries;
-        assert_eq!((entries.len(), entries[49].since), (KEPT, Moment(199)));
+        assert_eq!(
+            (entries.len(), entries[49].since),
+            (MOST_ENTRIES, Moment(199))
+        );
     }
 
     #[test]

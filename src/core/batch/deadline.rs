@@ -1,5 +1,5 @@
 //! Foresees which migrations will not end before a deadline, from the speed of earlier ones and the
-//! bandwidth limit. That is only an estimate, so it warns and refuses nothing.
+//! bandwidth limit. That is only an estimate, so it leads to a warning, and never to a refusal.
 
 use crate::core::advice::Advice;
 use crate::core::batch::Move;
@@ -130,6 +130,8 @@ impl Speeds {
         let mut moves: Vec<&Move> = moves.iter().collect();
         moves.sort_by_key(|planned| planned.size);
         let mut busy_until: BTreeMap<usize, Duration> = BTreeMap::new();
+        // All targets share the bandwidth limit, so no migration ends before all data so far can
+        // have passed through it.
         let mut at_limit = Duration::ZERO;
         let mut overrun = Overrun {
             late: Vec::new(),
@@ -160,7 +162,8 @@ impl Overrun {
         )
     }
 
-    /// The advice to give the evacuation service a deadline with a quarter to spare.
+    /// The advice to give the evacuation service a deadline with a quarter to spare. If that would
+    /// be too long for a shutdown, the advice is to migrate the domUs beforehand.
     pub(crate) fn longer_deadline(&self) -> Advice {
         let seconds = self.needed.as_secs();
         let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);

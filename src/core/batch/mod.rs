@@ -53,7 +53,8 @@ pub struct Choice {
     pub steps: Vec<Step>,
 }
 
-/// Why a host is chosen only if there is no better one. The worst comes first.
+/// Why a host is chosen only if there is no better one. The fields are in order, the worst first,
+/// and the derived `Ord` ranks hosts by them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Drawbacks {
     /// The migration is not expected to end before the deadline.
@@ -118,7 +119,8 @@ impl PlacementRequest {
         possible
     }
 
-    /// A domU that cannot arrive in time must not take the memory of one that can.
+    /// What the domU needs on each possible host. If it cannot arrive anywhere in time it comes
+    /// last, so that it does not take the memory of one that can.
     fn need(&self) -> Need {
         let possible = self.possible();
         let choices = possible.iter().map(|index| &self.hosts[*index]);
@@ -150,6 +152,7 @@ impl Drawbacks {
 }
 
 impl Plan {
+    /// Assigns each domU to a target that has enough memory, and orders the migrations.
     pub fn make(requests: &[PlacementRequest], targets: &[Target]) -> Plan {
         let needs: Vec<Need> = requests.iter().map(PlacementRequest::need).collect();
         let free: Vec<u64> = targets
@@ -230,11 +233,12 @@ impl Memory<'_> {
     }
 }
 
-/// `place`: the index of the chosen host in the request.
+/// The migration of a domU to the host with the index `place` in its request.
 fn planned(request: &PlacementRequest, place: usize, memory: &Memory<'_>) -> Move {
     let choice = &request.hosts[place];
     let mut passed_over = Vec::new();
     for (index, other) in request.hosts.iter().enumerate() {
+        // Explain only the hosts that come earlier in the entry, or have lesser drawbacks.
         if index >= place && other.drawbacks >= choice.drawbacks {
             continue;
         }
@@ -258,6 +262,7 @@ fn planned(request: &PlacementRequest, place: usize, memory: &Memory<'_>) -> Mov
     }
 }
 
+/// Why a domU cannot migrate: the objections to each host, and a lack of memory there.
 fn refused(request: &PlacementRequest, memory: &Memory<'_>) -> Left {
     let objections = request.hosts.iter().map(|choice| {
         let mut objections = choice.objections.clone();

@@ -12,7 +12,8 @@ pub(crate) fn is_temporary(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
 ) -> bool {
-    // A lock or an interrupted migration hides the other objections.
+    // Never wait for a target that shuts down or is in maintenance. This is read from the snapshot,
+    // because a lock or an interrupted migration hides the objection that says so.
     if target.shutting_down || target.maintenance.is_some() {
         return false;
     }

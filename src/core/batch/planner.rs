@@ -47,6 +47,7 @@ impl Planner {
     ) -> Choice {
         let ignored = &self.rules.ignored;
         let mut objections = precheck::objections(source, Some(target), migration, ignored);
+        // Memory is checked by `Plan::make`, for all domUs together.
         objections.retain(|objection| objection.check != Check::Memory);
         precheck::note_if_cold_works(&mut objections, source, target, migration, ignored);
         let mut drawbacks = Drawbacks {
@@ -54,7 +55,8 @@ impl Planner {
             may_go_down: target.may_go_down,
             ..Drawbacks::default()
         };
-        // That is better than being stopped: a running domU takes its config along, and an uplink
+        // At a shutdown, a missing uplink or another config on the target is only a drawback. Going
+        // there is better than being stopped: a running domU takes its config along, and an uplink
         // may come back.
         if self.rules.is_shutdown {
             drawbacks.lacks_uplink = objections.iter().any(|objection| objection.is_for_uplink);
@@ -82,7 +84,7 @@ impl Planner {
         }
     }
 
-    /// The choice of a host that could not be inspected.
+    /// The choice of a host that is ruled out without a snapshot of it, for the reason `why`.
     pub(crate) fn ruled_out(
         &mut self,
         source: &DomuSnapshot,

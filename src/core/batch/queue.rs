@@ -60,24 +60,25 @@ impl Queues {
     pub fn begin(&mut self) -> Option<usize> {
         let sum = |queue: &[(u64, usize)]| queue.iter().map(|(size, _)| *size).sum::<u64>();
         // A running migration counts as half done.
-        let left = |target: usize| sum(&self.waiting[target]) + sum(&self.running[target]) / 2;
+        let still_to_copy =
+            |target: usize| sum(&self.waiting[target]) + sum(&self.running[target]) / 2;
         let target = self
             .free_targets()
-            .max_by_key(|t| (left(*t), Reverse(*t)))?;
+            .max_by_key(|t| (still_to_copy(*t), Reverse(*t)))?;
         let next = self.waiting[target].pop()?;
         self.running[target].push(next);
         Some(next.1)
     }
 
     /// Begins the smallest migration that can begin now. One that cannot end in time would only
-    /// take bandwidth, so it waits as long as another one does that can.
+    /// take bandwidth, so it is held back while any waiting migration can still end in time.
     pub(crate) fn begin_smallest(&mut self, can_end: impl Fn(usize) -> bool) -> Option<usize> {
         let mut candidates = Vec::new();
         for target in self.free_targets() {
             candidates.extend(self.waiting[target].iter().map(|next| (*next, target)));
         }
-        let mut all = self.waiting.iter().flatten();
-        if !candidates.is_empty() && all.any(|(_, number)| can_end(*number)) {
+        let mut waiting = self.waiting.iter().flatten();
+        if !candidates.is_empty() && waiting.any(|(_, number)| can_end(*number)) {
             candidates.retain(|((_, number), _)| can_end(*number));
         }
         let (next, target) = candidates.into_iter().min()?;

@@ -110,8 +110,8 @@ fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, 
                 "the script {other} looks like DRBD and is not known"
             ));
         }
-        // The target of another script need not be a path, but a DRBD device is one with any
-        // script.
+        // The target of another script need not be a path. But if it is a DRBD device, it counts as
+        // one whatever the script is.
         Some(_) => match of_path(target)? {
             DrbdUse::Plain(path) if !path.starts_with('/') => DrbdUse::None,
             used => used,
@@ -204,17 +204,21 @@ fn resource_name(name: &str) -> Result<ResourceName, String> {
     name.parse::<ResourceName>().map_err(|bad| bad.to_string())
 }
 
-/// Parses a number. A volume or minor number without leading zeros. DRBD has 20 bits for a minor
+/// Parses a volume or minor number, which must have no leading zeros. DRBD has 20 bits for a minor
 /// and 16 for a volume.
 fn number(text: &str) -> Option<u32> {
     let number = text.parse::<u32>().ok().filter(|number| *number < 1 << 20);
     number.filter(|number| number.to_string() == text)
 }
 
-/// The resource of a disk, if it is one that cannot be used.
-pub(crate) fn left_out<'a>(used: &DrbdUse, all: &'a [LeftOut]) -> Option<&'a LeftOut> {
-    let named = |name: &ResourceName| all.iter().find(|one| one.resource == name.as_str());
-    let device = |path: &str| all.iter().find(|one| one.devices.iter().any(|d| d == path));
+/// The resource of a disk, if it is among the `unusable` ones of drbd.conf.
+pub(crate) fn left_out<'a>(used: &DrbdUse, unusable: &'a [LeftOut]) -> Option<&'a LeftOut> {
+    let named = |name: &ResourceName| unusable.iter().find(|one| one.resource == name.as_str());
+    let device = |path: &str| {
+        unusable
+            .iter()
+            .find(|one| one.devices.iter().any(|d| d == path))
+    };
     match used {
         DrbdUse::Resource(name) | DrbdUse::ResourceVolume(name, _) => named(name),
         DrbdUse::ByRes { resource, .. } => named(resource),
@@ -268,10 +272,10 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
         },
         DrbdUse::Minor(minor) => {
             let path = format!("/dev/drbd{minor}");
-            certain(configured, &path, |v| v.minor == *minor || v.device == path)
+            required_owner(configured, &path, |v| v.minor == *minor || v.device == path)
         }
-        DrbdUse::Device(path) => certain(configured, path, |v| v.device == *path),
-        DrbdUse::ByDisk(lower) => certain(configured, lower, |v| v.disk == *lower),
+        DrbdUse::Device(path) => required_owner(configured, path, |v| v.device == *path),
+        DrbdUse::ByDisk(lower) => required_owner(configured, lower, |v| v.disk == *lower),
         DrbdUse::Plain(path) => {
             if let Some(owner) = owner(configured, path, |v| v.device == *path)? {
                 return Ok(Some(owner));
@@ -298,23 +302,28 @@ fn not_configured(what: &str) -> String {
     format!("{what} is not in this host's DRBD configuration")
 }
 
-fn certain(
+/// Like [`owner`], but it is an error if no resource has such a volume.
+fn required_owner(
     configured: &[Configured],
     what: &str,
-    is: impl Fn(&ConfiguredVolume) -> bool,
+    is_wanted: impl Fn(&ConfiguredVolume) -> bool,
 ) -> Result<Option<ResourceName>, String> {
-    match owner(configured, what, is)? {
+    match owner(configured, what, is_wanted)? {
         Some(resource) => Ok(Some(resource)),
         None => Err(not_configured(what)),
     }
 }
 
+/// The resource that has a volume for which `is_wanted` holds. It is an error if several have one.
+/// `what` names the disk in the error.
 fn owner(
     configured: &[Configured],
     what: &str,
-    is: impl Fn(&ConfiguredVolume) -> bool,
+    is_wanted: impl Fn(&ConfiguredVolume) -> bool,
 ) -> Result<Option<ResourceName>, String> {
-    let owners = configured.iter().filter(|c| c.volumes.iter().any(&is));
+    let owners = configured
+        .iter()
+        .filter(|c| c.volumes.iter().any(&is_wanted));
     let owners: Vec<&ResourceName> = owners.map(|c| &c.resource).collect();
     match owners[..] {
         [first, second, ..] => Err(format!(

@@ -42,7 +42,8 @@ pub struct Settings(BTreeMap<String, String>);
 impl Settings {
     pub fn set(&mut self, key: &str, value: &str) {
         let first_word = key.split(' ').next().unwrap_or(key);
-        // The target of a network disk can have credentials, behind `=` or before `@`.
+        // Even a value of a shown key is hidden unless it has only plain characters. The target of
+        // a network disk can have credentials, behind `=` or before `@`.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:, ".contains(c);
         let value = if SHOWN.contains(&first_word) && value.chars().all(is_plain) {
             value.to_string()
@@ -75,8 +76,8 @@ impl Settings {
             .collect();
         cards.iter().any(|card| {
             let named = self.0.get(&format!("vif {card} bridge"));
-            // xl.conf may choose the script, so the config does not show whether it is Open
-            // vSwitch's.
+            // Compare the name also as Open vSwitch reads it. xl.conf may choose the script, so the
+            // config does not show whether that is in use.
             named.is_none_or(|named| named == bridge || open_vswitch_bridge(named) == bridge)
         })
     }

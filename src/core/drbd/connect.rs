@@ -16,16 +16,16 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
-/// What the first of two ends is connected for.
+/// Why a connect is wanted. "This end" is the one that connects, `ours` in [`may_connect`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Intent {
     /// Both ends keep their changes.
     Join,
     /// This end tries to reach an absent host again, as it did until a migration stopped that.
     CallAgain,
-    /// This end discards its data unasked, so it must have no changes.
+    /// This end discards its data without a person being asked, so it must have no changes.
     TakeData,
-    /// A person gives up its changes, and first disconnects it from all peers.
+    /// A person gives up the changes of this end, and first disconnects it from all peers.
     GiveUpChanges,
 }
 
@@ -91,12 +91,15 @@ pub(crate) fn may_connect(
     if intent == Intent::TakeData && ours.may_have_changes() {
         return Err(ours.refusal(theirs, Danger::Discard));
     }
+    // An end without a disk has nothing to lose or to impose. And calling a host that is still
+    // absent only restores the state from before the migration.
     let is_as_before = intent == Intent::CallAgain && theirs.role == Role::Unknown;
     if ours.is_diskless || theirs.is_diskless || is_as_before {
         return Ok(ConnectPermit(()));
     }
     if intent == Intent::GiveUpChanges {
-        // Without its peers it has no quorum that could win.
+        // Only the other end has to be protected, and only from the policies: without its peers,
+        // this end has no quorum that could win.
         check_policies(theirs, &ours.clone().demoted())?;
     } else {
         check_policies(ours, theirs)?;
@@ -117,6 +120,7 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
         for loser_role in loser.possible_roles() {
             for winner_role in winner.possible_roles() {
                 let roles = [loser_role, winner_role].into_iter();
+                // The number of Primaries selects the option: `after-sb-0pri`, `-1pri` or `-2pri`.
                 let option = AFTER_SB[roles.filter(|role| **role == Role::Primary).count()];
                 let policy = policies.get(option);
                 let is_spared = match policy {
@@ -134,6 +138,7 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
     Ok(())
 }
 
+/// Refuses if DRBD could overwrite the changes of `loser` because it has no quorum.
 fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
     // Beside an end with a quorum, one that was not seen may have none.
     let is_outvoted = match loser.quorum {
@@ -151,8 +156,9 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
     Ok(())
 }
 
-/// Decides `drbdadm adjust` and `drbdadm up`, which connect to every peer that it does not try to
-/// reach yet, with the policies of drbd.conf. `replica`: `None` if the resource is down.
+/// Decides whether `drbdadm adjust` or `drbdadm up` may run. They connect to every peer that the
+/// resource is not yet trying to reach, with the policies of drbd.conf. `replica`: `None` if the
+/// resource is down.
 pub(crate) fn may_adjust(
     file: &Configured,
     replica: Option<&Replica>,

@@ -23,6 +23,7 @@ use crate::msg;
 pub(crate) struct HostReplica<'a> {
     pub host: &'a HostName,
     pub replica: &'a Replica,
+    /// The resource as that host's drbd.conf has it.
     pub file: &'a Configured,
 }
 
@@ -30,8 +31,9 @@ pub(crate) struct HostReplica<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Marks {
     None,
-    /// A disk that returns begins a resync from each peer. When the first one ends, DRBD cancels
-    /// the others and keeps their marks. A third disk agrees with both.
+    /// The marks remain from a resync. A disk that returns begins a resync from each peer. When the
+    /// first one ends, DRBD cancels the others and keeps their marks. A third disk agrees with
+    /// both.
     LeftOver,
     /// Only one disk has marks, so it may have got writes that did not reach the other.
     MissedWrites,
@@ -62,7 +64,8 @@ pub(crate) fn among<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMismatch<'a>
 }
 
 impl<'a> ReplicaMismatch<'a> {
-    /// Compares two replicas. `None` if they agree, or if DRBD itself shows that they do not.
+    /// Compares two replicas. `None` if they agree, or cannot be compared, as when DRBD itself
+    /// shows that they differ.
     pub(crate) fn between(
         one: HostReplica<'a>,
         other: HostReplica<'a>,
@@ -71,11 +74,12 @@ impl<'a> ReplicaMismatch<'a> {
             return None;
         }
         let marks = marks_between(one, other);
-        let (source, target) = if other.rank(one, marks) > one.rank(other, marks) {
-            (other, one)
-        } else {
-            (one, other)
-        };
+        let (source, target) =
+            if other.rank_as_source(one, marks) > one.rank_as_source(other, marks) {
+                (other, one)
+            } else {
+                (one, other)
+            };
         let mismatch = ReplicaMismatch {
             source,
             target,
@@ -93,8 +97,8 @@ impl<'a> ReplicaMismatch<'a> {
         both.is_some_and(|(ours, theirs)| ours.current != theirs.current)
     }
 
-    /// Whether both disks have the same data, so that a guest may move between them. A missed write
-    /// would be marked on one side only.
+    /// Whether both disks have the same data, so that a guest may move between them. The marks must
+    /// be equally many on both sides, because a missed write is marked on one side only.
     pub(crate) fn is_harmless(&self) -> bool {
         self.marks == Marks::LeftOver
             && !self.generations_differ()
@@ -186,15 +190,17 @@ impl<'a> ReplicaMismatch<'a> {
     }
 }
 
+/// Tells from the marks on both hosts what has probably caused them.
 fn marks_between(one: HostReplica<'_>, other: HostReplica<'_>) -> Marks {
     let (ours, theirs) = (one.marked_for(other), other.marked_for(one));
     if ours == 0 && theirs == 0 {
         return Marks::None;
     }
-    // An online verify marks the same blocks on both hosts.
+    // An online verify marks the same blocks on both hosts. So it is not the cause if only one host
+    // has marks, or if neither has a `verify-alg`.
     let is_one_sided = ours == 0 || theirs == 0;
-    let is_no_verify = is_one_sided || one.cannot_verify(other) && other.cannot_verify(one);
-    if one.has_equal_third(other) && is_no_verify {
+    let is_verify_ruled_out = is_one_sided || one.cannot_verify(other) && other.cannot_verify(one);
+    if one.has_equal_third(other) && is_verify_ruled_out {
         Marks::LeftOver
     } else if is_one_sided {
         Marks::MissedWrites
@@ -216,6 +222,7 @@ impl<'a> HostReplica<'a> {
         links(self.replica, Some(self.file))
     }
 
+    /// This host's connection to the other one, as the kernel shows it.
     fn peer(self, other: HostReplica<'_>) -> Option<&'a Peer> {
         let mut links = self.links().into_iter();
         links.find(|link| link.leads_only_to(other.host))?.peer
@@ -244,6 +251,8 @@ impl<'a> HostReplica<'a> {
         section.is_some_and(|section| section.has_no_verify_alg)
     }
 
+    /// Whether a difference between the two disks would be one that DRBD does not show. During
+    /// a resync, or while a Primary writes to only one of them, they are expected to differ.
     fn is_comparable_with(self, other: HostReplica<'_>) -> bool {
         self.replica.needs_comparing(self.file)
             && !self.replica.is_resync_target()
@@ -265,12 +274,14 @@ impl<'a> HostReplica<'a> {
 
     /// Whether a third disk agrees with both.
     fn has_equal_third(self, other: HostReplica<'_>) -> bool {
-        let theirs = other.equal_disks();
-        self.equal_disks().iter().any(|host| theirs.contains(host))
+        let theirs = other.hosts_with_equal_disk();
+        self.hosts_with_equal_disk()
+            .iter()
+            .any(|host| theirs.contains(host))
     }
 
     /// The hosts whose disks are UpToDate, and for which nothing is marked here.
-    fn equal_disks(self) -> Vec<HostName> {
+    fn hosts_with_equal_disk(self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for link in self.links() {
             if let Some(peer) = link.peer
@@ -285,7 +296,7 @@ impl<'a> HostReplica<'a> {
     }
 
     /// The reasons to take this disk as the source of a resync, the strongest first.
-    fn rank(self, other: HostReplica<'_>, marks: Marks) -> [bool; 4] {
+    fn rank_as_source(self, other: HostReplica<'_>, marks: Marks) -> [bool; 4] {
         let has_more_marks = self.marked_for(other) > other.marked_for(self);
         [
             marks == Marks::MissedWrites && has_more_marks,
@@ -295,6 +306,8 @@ impl<'a> HostReplica<'a> {
         ]
     }
 
+    /// The advice to resync the other disk from this one, if a person finds this one sound. If a
+    /// third disk agrees with both, it is also enough that no verify has made the marks.
     fn overwrite_if_sound(self, other: HostReplica<'_>) -> Advice {
         let connection = self.peer(other).map_or(other.host.as_str(), Peer::called);
         let command = verify::resync_command(self.file, connection);

@@ -12,6 +12,7 @@ use crate::core::snapshot::ResourceSnapshot;
 pub struct OptionChange {
     /// The connection whose options change. `None`: the whole resource.
     pub connection: Option<String>,
+    /// The options in force.
     pub now: Options,
     pub wanted: Options,
 }
@@ -31,8 +32,8 @@ impl ResourceSnapshot {
             .any(|change| change.now.two_primaries && !change.wanted.two_primaries)
     }
 
-    /// The changes that restore the options of drbd.conf. A connection that it does not have is
-    /// left alone.
+    /// The changes that restore the options of drbd.conf. A connection that drbd.conf does not have
+    /// is left alone. `None`: the options in force could not be read.
     pub(crate) fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
         self.changes(|connection, now| match connection {
             None => self.configured.options.clone(),
@@ -44,9 +45,12 @@ impl ResourceSnapshot {
     /// is cut off cannot promote the resource.
     ///
     /// DRBD needs the permission only between the two Primaries (`drbd_state.c`,
-    /// `check_primaries_distances`). A third host may not be able to give it (protocol A), and
-    /// would not connect again if it kept it after a crash. Fencing towards a third host that is
-    /// away would refuse the promotion, so a Secondary lifts it.
+    /// `check_primaries_distances`), so the connections to third hosts do not get it. A third host
+    /// may not be able to give it (protocol A), and would not connect again if it kept it after a
+    /// crash.
+    ///
+    /// Fencing towards a third host that is not connected would refuse the promotion, so a
+    /// Secondary turns it off for that connection.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner = self.configured.peer_on(partner);
         self.changes(|connection, now| {
@@ -60,7 +64,7 @@ impl ResourceSnapshot {
                 }
             } else if now.fencing == Fencing::ResourceOnly
                 && self.replica.role == Role::Secondary
-                && self.is_without(connection)
+                && self.is_disconnected(connection)
             {
                 wanted.fencing = Fencing::DontCare;
             }
@@ -68,19 +72,21 @@ impl ResourceSnapshot {
         })
     }
 
-    fn is_without(&self, connection: Option<&str>) -> bool {
+    fn is_disconnected(&self, connection: Option<&str>) -> bool {
         let mut peers = self.replica.peers.iter();
         peers
             .any(|peer| Some(&*peer.name) == connection && peer.connection != Connection::Connected)
     }
 
-    /// What differs from the options that `wanted` gives for a connection and its options in force.
-    /// `None`: they could not be read.
+    /// The changes that lead to the wanted options. `wanted` is called with the name of each
+    /// connection (`None` for the whole resource) and its options in force.
+    ///
+    /// Returns `None` if the options in force could not be read.
     pub fn changes(
         &self,
         wanted: impl Fn(Option<&str>, &Options) -> Options,
     ) -> Option<Vec<OptionChange>> {
-        let whole = self.options.as_ref()?;
+        let of_resource = self.options.as_ref()?;
         let change = |connection: Option<&String>, now: &Options| OptionChange {
             connection: connection.cloned(),
             now: now.clone(),
@@ -92,7 +98,7 @@ impl ResourceSnapshot {
             .map(|(name, now)| change(Some(name), now))
             .collect();
         if changes.is_empty() {
-            changes.push(change(None, whole));
+            changes.push(change(None, of_resource));
         }
         if self.has_lost_its_fencing() {
             for change in &mut changes {

@@ -32,9 +32,11 @@ impl SplitBrainPolicies {
         self.0.get(option).map_or(DEFAULT, String::as_str)
     }
 
-    /// Whether the policy of this option can discard a side that has written. An unknown one can.
+    /// Whether the policy of this option can discard the changes of a host that has written. A
+    /// policy that we do not know counts as one that can.
     pub(crate) fn can_discard_changes(&self, option: &str) -> bool {
         let policy = match self.get(option) {
+            // These two follow the policy for no Primary.
             "consensus" | "violently-as0p" => self.get(AFTER_SB[0]),
             policy => policy,
         };

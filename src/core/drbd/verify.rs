@@ -9,8 +9,8 @@ use crate::core::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
-/// The blocks that differ between the disk of `end`, and that of `peer`. Which of the two disks is
-/// right, only a person can tell.
+/// Reports the blocks that differ between the disk of the host of `end` and that of `peer`, with
+/// advice for the repair. Only a person can tell which of the two disks is right.
 pub(crate) fn differences(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
@@ -27,7 +27,8 @@ pub(crate) fn differences(
         name,
         DrbdLink::of(peer, Some(&resource.configured)).called()
     );
-    // Two Primaries that are disconnected for a moment have a split brain.
+    // The usual repair is not advised for two Primaries: if they are disconnected even for a
+    // moment, they have a split brain.
     let is_dual = resource.replica.role == Role::Primary && peer.role == Role::Primary;
     if is_dual || end.shared_replica(name).is_some() {
         return Some((what, see_shared_storage()));

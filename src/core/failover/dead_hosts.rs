@@ -14,7 +14,7 @@ use crate::msg;
 /// The hosts that must be dead for the failover of one domU.
 pub(super) struct DeadHosts<'a> {
     facts: &'a FailoverFacts<'a>,
-    /// The disks that are not connected to all of their hosts.
+    /// The disks that are not connected to all of their hosts, so that the start has to be forced.
     forced: Vec<&'a DiskOnHost<'a>>,
     /// The hosts that may run the domU, and have not answered.
     silent: Vec<HostName>,
@@ -23,9 +23,11 @@ pub(super) struct DeadHosts<'a> {
 }
 
 impl<'a> DeadHosts<'a> {
-    /// Finds the hosts that the operator means. Beside those of `--dead`, the operator means the
-    /// host that ran the domU, or else the only silent one. A host without an address or a network
-    /// here was not really asked, so `--dead` must name it.
+    /// Finds the hosts that the operator declares dead: those of `--dead`, and the host that ran
+    /// the domU. If that gives none and only one host is silent, it is that one.
+    ///
+    /// A host is only implied if it was contacted and did not react. One for which this host has no
+    /// address or no network was not really asked, so `--dead` must name it.
     pub(super) fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
         let (fleet, here) = (facts.fleet, facts.domu.here());
         let forced: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
@@ -39,8 +41,10 @@ impl<'a> DeadHosts<'a> {
         }
         let mut hosts = facts.named_dead.to_vec();
         match (facts.last_host(), &silent[..]) {
-            (Some(last), _) if was_called(fleet, last) => add_host(&mut hosts, last),
-            (_, [only]) if hosts.is_empty() && was_called(fleet, only) => hosts.push(only.clone()),
+            (Some(last), _) if was_contacted_in_vain(fleet, last) => add_host(&mut hosts, last),
+            (_, [only]) if hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
+                hosts.push(only.clone())
+            }
             _ => {}
         }
         DeadHosts {
@@ -61,11 +65,12 @@ impl<'a> DeadHosts<'a> {
         if self.forced.is_empty() {
             return Ok(());
         }
-        self.check_not_only_cut_off()?;
+        self.check_none_is_only_cut_off()?;
         self.check_none_responds()?;
         for host in &self.hosts {
             check_silent(fleet, host)?;
         }
+        // Every silent host may be running the domU, so each must be declared dead.
         if let Some(host) = self.silent.iter().find(|host| !has_host(&self.hosts, host)) {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
@@ -76,7 +81,7 @@ impl<'a> DeadHosts<'a> {
     }
 
     /// Refuses if a host answers although DRBD is not connected to it. Its data may be newer.
-    fn check_not_only_cut_off(&self) -> Result<(), FailoverRefusal> {
+    fn check_none_is_only_cut_off(&self) -> Result<(), FailoverRefusal> {
         for disk in &self.forced {
             let others = &self.facts.domu.hosts[1..];
             let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) else {
@@ -118,9 +123,9 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// Refuses if a host that must be dead could not be asked at all. Of several lost connections,
-    /// each must lead to a host with a name. For a single one of a `floating` resource, the
-    /// operator must mean a host that exists.
+    /// Refuses if a host that must be dead could not be asked at all, because drbd.conf does not
+    /// name it. If a disk has lost several connections, each must lead to a host with a name. For a
+    /// `floating` resource, at least one of the hosts that are declared dead must exist.
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
         let known = fleet.here.known_hosts();
@@ -132,7 +137,7 @@ impl<'a> DeadHosts<'a> {
             );
             has_address || has_host(&known, host)
         };
-        let is_any_meant = self.hosts.iter().any(exists);
+        let names_an_existing_host = self.hosts.iter().any(exists);
         for disk in &self.forced {
             let lost: Vec<_> = disk
                 .links
@@ -145,13 +150,14 @@ impl<'a> DeadHosts<'a> {
                 let name = disk.name().clone();
                 return Err(FailoverRefusal::NamelessPeer(name, link.called()));
             }
-            if !is_any_meant && disk.file.is_some_and(Configured::is_floating) {
+            if !names_an_existing_host && disk.file.is_some_and(Configured::is_floating) {
                 return Err(FailoverRefusal::NobodyAsked(disk.name().clone()));
             }
         }
         Ok(())
     }
 
+    /// Whether the witnesses still have to be asked about one of the dead hosts.
     pub(crate) fn lacks_probe_results(&self) -> bool {
         let fleet = self.facts.fleet;
         !self.forced.is_empty()
@@ -162,15 +168,16 @@ impl<'a> DeadHosts<'a> {
                 .any(|host| fleet.probe_results_for(host).next().is_none())
     }
 
-    /// Refuses if another host can reach a dead one. If another host is up but cannot tell, the
-    /// failover continues, with the warnings that are returned, only if `--dead` has named them
-    /// all.
+    /// Refuses if a witness can reach one of the dead hosts.
+    ///
+    /// A witness that is up but cannot tell is a reason to refuse, too, unless `--dead` has named
+    /// all dead hosts. In that case its doubt is returned as a warning.
     pub(crate) fn check_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
         if self.forced.is_empty() {
             return Ok(Vec::new());
         }
         for host in &self.hosts {
-            check_unreached(self.facts.fleet, host)?;
+            check_no_witness_reaches(self.facts.fleet, host)?;
         }
         let mut warnings = Vec::new();
         for (witness, doubt) in doubts(self.facts.fleet, &self.hosts) {
@@ -193,13 +200,13 @@ impl<'a> DeadHosts<'a> {
     }
 }
 
-/// Whether the host has an address and a network here, and did not react.
-fn was_called(fleet: &Fleet, host: &HostName) -> bool {
+/// Whether this host has an address for it and a network to it, and it did not react.
+fn was_contacted_in_vain(fleet: &Fleet, host: &HostName) -> bool {
     let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
     kind == Some(NoAnswerKind::NoReaction)
 }
 
-/// The hosts that are up and cannot tell whether these are dead, each with a warning.
+/// The hosts that are up and cannot tell whether those in `dead` are dead, each with a warning.
 pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostName, Message)> {
     let doubt = |why: String| msg!("{} may be up: {}", join(dead, ", "), why);
     let mut doubts = Vec::new();
@@ -221,7 +228,7 @@ pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostNa
 /// warnings.
 pub(crate) fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
     check_silent(fleet, dead)?;
-    check_unreached(fleet, dead)
+    check_no_witness_reaches(fleet, dead)
 }
 
 /// Refuses if the host has answered, or DRBD is connected to it. Any DRBD connection counts, also
@@ -236,7 +243,7 @@ fn check_silent(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
     }
 }
 
-fn check_unreached(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
     match fleet.reached_by(host) {
         Some((witness, how)) => Err(FailoverRefusal::Reached {
             host: host.clone(),
@@ -247,8 +254,8 @@ fn check_unreached(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal
     }
 }
 
-/// Whether DRBD here should be connected to that host, and is not. A host without a name in
-/// drbd.conf (`floating`) may be any that has the resource.
+/// Whether DRBD here should be connected to that host, and is not. If drbd.conf does not name the
+/// peer (`floating`), any host that has the resource up may be that peer.
 fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
     match disk.link_to(there.host) {
         Some(link) => link.is_wanted && !link.is_connected(),

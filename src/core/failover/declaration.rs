@@ -11,7 +11,8 @@ use crate::core::status_file::StateEntry;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Declaration {
     pub hosts: Vec<HostName>,
-    /// The disks to check. The declaration covers those of them that are ahead of one of the hosts.
+    /// The disks for which the declaration may count. It does for those of them that are ahead of
+    /// one of the dead hosts.
     pub disks: Vec<ResourceName>,
     /// The domUs that have these disks.
     pub domus: Vec<DomuName>,
@@ -19,8 +20,9 @@ pub(crate) struct Declaration {
     pub owners: Vec<(ResourceName, DomuName)>,
     /// The running domUs that may be those of a dead host, and that no host would start at boot.
     pub not_at_boot: Vec<DomuName>,
-    /// The disks of the domUs that are down, and whose data here may be old. Only a failover of
-    /// such a domU may speak for them: the daemon would start it on the declaration alone.
+    /// The disks of the domUs that are down, and whose data here may be old. The declaration must
+    /// not cover them, because the daemon would then start such a domU. Only a failover of that
+    /// domU may add them.
     pub doubtful: Vec<ResourceName>,
     /// The takeovers of the domUs that run or are stopped on purpose, and whose homes are dead.
     pub takeovers: Vec<PlacementChange>,
@@ -29,8 +31,8 @@ pub(crate) struct Declaration {
     /// Stopped domUs. Their disks must begin a data generation before the declaration can count for
     /// them.
     pub stopped: Vec<DomuName>,
-    /// The stopped domUs for which the declaration is new. They may have run on the dead host while
-    /// DRBD was disconnected.
+    /// The stopped domUs for which one of the hosts did not count as dead before. They may have run
+    /// on that host while DRBD was disconnected.
     pub maybe_behind: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
     /// that.
@@ -38,16 +40,17 @@ pub(crate) struct Declaration {
     /// The other survivors that do not have the declaration, and need it for a disk that this host
     /// lacks.
     pub also_to_notify: Vec<HostName>,
-    /// Each host without a disk, with a shared resource. No metadata shows whether it has been back
-    /// and runs a domU there, so the declaration cannot count.
+    /// Each tiebreaker of a shared resource, with that resource. The declaration cannot count for
+    /// such a host: it has no disk, so no metadata would show that it has been back and runs a
+    /// domU.
     pub without_metadata: Vec<(HostName, ResourceName)>,
     /// This run has already declared the hosts dead for another domU, and has said so.
     pub is_addition: bool,
 }
 
 impl Declaration {
-    /// The declaration for `failover ALL`. `domus` has all domUs but those of `--except` and of a
-    /// cluster, including the `orphans`.
+    /// The declaration for `failover ALL`. `domus` are all domUs, including the `orphans`, but
+    /// without those of `--except` and those of a cluster.
     pub(crate) fn of_whole_hosts(
         fleet: &Fleet,
         hosts: Vec<HostName>,
@@ -57,11 +60,12 @@ impl Declaration {
         let mut declaration = Declaration::default();
         for domu in domus {
             let here = domu.here();
+            // Sort its disks into those that the declaration may cover, and the doubtful ones.
             let is_stopped = orphans.has_as_stopped(&domu.name);
-            let is_sound = is_stopped && is_newest_here(domu, &hosts);
+            let is_stopped_with_newest_data = is_stopped && is_newest_here(domu, &hosts);
             let is_down = is_stopped || orphans.names().any(|name| *name == domu.name);
             let disks = here.disks.iter().map(DiskOnHost::name).cloned();
-            if is_down && !is_sound {
+            if is_down && !is_stopped_with_newest_data {
                 declaration.doubtful.extend(disks);
             } else {
                 let owned = disks.clone().map(|name| (name, domu.name.clone()));
@@ -73,57 +77,62 @@ impl Declaration {
                 let config = config_on(fleet, runner.host, &domu.name);
                 let is_in =
                     |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
-                // Without a known home it is its host's own, unless a home has sent its config.
-                let is_theirs = match domu.home() {
+                // If its home is not known, a domU belongs to the host that runs it, unless its
+                // config there is a copy that a home has sent.
+                let is_of_dead_home = match domu.home() {
                     Some(home) => has_host(&hosts, home),
                     None => is_in(COPIES),
                 };
-                let is_linked = runner
+                let has_replica_on_dead_host = runner
                     .links()
                     .any(|link| hosts.iter().any(|host| link.leads_to(host)));
                 // The entry of a visitor names the host that it came from, also after a failed
-                // migration.
-                let waits = |entry: &StateEntry| {
-                    has_host(&hosts, &entry.host) || is_linked && !entry.state.in_flight()
+                // migration to another one. So an entry that is not in flight may wait for any dead
+                // host with a replica.
+                let waits_for_dead_host = |entry: &StateEntry| {
+                    has_host(&hosts, &entry.host)
+                        || has_replica_on_dead_host && !entry.state.in_flight()
                 };
-                // The declaration does not cover a disk that is StandAlone, so nothing could be
-                // ended.
-                let is_cut = runner.links().any(|link| {
+                // The declaration does not cover a disk that is StandAlone, so it would not help to
+                // end the migration.
+                let is_standalone_to_dead_host = runner.links().any(|link| {
                     link.is_standalone() && hosts.iter().any(|host| link.leads_to(host))
                 });
-                if !is_cut
+                if !is_standalone_to_dead_host
                     && runner
                         .state_entry
-                        .is_some_and(|entry| entry.is_unfinished() && waits(entry))
+                        .is_some_and(|entry| entry.is_unfinished() && waits_for_dead_host(entry))
                 {
                     let host = runner.host.clone();
                     declaration.interrupted.push((domu.name.clone(), host));
                 }
-                if is_theirs {
+                if is_of_dead_home {
                     declaration
                         .takeovers
                         .push(takeover(domu, runner.host, &hosts));
-                } else if is_linked
+                } else if has_replica_on_dead_host
                     && domu.home().is_none()
                     && !domu.is_taken_over()
                     && !is_in(BOOT_FOLDER)
                 {
                     declaration.not_at_boot.push(domu.name.clone());
                 }
-            } else if is_sound && !domu.is_taken_over() {
+            } else if is_stopped_with_newest_data && !domu.is_taken_over() {
                 let change = takeover(domu, here.host, &hosts);
                 declaration.takeovers.push(change);
             }
+            // A stopped domU is left to its home, if that is another host that has answered.
             let has_other_home = domu
                 .home()
                 .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
             let absent = here.absent_and_not_dead();
-            if is_sound && !has_other_home {
+            if is_stopped_with_newest_data && !has_other_home {
                 declaration.stopped.push(domu.name.clone());
                 if absent.iter().any(|host| has_host(&hosts, host)) {
                     declaration.maybe_behind.push(domu.name.clone());
                 }
             }
+            // Find the hosts that a start would still wait for after this declaration.
             for host in &absent {
                 if !has_host(&hosts, host) && fleet.may_be_dead(host) && !is_called_dead(domu, host)
                 {
@@ -148,6 +157,7 @@ impl Declaration {
     }
 }
 
+/// The records that let `host` keep the domU in place of the `lost` hosts.
 fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementChange {
     changes(domu, PlacementEvent::RunsOn { host, lost })
 }
@@ -162,16 +172,17 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
             .iter()
             .any(|disk| domu.here().disk(disk.name()).is_none());
         let inventory = inventory_of(fleet, on.host);
-        // Asking again does not help a domU that is down, for which the declaration may be unable
-        // to count.
-        let is_news = |host: &HostName| {
+        // A survivor needs the declaration if it has none for that host, or one that leaves out a
+        // domU that runs there. For a domU that is down, the declaration may be unable to count, so
+        // repeating it would not help.
+        let needs_declaration = |host: &HostName| {
             let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
             let declaration = declarations.find(|declaration| declaration.host.same_host(host));
             has_host(dead, host)
                 && declaration
-                    .is_none_or(|it| on.running().is_some() && !it.domus.contains(&domu.name))
+                    .is_none_or(|known| on.running().is_some() && !known.domus.contains(&domu.name))
         };
-        if has_other_disk && on.absent_and_not_dead().iter().any(is_news) {
+        if has_other_disk && on.absent_and_not_dead().iter().any(needs_declaration) {
             survivors.push(on.host);
         }
     }
@@ -196,7 +207,8 @@ fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> 
         .find(|inventory| inventory.host == *host)
 }
 
-/// Whether nothing here hints at newer data elsewhere, which a new generation would compete with.
+/// Whether this host could start the domU, and nothing hints at newer data elsewhere. Only then may
+/// its disks begin a new data generation, which would otherwise compete with that data.
 fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let here = domu.here();
     let is_current = |disk: &DiskOnHost<'_>| {

@@ -23,12 +23,13 @@ pub struct LocalFacts {
     pub accepts_old_data: bool,
 }
 
-/// Refuses if the domU must not start here even if its host is dead.
+/// Returns the gate's permit, or refuses if the domU must not start here even if its host is dead.
 pub(super) fn permit<'a>(
     here: &DomuOnHost<'_>,
     local: &'a LocalFacts,
 ) -> Result<&'a Permit, FailoverRefusal> {
     let permit = local.permit.as_ref().map_err(|decision| match decision {
+        // `well` means that the domU runs, and that nothing needs a repair.
         Decision::Exists(evidence) if !evidence.well => {
             FailoverRefusal::CopyHere(evidence.evidence.to_message())
         }
@@ -41,7 +42,7 @@ pub(super) fn permit<'a>(
         }
         decision => FailoverRefusal::NotPermitted(decision.evidence()),
     })?;
-    // Only somebody who names the domU can start it from data that is known to be old.
+    // Only `failover DOMU` may start a domU from old data. `failover ALL` may not.
     if permit.cause() != StartCause::Failover {
         let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
         if let Some(disk) = disks.find(|disk| !is_good_enough(disk, local)) {
@@ -51,8 +52,8 @@ pub(super) fn permit<'a>(
     Ok(permit)
 }
 
-/// Warns of writes that only another survivor may have. They are given up only for a domU that is
-/// named.
+/// Warns of writes that only another survivor may have. Only `failover DOMU` gives them up; any
+/// other failover is refused.
 pub(super) fn missed_writes(
     domu: &Domu<'_>,
     permit: &Permit,
@@ -74,6 +75,7 @@ pub(super) fn missed_writes(
     Ok(warnings)
 }
 
+/// Whether a failover that does not name the domU, such as `failover ALL`, may use this disk.
 fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     is_newest(disk, local) || local.accepts_old_data && may_be_newest(disk)
 }
@@ -109,8 +111,8 @@ pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> 
     warnings
 }
 
-/// The warning that DRBD ends a split brain by itself if the resource has a quorum, in favour of
-/// the side that has it.
+/// The warning for disks with a quorum, if there are any. DRBD ends their split brain by itself, in
+/// favour of the side that has the quorum.
 pub(crate) fn quorum_warning<'a>(
     mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
 ) -> Option<Message> {
@@ -120,8 +122,8 @@ pub(crate) fn quorum_warning<'a>(
     ))
 }
 
-/// The warning for a host that was away while the others may have gone on. They may have declared
-/// it dead.
+/// The warning for the case that this host was the one that was away. The other host may have gone
+/// on without it, and may have declared it dead.
 pub(crate) fn mutual_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."

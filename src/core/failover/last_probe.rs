@@ -5,7 +5,8 @@ use crate::core::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 
-/// No domU is promoted or created on an older probe. DRBD calls a peer only every ten seconds.
+/// No domU is promoted or created if the last probe is older than this. DRBD would be slower to
+/// show that the host is back: it tries to connect only every ten seconds.
 const OLDEST_PROBE: Duration = Duration::from_secs(5);
 
 /// Whether a probe that ended at this time still counts. It does not if the clock was set back.

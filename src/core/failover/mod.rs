@@ -54,12 +54,13 @@ pub enum FailoverDecision {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailoverPlan {
     pub permit: Permit,
-    /// The resources with a peer that is not connected. Its own ones need `primary --force`.
+    /// The resources with a peer that is not connected. Those that are not shared need `primary
+    /// --force`.
     pub by_force: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
     pub dead: Vec<HostName>,
-    /// At the domU's home: the host that is named in the state file until it is back, and `recover`
-    /// has removed what is left there.
+    /// If this is the domU's home: the host from which it returns. The state file names that host
+    /// until it is back, and `recover` has removed what is left there.
     pub returns_from: Option<HostName>,
     /// What could not be checked, and what may be lost.
     pub warnings: Vec<Message>,
@@ -74,6 +75,7 @@ pub enum LocalCopies {
     AlreadyRunning,
 }
 
+/// Judges the domU's domains on this host. Refuses if one is in the way of a failover.
 pub(crate) fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverRefusal> {
     match (&here.copies[..], &here.state_entry) {
         ([], _) => Ok(LocalCopies::NoneThatCounts),
@@ -128,20 +130,24 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }))
 }
 
-/// The host from which the domU returns, if this is its home. Elsewhere it refuses while the home
-/// is up and can start the domU itself, because only the home can correct its state file.
+/// The host from which the domU returns, if this is its home.
+///
+/// On any other host it is `None`, or a refusal if the home is up and can start the domU itself.
+/// The failover then belongs on the home, because only the home can correct its state file.
 fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverRefusal> {
     let here = facts.domu.here();
     if here.is_home() {
         let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
         return Ok(Some(host.clone()));
     }
-    // A visitor stays what both state files say that it is.
+    // First exception: the home cannot start it, and it is visiting this host. It goes on as a
+    // visitor, which is what both state files say.
     let has_failed_disk = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
     let must_stay = |home| {
         here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(has_failed_disk)
     };
-    // Only this host can end its migration with a dead one, and until then the home starts nothing.
+    // Second exception: this host has an unfinished migration with a dead one. Only this host can
+    // end that, and until then the home starts nothing.
     let is_interrupted = here
         .state_entry
         .is_some_and(|entry| entry.state.in_flight() && !facts.fleet.has_answered(&entry.host));
@@ -173,7 +179,7 @@ pub(crate) fn check_confirmed(
     plan: &FailoverPlan,
     confirmed: &[HostName],
 ) -> Result<(), FailoverRefusal> {
-    let is_confirmed = |host: &HostName| confirmed.iter().any(|it| it.same_host(host));
+    let is_confirmed = |host: &HostName| confirmed.iter().any(|other| other.same_host(host));
     if plan.dead.iter().all(is_confirmed) {
         Ok(())
     } else {
@@ -181,6 +187,7 @@ pub(crate) fn check_confirmed(
     }
 }
 
+/// The DRBD connections that are up, each as its resource and the name of its peer.
 fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
     let mut connections = Vec::new();
     for disk in &on.disks {
@@ -192,7 +199,8 @@ fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
 }
 
 impl FailoverFacts<'_> {
-    /// The host that ran the domU: by the answers, the state file, `--dead` or the table.
+    /// The other host that ran the domU. The first of these that names a host counts: the answers,
+    /// the state file, `--dead`, the table. `None`: none does, or it names this host.
     fn last_host(&self) -> Option<&HostName> {
         let here = self.domu.here();
         let has_a_disk = |host: &&HostName| here.disks.iter().any(|disk| disk.may_be_on(host));

@@ -31,7 +31,8 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         {
             check_disk(here, there, disk)?;
         }
-        // That host ends its migration with a dead one by starting the domU, unless it cannot.
+        // A host with an unfinished migration to or from a dead one has to start the domU itself.
+        // Only if its disk has failed may this host do so instead.
         let is_abandoned = |entry: &StateEntry| {
             !facts.fleet.has_answered(&entry.host)
                 && there.activity == Activity::Idle
@@ -63,7 +64,8 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     Ok(())
 }
 
-/// Whether the domU shares this disk with other guests, so the start does not claim it.
+/// Whether the domU only reads this disk. Other guests may use it too, so the start does not claim
+/// it.
 fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
     let is_claimed = |permit: &Permit| permit.proofs().iter().any(|(claimed, _)| claimed == name);
     local.disks.contains(name)
@@ -73,6 +75,7 @@ fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
             .is_ok_and(|permit| !is_claimed(permit))
 }
 
+/// Refuses if the other host is Primary for this disk, or sees a Primary other than this host.
 fn check_disk(
     here: &DomuOnHost<'_>,
     there: &DomuOnHost<'_>,
@@ -80,6 +83,7 @@ fn check_disk(
 ) -> Result<(), FailoverRefusal> {
     let ours = here.disk(theirs.name());
     if ours.is_some_and(|disk| !disk.may_be_on(there.host)) {
+        // It is another resource that only has the same name.
         return Ok(());
     }
     let (host, resource) = (there.host.clone(), theirs.name().clone());
@@ -111,6 +115,7 @@ fn leads_here(
     };
     let our_link = ours.and_then(|disk| disk.link_to(there.host));
     if !peer.is_named() {
+        // DRBD 8 has only one peer, so it is this host if the two are connected.
         let is_primary = ours.is_some_and(DiskOnHost::is_primary);
         return is_primary && our_link.is_some_and(DrbdLink::is_connected);
     }

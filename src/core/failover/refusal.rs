@@ -43,7 +43,9 @@ pub enum FailoverRefusal {
     BusyElsewhere(HostName),
     CannotSee(HostName, String),
     HomeIsUp(HostName),
+    /// The resource is down on that host. With the advice that brings it up.
     DownElsewhere(HostName, ResourceName, Box<Advice>),
+    /// The host is up, and only DRBD is not connected to it.
     OnlyCutOff {
         host: HostName,
         resource: ResourceName,
@@ -54,8 +56,10 @@ pub enum FailoverRefusal {
     // A host that must be dead.
     /// Nothing says which host has to be dead.
     NoDeadHost,
+    /// The host has sent its inventory.
     Answers(HostName),
     StillConnected(HostName, ResourceName),
+    /// The host has sent no inventory, but may have reacted, as by refusing the login.
     Responds(HostName, NoAnswer),
     /// `host` is one of the `silent` hosts that have its disks.
     NotNamedDead {
@@ -65,6 +69,7 @@ pub enum FailoverRefusal {
     NamelessPeer(ResourceName, String),
     /// The resource is `floating`, and nothing else here names its other host.
     NobodyAsked(ResourceName),
+    /// A witness can reach the host.
     Reached {
         host: HostName,
         witness: HostName,
@@ -105,8 +110,11 @@ impl FailoverRefusal {
                 vec![advice::just_died(host.as_str())],
             ),
             FailoverRefusal::Reached { host, witness, how } => (
-                msg!("{}.\nNo changes made.", reached(host, witness, how)),
-                if_reached(host, witness),
+                msg!(
+                    "{}.\nNo changes made.",
+                    describe_reached(host, witness, how)
+                ),
+                advice_if_reached(host, witness),
             ),
             _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
         };
@@ -193,7 +201,7 @@ impl FailoverRefusal {
                 "drbd.conf does not name the other host of {}, so it was not asked",
                 name
             ),
-            Self::Reached { host, witness, how } => reached(host, witness, how),
+            Self::Reached { host, witness, how } => describe_reached(host, witness, how),
         }
     }
 
@@ -217,7 +225,7 @@ impl FailoverRefusal {
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
             Self::MayBeOld(_) => {
-                vec![again(
+                vec![failover_again(
                     domu,
                     named_dead,
                     &[],
@@ -239,15 +247,15 @@ impl FailoverRefusal {
                 host
             ))],
             Self::HomeIsUp(home) => {
-                vec![again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
+                vec![failover_again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
             }
             Self::DownElsewhere(host, _, up) => vec![
                 up.clone().on(host),
-                again(domu, named_dead, &[], msg!("{} is switched off", host)),
+                failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
             Self::CannotSee(host, _) => vec![
                 Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
-                again(domu, named_dead, &[], msg!("{} is switched off", host)),
+                failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
             Self::OnlyCutOff { .. } => vec![
                 Advice::Do(msg!("Restore the network link between the hosts.")),
@@ -257,7 +265,7 @@ impl FailoverRefusal {
             Self::StillConnected(host, _) => vec![advice::just_died(host.as_str())],
             Self::Responds(host, no_answer) => vec![
                 no_answer.advice.clone().unwrap_or_else(|| ping(host)),
-                again(domu, named_dead, &[], msg!("{} is switched off", host)),
+                failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
             // The condition names every host that the command would take for dead.
             Self::NotNamedDead { silent, .. } => {
@@ -265,15 +273,18 @@ impl FailoverRefusal {
                     [only] => msg!("{} is dead", only),
                     several => msg!("{} are all dead", join(several, ", ")),
                 };
-                vec![again(domu, named_dead, silent, condition)]
+                vec![failover_again(domu, named_dead, silent, condition)]
             }
             Self::NobodyAsked(_) => vec![Advice::Do(msg!(
                 "Name it with --dead HOST, by a name that ssh can resolve."
             ))],
-            Self::Reached { host, witness, .. } => if_reached(host, witness),
+            Self::Reached { host, witness, .. } => advice_if_reached(host, witness),
             Self::WitnessUnsure { witness, dead, .. } => {
                 let condition = msg!("{} is switched off", join(dead, ", "));
-                vec![ping(witness), again(domu, named_dead, dead, condition)]
+                vec![
+                    ping(witness),
+                    failover_again(domu, named_dead, dead, condition),
+                ]
             }
             Self::Changed
             | Self::CopyElsewhere { .. }
@@ -285,8 +296,8 @@ impl FailoverRefusal {
     }
 }
 
-/// Advises the failover command, with `--dead` for `more` as well.
-fn again(
+/// Advises the failover command under a condition. Its `--dead` has `named_dead` and `more`.
+fn failover_again(
     domu: &DomuName,
     named_dead: &[HostName],
     more: &[HostName],
@@ -308,11 +319,11 @@ fn ping(host: &HostName) -> Advice {
     OwnCommand::Ping(host.as_str()).see()
 }
 
-fn reached(host: &HostName, witness: &HostName, how: &str) -> Message {
+fn describe_reached(host: &HostName, witness: &HostName, how: &str) -> Message {
     msg!("{} is up: {} can reach it ({})", host, witness, how)
 }
 
-fn if_reached(host: &HostName, witness: &HostName) -> Vec<Advice> {
+fn advice_if_reached(host: &HostName, witness: &HostName) -> Vec<Advice> {
     vec![
         Advice::Do(msg!("Log in by way of {}, and run: xl list", witness)),
         Advice::Do(msg!(

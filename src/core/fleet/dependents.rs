@@ -1,7 +1,8 @@
 //! Who depends on this host: the domUs on other hosts that would lose their disk without it.
 //!
-//! A third host counts only once the others were asked. So answers shorten the list, except for the
-//! domUs behind a lost connection.
+//! A third host can stand in for this one only once the other hosts were asked. So their answers
+//! usually shorten the list. They lengthen it only by the domUs on hosts that DRBD is not connected
+//! to.
 
 use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
 use super::links::{DrbdLink, links};
@@ -39,15 +40,15 @@ pub(crate) enum Dependency {
     Unknown,
 }
 
-/// How certain a dependency is. Without a migration key, nothing shows whether a third host is
-/// about to go down, too.
+/// How certain a dependency is, the most certain first. Without a migration key, nothing shows
+/// whether a third host is about to go down, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
     Certain,
-    /// The dependency depends on a host with a disk that could not be asked.
+    /// The dependency exists if a host with a disk goes down that could not be asked.
     IfUnaskedHostGoes,
-    /// The dependency rests on a tiebreaker that could not be asked. That need not be a Dom0, so it
-    /// does not keep a host up.
+    /// The dependency exists if a tiebreaker goes down that could not be asked. A tiebreaker need
+    /// not be a Dom0, so this does not keep a host up.
     IfUnaskedTiebreakerGoes,
     /// The dependency exists only if a silent host is up. That host may be dead, so this does not
     /// keep a host up.
@@ -79,16 +80,18 @@ pub(crate) struct DependencyFacts<'a> {
 struct Use<'a> {
     replica: &'a Replica,
     file: Option<&'a Configured>,
+    /// The link to the host on which the resource is in use.
     user: &'a DrbdLink<'a>,
     /// The replica on that host, if the link does not show it.
     theirs: Option<&'a Replica>,
+    /// The links to all other hosts of the resource.
     thirds: Vec<&'a DrbdLink<'a>>,
 }
 
 impl DependencyFacts<'_> {
     /// The domUs that depend on this host, each once.
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
-        let mut all = Vec::new();
+        let mut candidates = Vec::new();
         for replica in self.replicas {
             let file = self
                 .files
@@ -104,12 +107,13 @@ impl DependencyFacts<'_> {
                     thirds: links.iter().filter(|link| *link != user).collect(),
                 };
                 if self.is_user(replica, user) {
-                    all.extend(self.dependent(&used(None)));
+                    candidates.extend(self.dependent(&used(None)));
                 } else if !user.is_connected() && may_serve_others(replica, file) {
+                    // DRBD does not show that host's role, so only its answer can tell.
                     let inventory = self
                         .inventory_of(user)
                         .filter(|inventory| inventory.read_errors.is_empty());
-                    all.extend(
+                    candidates.extend(
                         match inventory.map(|inventory| inventory.replica(&replica.resource)) {
                             Some(Some(theirs)) if theirs.role == Role::Primary => {
                                 self.dependent(&used(Some(theirs)))
@@ -123,13 +127,14 @@ impl DependencyFacts<'_> {
                 }
             }
         }
-        all.sort_by_key(|dependent| dependent.certainty);
+        // Report each domU once, with its most certain dependency.
+        candidates.sort_by_key(|dependent| dependent.certainty);
         let mut found: Vec<Dependent> = Vec::new();
-        for dependent in all {
-            // One is enough to tell of a host that could not be inspected.
+        for dependent in candidates {
+            // A host that could not be inspected is reported once, not for each of its domUs.
             let is_same = |other: &Dependent| {
-                let are_unseen = [other.need, dependent.need] == [Dependency::Unknown; 2];
-                other.name == dependent.name || are_unseen && other.host == dependent.host
+                let are_both_unknown = [other.need, dependent.need] == [Dependency::Unknown; 2];
+                other.name == dependent.name || are_both_unknown && other.host == dependent.host
             };
             if !found.iter().any(is_same) {
                 found.push(dependent);
@@ -140,7 +145,7 @@ impl DependencyFacts<'_> {
 
     /// Whether a host that is not connected may run a domU that needs this one. Only that host can
     /// tell.
-    pub(crate) fn may_have_stranded(&self) -> bool {
+    pub(crate) fn may_have_unconnected_dependents(&self) -> bool {
         self.replicas.iter().any(|replica| {
             let file = self
                 .files
@@ -150,14 +155,15 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// The dependency of a host that is neither connected nor could be inspected. If it has
-    /// reacted, it is up.
+    /// The possible dependency of a host that is not connected and could not be inspected. `None`
+    /// for a tiebreaker, and for a host that counts as dead. A host that has reacted at all is up.
     fn unconfirmed_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
         let mut dead = self.fleet?.here.dead_hosts.iter();
         if link.is_diskless || dead.any(|dead| link.leads_to(&dead.host)) {
             return None;
         }
-        let is_up = !self.is_silent(link) && !self.is_unasked(link) && link.host().is_some();
+        let is_up =
+            !self.is_silent(link) && !self.is_unasked_without_key(link) && link.host().is_some();
         Some(Dependent {
             name: self.name_of(name, link),
             host: link.called(),
@@ -192,6 +198,7 @@ impl DependencyFacts<'_> {
         hosts
     }
 
+    /// Whether the link's host uses the resource, or will after the planned migrations.
     fn is_user(&self, replica: &Replica, link: &DrbdLink<'_>) -> bool {
         let mut planned = self.planned.iter();
         link.is_primary()
@@ -204,18 +211,21 @@ impl DependencyFacts<'_> {
         for third in &used.thirds {
             match self.absence(used, third) {
                 Some(absence) => absent.push((third.called(), absence)),
-                None if self.is_unasked(third) => unasked.push(*third),
+                None if self.is_unasked_without_key(third) => unasked.push(*third),
                 None => staying.push(*third),
             }
         }
-        let mut need = used.need_beside(&staying)?;
+        // Count on more and more third hosts: those that are known to stay, then also the
+        // tiebreakers that could not be asked, then also such hosts with a disk. The longer the
+        // need remains, the more certain it is. If the first ones are enough, there is none.
+        let mut need = used.need_despite(&staying)?;
         let mut certainty = Certainty::IfUnaskedTiebreakerGoes;
         staying.extend(unasked.iter().filter(|link| link.is_diskless));
-        if let Some(still) = used.need_beside(&staying) {
+        if let Some(still) = used.need_despite(&staying) {
             (need, certainty) = (still, Certainty::IfUnaskedHostGoes);
         }
         staying.extend(unasked.iter().filter(|link| !link.is_diskless));
-        if let Some(still) = used.need_beside(&staying) {
+        if let Some(still) = used.need_despite(&staying) {
             (need, certainty) = (still, Certainty::Certain);
         } else {
             absent.extend(unasked.iter().map(|link| (link.called(), Absence::NoKey)));
@@ -232,7 +242,8 @@ impl DependencyFacts<'_> {
     /// Why the user of the resource cannot rely on that third host.
     fn absence(&self, used: &Use<'_>, third: &DrbdLink<'_>) -> Option<Absence> {
         let name = &used.replica.resource;
-        // The user's own link counts. If it has not answered, the one from here stands for it.
+        // What matters is the user's own link to the third host. If the user has not answered, the
+        // link from here is taken instead.
         let theirs = self.inventory_of(used.user).and_then(|inventory| {
             let file = inventory
                 .configured
@@ -254,8 +265,9 @@ impl DependencyFacts<'_> {
         {
             return Some(Absence::MayGoDown(inventory.host.clone()));
         }
-        // A tiebreaker need not be a Dom0, nor have an sshd.
-        let is_unknown = self.is_silent(used.user) || !third.is_diskless && self.is_unread(third);
+        // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
+        let is_unknown =
+            self.is_silent(used.user) || !third.is_diskless && self.has_no_usable_answer(third);
         is_unknown.then_some(Absence::NoAnswer)
     }
 
@@ -276,11 +288,11 @@ impl DependencyFacts<'_> {
 
     /// Whether the link's host was silent, or gave no usable answer. One that only refuses the
     /// login, or gives an error, may be half way through its shutdown.
-    fn is_unread(&self, link: &DrbdLink<'_>) -> bool {
-        self.is_silent(link) || self.no_answer(link).is_some() && !self.is_unasked(link)
+    fn has_no_usable_answer(&self, link: &DrbdLink<'_>) -> bool {
+        self.is_silent(link) || self.no_answer(link).is_some() && !self.is_unasked_without_key(link)
     }
 
-    fn is_unasked(&self, link: &DrbdLink<'_>) -> bool {
+    fn is_unasked_without_key(&self, link: &DrbdLink<'_>) -> bool {
         self.no_answer(link)
             .is_some_and(|no_answer| no_answer.kind == NoAnswerKind::NoKey)
     }
@@ -289,6 +301,7 @@ impl DependencyFacts<'_> {
         self.fleet?.no_answer(link.host()?)
     }
 
+    /// The name to report: the domU that has the resource in its config, or else the resource.
     fn name_of(&self, name: &ResourceName, user: &DrbdLink<'_>) -> String {
         let here = self.fleet.map(|fleet| &fleet.here);
         let inventories = self.inventory_of(user).into_iter().chain(here);
@@ -311,7 +324,7 @@ fn may_serve_others(replica: &Replica, file: Option<&Configured>) -> bool {
 
 impl Use<'_> {
     /// For what the user needs this host, if these third hosts stay.
-    fn need_beside(&self, staying: &[&DrbdLink<'_>]) -> Option<Dependency> {
+    fn need_despite(&self, staying: &[&DrbdLink<'_>]) -> Option<Dependency> {
         let has_other_disk = staying.iter().any(|link| !link.is_diskless);
         let data = self.need_of_data().filter(|_| !has_other_disk);
         data.or((!self.keeps_quorum_with(staying)).then_some(Dependency::Quorum))
@@ -332,7 +345,8 @@ impl Use<'_> {
             volumes.any(|volume| volume.number == number && volume.disk == Disk::UpToDate)
         };
         let mut theirs = self.user.peer?.volumes.iter();
-        let volume = theirs.find(|it| it.disk != Disk::UpToDate && is_good_here(it.number))?;
+        let volume =
+            theirs.find(|their| their.disk != Disk::UpToDate && is_good_here(their.number))?;
         Some(if is_in_resync(volume) {
             Dependency::Resync
         } else {
@@ -340,12 +354,14 @@ impl Use<'_> {
         })
     }
 
-    /// This host counts as lost, not as shut down cleanly.
+    /// Whether the user keeps its quorum if only these third hosts stay. This host counts as lost,
+    /// not as shut down cleanly.
     fn keeps_quorum_with(&self, staying: &[&DrbdLink<'_>]) -> bool {
         let Some(file) = self.file.filter(|file| file.quorum) else {
             return true;
         };
         let mut votes = QuorumVotes::default();
+        // This host's own vote, which is lost.
         votes.add(file.is_diskless(), false);
         for third in &self.thirds {
             votes.add(third.is_diskless, staying.contains(third));
@@ -354,11 +370,12 @@ impl Use<'_> {
             let has_data = self.theirs.map(Replica::is_up_to_date);
             votes.add(false, has_data.unwrap_or(self.user.is_up_to_date()));
         }
-        votes.keep_quorum()
+        votes.keeps_quorum()
     }
 }
 
 impl Dependent {
+    /// Whether the dependency is certain enough that this host must stay up for it.
     pub(crate) fn keeps_host_up(&self) -> bool {
         self.certainty < Certainty::IfUnaskedTiebreakerGoes
     }

@@ -44,20 +44,22 @@ impl<'a> Domu<'a> {
                 problems.extend(on.disks.iter().filter_map(|disk| blocked(self, disk)));
             }
             if is_busy {
-                problems.extend(of_worker(on));
+                problems.extend(worker_problem(on));
                 if on.running().is_some() {
                     problems.extend(on.disks.iter().flat_map(not_replicated));
                 }
             } else {
-                problems.extend(self.at_rest(on));
+                problems.extend(self.problems_at_rest(on));
             }
             problems.extend(self.without_uplink(on));
             problems.extend(read_problems(on));
-            // One `recover` looks at the other hosts, too, but not at a third replica.
-            if found.iter().any(|it| it.problem.is_for_recover()) {
+            // One `recover` repairs the other hosts, too. So once it is advised, drop the further
+            // problems that it would solve. It does not look at a third replica.
+            if found.iter().any(|earlier| earlier.problem.is_for_recover()) {
                 let is_third =
                     self.hosts.len() > 2 && on.state_entry.is_none() && on.copies.is_empty();
-                // An entry is only corrected once no migration is open.
+                // An interrupted migration is still reported beside an outdated entry, because that
+                // entry is only corrected once no migration is open.
                 let is_outdated =
                     |found: &DomuProblem| matches!(found.problem, Problem::OutdatedEntry(_));
                 problems.retain(|problem| match problem {
@@ -74,7 +76,8 @@ impl<'a> Domu<'a> {
                 }
             }
         }
-        // Whatever else is true of it, a domU that is down is never passed over in silence.
+        // A domU that is down and should run is always reported, even if no rule above has found
+        // anything.
         if found.is_empty()
             && !is_busy
             && !self.may_be_kept_off()
@@ -85,14 +88,17 @@ impl<'a> Domu<'a> {
             found.push(self.seen_on(home, Problem::Stopped));
         }
         if !is_busy {
-            // The start that is otherwise advised would be refused.
-            for stopped in found.iter_mut().filter(|it| it.problem == Problem::Stopped) {
+            // On old data the usual start would be refused, so the problem needs other advice.
+            for stopped in found
+                .iter_mut()
+                .filter(|each| each.problem == Problem::Stopped)
+            {
                 if let Some(old) = self.old_data() {
                     stopped.problem = Problem::StoppedOnOldData(old.clone());
                 }
             }
             found.extend(self.rehomed_while_away());
-            found.extend(self.of_marks());
+            found.extend(self.stop_mark_problems());
             found.extend(self.mismatch_problems());
         }
         found.extend(self.second_writer());
@@ -101,7 +107,8 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// The data of a dead host that one of the disks has again.
+    /// The note that one of the disks is back at the data that a host had when it was declared
+    /// dead.
     pub(crate) fn old_data(&self) -> Option<&'a AbandonedData> {
         let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
         snapshots.find_map(|snapshot| snapshot.old_data.first())
@@ -137,10 +144,11 @@ impl<'a> Domu<'a> {
         None
     }
 
-    /// The problems with stop marks: the hosts that would go by a wrong one at their boot, or in a
-    /// failover.
-    fn of_marks(&self) -> Vec<DomuProblem> {
+    /// The problems with stop marks: a host cannot read its mark, or has missed the last `stop` or
+    /// `start`. It would do the wrong thing at its boot, or in a failover.
+    fn stop_mark_problems(&self) -> Vec<DomuProblem> {
         let runner = self.runner().map(|on| on.host);
+        // The host on which to repeat the `stop` or `start`, so that all hosts learn of it.
         let teller = runner.or(self.home()).unwrap_or(self.here().host);
         let mut found = Vec::new();
         for on in &self.hosts {
@@ -153,8 +161,8 @@ impl<'a> Domu<'a> {
         if self.runner().is_some_and(DomuOnHost::is_kept_off) {
             return found;
         }
-        // Where nothing is to be started, this host can tell them. Another may have no key for
-        // that.
+        // If the repeated command has nothing to start, it is advised on this host: another one may
+        // have no migration key to tell the others.
         let here = self.here();
         let messenger = if here.has_config { here.host } else { teller };
         for on in self.misinformed() {
@@ -179,6 +187,7 @@ impl<'a> Domu<'a> {
         self.placement.wanted != Wanted::Running
     }
 
+    /// Wraps a problem that was found on one host, with the facts that its advice needs.
     pub(crate) fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
         let connect_refusal = problem.resource_to_connect().and_then(|name| {
             let disk = on.disk(name)?;
@@ -199,7 +208,8 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Whether two replicas are disconnected, and a failed disk may be connected to both.
+    /// Whether two replicas are disconnected from each other, and a host with a failed disk may be
+    /// connected to both. Attaching that disk could pass the data of one side on to the other.
     fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
         let replicas = || self.disks().filter(|disk| disk.name() == name);
         let has_one_side = |disk: &DiskOnHost<'_>| {
@@ -228,25 +238,25 @@ impl<'a> Domu<'a> {
     }
 
     /// The problems on one host, while no process works on the domU.
-    fn at_rest(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
+    fn problems_at_rest(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
         if let Some(problem) = self.probably_twice(on) {
             return vec![problem];
         }
         let mut problems = Vec::new();
         if let Some(entry) = on.state_entry {
-            problems.extend(self.unfinished(on, entry));
-            problems.extend(self.misplaced(on, entry));
+            problems.extend(self.unfinished_migration_problem(on, entry));
+            problems.extend(self.misplacement_problem(on, entry));
         }
         for copy in &on.copies {
-            problems.extend(self.of_copy(on, copy));
+            problems.extend(self.domain_problem(on, copy));
         }
         if on.snapshot.is_some_and(DomuSnapshot::is_slowed) {
             problems.push(Problem::Slowed);
         }
         for disk in &on.disks {
-            problems.extend(self.of_disk(on, disk));
+            problems.extend(self.disk_problems(on, disk));
         }
-        problems.extend(self.absent(on));
+        problems.extend(self.absence_problem(on));
         if self.may_be_kept_off() {
             problems.retain(|problem| !problem.is_only_a_stop());
         }
@@ -265,18 +275,23 @@ impl<'a> Domu<'a> {
         on.disks
             .iter()
             .filter(|disk| !disk.is_shared && on.sent_to().is_some() || on.lacks(disk))
-            .find_map(|disk| self.hidden_primary(disk))
+            .find_map(|disk| self.link_to_hidden_primary(disk))
             .map(|link| Problem::ProbablyRunningTwice(PeerName::of(link)))
     }
 
-    fn hidden_primary<'d>(&self, disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
+    /// The link to a Primary of this disk that has not answered, or was not asked.
+    fn link_to_hidden_primary<'d>(&self, disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
         disk.links
             .iter()
             .find(|link| link.is_primary() && self.is_hidden(disk, link))
     }
 
     /// The problem of an unfinished migration in the state file, or of a pending cleanup.
-    fn unfinished(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
+    fn unfinished_migration_problem(
+        &self,
+        on: &DomuOnHost<'a>,
+        entry: &StateEntry,
+    ) -> Option<Problem> {
         let host = entry.host.clone();
         if entry.state.in_flight() {
             return Some(Problem::Interrupted(host, interruption(on, entry)));
@@ -292,13 +307,13 @@ impl<'a> Domu<'a> {
                 waits_for: (!is_up).then_some(host),
             });
         }
-        // A split brain comes first, and `recover` ends both.
+        // A split brain is reported instead, and its `recover` tells the peer as well.
         let is_split = on.links().any(DrbdLink::is_standalone);
         (entry.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotNotified(host))
     }
 
     /// The problem of a domU that is not where the state file says.
-    fn misplaced(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
+    fn misplacement_problem(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
         let host = entry.host.clone();
         match entry.state {
             MigrationState::Away | MigrationState::Passed if on.running().is_some() => {
@@ -326,14 +341,16 @@ impl<'a> Domu<'a> {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }
             MigrationState::Visiting if on.copies.is_empty() && user_of_disks(on).is_none() => {
-                // Its home tells how to start it, which corrects both state files.
-                let is_told = self.hosts.iter().any(|home| self.is_stopped_away(home));
-                (!is_told).then_some(Problem::VisitorGone(host))
+                // If its home reports it as stopped, that is enough: the start that is advised
+                // there corrects both state files.
+                let is_reported_by_home = self.hosts.iter().any(|home| self.is_stopped_away(home));
+                (!is_reported_by_home).then_some(Problem::VisitorGone(host))
             }
             _ => None,
         }
     }
 
+    /// Whether this host has the domU as away in its state file, and the domU runs nowhere.
     fn is_stopped_away(&self, home: &DomuOnHost<'a>) -> bool {
         home.has_state(MigrationState::Away)
             && self.location == Location::Stopped
@@ -355,7 +372,7 @@ impl<'a> Domu<'a> {
     }
 
     /// The problem of one domain: it is left over, a second one, or does not run.
-    fn of_copy(&self, on: &DomuOnHost<'a>, copy: &DomuCopy<'a>) -> Option<Problem> {
+    fn domain_problem(&self, on: &DomuOnHost<'a>, copy: &DomuCopy<'a>) -> Option<Problem> {
         let (domain, state) = (copy.domain, &copy.domain.state);
         if copy.called != CopyName::Plain {
             return Some(Problem::LeftCopy(domain.clone()));
@@ -383,6 +400,7 @@ impl<'a> Domu<'a> {
         }
     }
 
+    /// Whether it is certain that no other host has a domain of the domU or uses its disks.
     fn is_only_on(&self, on: &DomuOnHost<'a>) -> bool {
         on.own_disks().all(DiskOnHost::is_secondary_elsewhere)
             && (!on.is_shared_only() || self.suspect_links().is_empty())
@@ -403,13 +421,14 @@ impl<'a> Domu<'a> {
     }
 
     /// The problems of one disk on one host: its state, its role and its connections.
-    fn of_disk(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
+    fn disk_problems(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
         let name = disk.name();
         if !disk.replica.is_up() {
             let down = Problem::DrbdDown(name.clone());
             return Vec::from_iter((!on.has_read_errors()).then_some(down));
         }
-        let mut problems = Vec::from_iter(self.of_role(on, disk));
+        let mut problems = Vec::from_iter(self.role_problem(on, disk));
+        // A migration or its cleanup is not over, which explains changed options and StandAlone.
         let is_pending = on.is_in_migration()
             || on
                 .state_entry
@@ -431,7 +450,7 @@ impl<'a> Domu<'a> {
                 }
             }
         }
-        // A host that runs the domU reports the disks of all.
+        // The failed disk of a running domU is reported by the host that runs it, see above.
         if self.runner().is_none() && disk.file.is_some() && disk.has_failed() {
             problems.push(only_disk_away(disk).unwrap_or(Problem::PeerDiskFailed {
                 resource: name.clone(),
@@ -444,7 +463,7 @@ impl<'a> Domu<'a> {
         }
         for link in &disk.links {
             if link.is_lost() {
-                problems.extend(self.not_connected(on, disk, link));
+                problems.extend(self.lost_link_problem(on, disk, link));
             } else if link.peer.is_none() && link.is_wanted {
                 problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
@@ -466,7 +485,7 @@ impl<'a> Domu<'a> {
     }
 
     /// The problem of a disk that is Primary without the domU, or Secondary below it.
-    fn of_role(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
+    fn role_problem(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
         let name = disk.name().clone();
         if on.lacks(disk) {
             return Some(Problem::WithoutDisk(name));
@@ -482,7 +501,7 @@ impl<'a> Domu<'a> {
             PrimaryFix::DemoteHere
         };
         if on.copies.is_empty() {
-            // Only a config is left under the old name of a domU that was renamed.
+            // No problem: this is the leftover config of a domU that runs under a new name.
             if disk.user.is_some() && self.home().is_none() {
                 return None;
             }
@@ -498,8 +517,9 @@ impl<'a> Domu<'a> {
         if is_dual && on.is_in_migration() {
             return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
         }
-        // A peer that has answered has its own problem: a second domain, or a Primary without one.
-        let link = self.hidden_primary(disk)?;
+        // A second Primary is reported here only if it has not answered. One that has answered gets
+        // a problem of its own: a second domain, or a Primary without a domU.
+        let link = self.link_to_hidden_primary(disk)?;
         let fix = PrimaryFix::Inspect(PeerName::of(link));
         Some(Problem::DualPrimary(name, fix))
     }
@@ -519,7 +539,7 @@ impl<'a> Domu<'a> {
 
     /// The problem of a lost connection. `None` if it is reported elsewhere, as for a host that
     /// does not answer.
-    fn not_connected(
+    fn lost_link_problem(
         &self,
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
@@ -550,6 +570,7 @@ impl<'a> Domu<'a> {
         Some(Problem::NotConnected { peer, effect, fix })
     }
 
+    /// Whether the domU may have run on the host at the other end of this link.
     fn may_have_run_on(&self, link: &DrbdLink<'a>) -> bool {
         match &self.location {
             Location::Recorded(host) => link.may_lead_to(host) || self.suspects().len() == 1,
@@ -575,6 +596,7 @@ impl<'a> Domu<'a> {
                 .iter()
                 .any(|link| link.is_lost() && link.may_lead_to(on.host))
         });
+        // If both hosts try to connect, the link is at fault, and only one of them reports it.
         if !is_trying {
             Some(LinkFix::Nothing)
         } else if self.rank(other) < self.rank(on) {
@@ -592,7 +614,7 @@ impl<'a> Domu<'a> {
 
     /// The problem of a domU that has no domain on this host, if no state file there says where it
     /// is.
-    fn absent(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
+    fn absence_problem(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
         let is_recorded = on
             .state_entry
             .is_some_and(|entry| entry.state != MigrationState::Here);
@@ -605,7 +627,7 @@ impl<'a> Domu<'a> {
                 let is_used = self.is_shared_only() || on.own_links().any(DrbdLink::is_primary);
                 is_used.then_some(Problem::StartedElsewhere)
             }
-            _ if on.missing_disk.is_some() && (is_home || self.has_nobody_else(on)) => {
+            _ if on.missing_disk.is_some() && (is_home || self.is_only_host_to_report(on)) => {
                 disk_missing(on)
             }
             // A lost connection is reported as such.
@@ -614,15 +636,19 @@ impl<'a> Domu<'a> {
                 (!is_lost).then_some(Problem::NotRunningHere)
             }
             Location::NotFound if is_home => Some(Problem::NotFound),
-            Location::Stopped if self.starter().is_some_and(|it| it.host == on.host) => {
-                Some(self.with_older_disk().unwrap_or(Problem::Stopped))
+            Location::Stopped
+                if self
+                    .starter()
+                    .is_some_and(|starter| starter.host == on.host) =>
+            {
+                Some(self.older_disk_problem().unwrap_or(Problem::Stopped))
             }
             _ => None,
         }
     }
 
     /// The problem that all hosts are connected, and the best disk among them is Outdated.
-    fn with_older_disk(&self) -> Option<Problem> {
+    fn older_disk_problem(&self) -> Option<Problem> {
         let is_best = |disk: &&DiskOnHost<'_>| {
             let peers = disk.replica.peers.iter();
             let mut theirs = peers.flat_map(|peer| &peer.volumes);
@@ -652,7 +678,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Whether the domU runs on no host that has answered, and its home is not among them.
-    fn has_nobody_else(&self, on: &DomuOnHost<'a>) -> bool {
+    fn is_only_host_to_report(&self, on: &DomuOnHost<'a>) -> bool {
         let has_home = self.home().is_some_and(|home| self.on(home).is_some());
         on.host == self.here().host
             && !has_home
@@ -671,9 +697,10 @@ impl<'a> Domu<'a> {
         if self.is_in_migration() || self.hosts.iter().any(|on| self.is_stopped_away(on)) {
             return None;
         }
-        // For a missing disk, that is only a guess.
+        // If a disk is missing, it is only a guess that the domU is on DRBD.
         let is_on_drbd = self.hosts.iter().all(|on| on.missing_disk.is_none());
-        // Any other config, unless somebody has asked about it, may be of a retired domU.
+        // Without a home, something must show that the domU is wanted: an entry, a start at boot,
+        // or that somebody has asked about it. A config alone may be that of a retired domU.
         let is_wanted = |on: &&DomuOnHost<'a>| {
             on.listed.is_some()
                 || on.is_awaited
@@ -697,6 +724,7 @@ pub(crate) fn twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
     Some(domu.seen_on(here, problem).note(here.host))
 }
 
+/// The problem that a disk of the domU's config is not there, with the steps that may bring it.
 fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
     let missing = on.missing_disk?;
     let mut advice = Vec::new();
@@ -717,7 +745,8 @@ fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
     Some(Problem::DiskMissing(Note::new(what, advice)))
 }
 
-fn of_worker(on: &DomuOnHost<'_>) -> Option<Problem> {
+/// The problem that the process which works on the domU is suspended, or was killed.
+fn worker_problem(on: &DomuOnHost<'_>) -> Option<Problem> {
     let holder = on.snapshot?.worker()?;
     match (holder.state, holder.pid) {
         (HolderState::Stopped, Some(pid)) => Some(Problem::WorkerSuspended(holder.clone(), pid)),
@@ -748,6 +777,7 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
     problems
 }
 
+/// What an interrupted migration has left on this host.
 fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
     let is_running = on.running().is_some();
     if entry.state.comes() {
@@ -766,7 +796,7 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
         .domain()
         .is_some_and(|domain| domain.state.is_suspended())
     {
-        // Under this name `xl` has not handed it over.
+        // `xl` renames the domain when it hands it over, and this one still has its name.
         Interruption::FrozenOnSource
     } else if is_handed_over {
         Interruption::HandedOver

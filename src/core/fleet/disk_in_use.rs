@@ -35,13 +35,13 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         let peers = with_disk.map(PeerName::of).collect();
         problems.push(Problem::NoDiskReached(name.clone(), peers));
     }
-    let is_unfinished = disk
+    let is_inconsistent = disk
         .replica
         .volumes
         .iter()
         .any(|volume| volume.disk == Disk::Inconsistent);
     let mut theirs = connected.clone().flat_map(|(_, peer)| &peer.volumes);
-    if is_unfinished && !theirs.any(|it| it.disk == Disk::UpToDate) {
+    if is_inconsistent && !theirs.any(|volume| volume.disk == Disk::UpToDate) {
         problems.push(Problem::ResyncSourceLost(name.clone()));
     }
     for (link, peer) in connected {
@@ -60,7 +60,7 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
 }
 
 /// The problem of a failed disk that must not be replaced yet: no connected host has the data, and
-/// one with a disk is away. Also for a domU that is down.
+/// one with a disk is not connected. It also applies to a domU that is down.
 pub(super) fn only_disk_away(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let mut links = disk.links.iter();
     let away = links.find(|link| !link.is_connected() && !link.is_diskless)?;
@@ -77,12 +77,13 @@ fn substitute<'d, 'a>(disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
     })
 }
 
-/// The problem of a shared disk in use that the domU's next host has not promoted since its boot.
+/// The problem that a shared resource in use is Secondary on the host to which the domU would
+/// migrate, as after that host's boot.
 pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
     if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
         return None;
     }
-    // It was demoted for the repair after a verify.
+    // If blocks differ, the peer was demoted on purpose, for the repair after a verify.
     if disk.replica.differs_from_a_peer() {
         return None;
     }
@@ -152,8 +153,8 @@ impl Domu<'_> {
                     .map(|user| (&inventory.host, user)),
             );
         }
-        for (host, ours) in users.iter().filter(|(_, it)| it.domu == self.name) {
-            if let Some((there, other)) = users.iter().find(|(_, it)| ours.collides_with(it)) {
+        for (host, ours) in users.iter().filter(|(_, user)| user.domu == self.name) {
+            if let Some((there, other)) = users.iter().find(|(_, user)| ours.collides_with(user)) {
                 let problem = Problem::SecondWriter(other.domu.clone(), (*there).clone());
                 return Some(self.seen_on(self.on(host)?, problem));
             }

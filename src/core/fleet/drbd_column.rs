@@ -46,8 +46,12 @@ impl<'a> Domu<'a> {
         let mut shown: Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> = Vec::new();
         for on in its_host.into_iter().chain(&self.hosts) {
             for disk in &on.disks {
-                match shown.iter_mut().find(|(_, it)| it.name() == disk.name()) {
+                match shown
+                    .iter_mut()
+                    .find(|(_, other)| other.name() == disk.name())
+                {
                     Some(first) if !first.1.replica.is_up() && disk.replica.is_up() => {
+                        // Prefer a host on which the disk is up.
                         *first = (on, disk);
                     }
                     Some(_) => {}
@@ -66,7 +70,7 @@ impl<'a> Domu<'a> {
         }
         let mut worst = DrbdHealth::NoDisks;
         for (on, disk) in shown {
-            worst = worst.max(of_disk(disk));
+            worst = worst.max(health_of_disk(disk));
             if self.is_split(disk) {
                 worst = worst.max(DrbdHealth::SplitBrain);
             }
@@ -83,11 +87,12 @@ impl<'a> Domu<'a> {
         worst
     }
 
+    /// Whether two hosts are Primary for this disk, and each has writes that the other lacks.
     fn is_split(&self, disk: &DiskOnHost<'_>) -> bool {
         let mut primaries = Vec::new();
         for on in &self.hosts {
             let theirs = on.disk(disk.name()).filter(|disk| disk.is_primary());
-            primaries.extend(theirs.map(|it| WriteReach::of(on.host, &it.links)));
+            primaries.extend(theirs.map(|disk| WriteReach::of(on.host, &disk.links)));
         }
         WriteReach::any_diverged(&primaries)
     }
@@ -109,16 +114,17 @@ impl DomuOnHost<'_> {
             .snapshot
             .iter()
             .flat_map(|snapshot| &snapshot.disks)
-            .any(|it| it.writable && it.resource.as_ref() == Some(disk.name()));
+            .any(|attached| attached.writable && attached.resource.as_ref() == Some(disk.name()));
         is_written && self.running().is_some() && disk.replica.role == Role::Secondary
     }
 }
 
 /// The state of one disk, as its host shows it.
-fn of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
+fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
     let is_current = replica.is_up_to_date() || disk.is_diskless();
-    // Else the domU may be writing on the host that is not connected.
+    // A lost connection is only "degraded" if the Primary is in sight. Otherwise the domU may be
+    // writing on the host that is not connected.
     let has_writer = disk.is_primary() || replica.peer_is_primary();
     let theirs: Vec<&Disk> = replica
         .peers

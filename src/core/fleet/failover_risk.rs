@@ -49,7 +49,7 @@ pub(crate) enum FailoverObstacle {
         sender: Option<HostName>,
     },
     MarkedAsStopped,
-    /// The domU has left its home without a migration.
+    /// The domU has left its home without a migration, so the home would take it for stopped.
     UnknownAtHome(HostName),
     /// The list of the dying host speaks against the start.
     Skipped(HostName, SkipReason),
@@ -101,7 +101,8 @@ impl FailoverObstacle {
         )
     }
 
-    /// Whether it would end with the return of that host.
+    /// Whether the obstacle is only that this host is absent, so that it ends when the host is
+    /// back.
     pub(super) fn is_absence_of(&self, silent: &HostName) -> bool {
         match self {
             FailoverObstacle::NoAnswer(host) | FailoverObstacle::NotReplicated(host) => {
@@ -170,7 +171,10 @@ impl FailoverRisk {
             }
             _ => msg!("would not survive the death of {}: {}", self.dead, why),
         };
-        Note::new(what, self.advice().map(|advice| advice.read_on(reader)))
+        Note::new(
+            what,
+            self.advice().map(|advice| advice.as_seen_from(reader)),
+        )
     }
 
     fn advice(&self) -> Option<Advice> {
@@ -245,7 +249,7 @@ impl MemoryShortage {
 /// The advice for a fleet that cannot hold all of its domUs without one of its hosts.
 fn accept_low_memory() -> Advice {
     let path = SettingsFile::Migrate.path();
-    // The last line of the file may have no end.
+    // Begin with a newline, in case the file does not end with one.
     let command = format!("printf '\\n{ACCEPT_LOW_MEMORY}=yes\\n' >> {path}");
     Advice::If(msg!("that is acceptable"), command)
 }

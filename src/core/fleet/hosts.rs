@@ -97,7 +97,7 @@ impl Fleet {
                         inventory.host
                     );
                     others.push(wrong_host(host, text));
-                    // What it shows is true of the host that it is.
+                    // The answer is still valid for the host that has really sent it.
                     others.push(HostAnswer {
                         host: inventory.host.clone(),
                         answer: Ok(inventory),
@@ -155,8 +155,16 @@ impl Fleet {
 
     /// The name under which a host that has answered was reached. The table may have its address.
     pub(crate) fn address_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
-        let is_it = |other: &&HostAnswer| other.answer.as_ref().is_ok_and(|it| it.host == *host);
-        self.others.iter().find(is_it).map_or(host, |it| &it.host)
+        let is_that_host = |other: &&HostAnswer| {
+            other
+                .answer
+                .as_ref()
+                .is_ok_and(|answer| answer.host == *host)
+        };
+        self.others
+            .iter()
+            .find(is_that_host)
+            .map_or(host, |other| &other.host)
     }
 
     pub(crate) fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
@@ -188,7 +196,7 @@ impl Fleet {
     /// The other hosts that have answered, by the names under which they were reached.
     pub fn witnesses(&self) -> Vec<&HostName> {
         let others = self.inventories().into_iter().skip(1);
-        others.map(|it| self.address_of(&it.host)).collect()
+        others.map(|other| self.address_of(&other.host)).collect()
     }
 
     pub(crate) fn probe_results_for(
@@ -198,14 +206,14 @@ impl Fleet {
         let host = host.clone();
         self.probe_results
             .iter()
-            .filter(move |it| it.host.same_host(&host))
+            .filter(move |result| result.host.same_host(&host))
     }
 
-    /// Another host that reaches this one, and how it knows.
+    /// A witness that can reach `host`, and how it knows that.
     pub(crate) fn reached_by(&self, host: &HostName) -> Option<(&HostName, &str)> {
         self.probe_results_for(host)
-            .find_map(|probe_results| match &probe_results.reachability {
-                Reachability::Alive(how) => Some((&probe_results.witness, how.as_str())),
+            .find_map(|result| match &result.reachability {
+                Reachability::Alive(how) => Some((&result.witness, how.as_str())),
                 _ => None,
             })
     }
@@ -228,8 +236,8 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
     inventory
 }
 
-/// The hosts without which it cannot be told where the domUs of this inventory are: those of its
-/// state file, and those that may use one of its disks.
+/// The hosts that must be asked to find the domUs of this inventory: those of its state file, and
+/// those that may use one of its disks.
 pub(crate) fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for entry in &inventory.state_entries {
@@ -270,7 +278,7 @@ impl NoAnswer {
         )
     }
 
-    /// Whether nothing shows that the host is silent.
+    /// Whether the host may be up: it has responded, or was not contacted at all.
     pub(crate) fn may_have_responded(&self) -> bool {
         matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::NoKey)
     }
@@ -299,7 +307,8 @@ impl NoAnswer {
         }
     }
 
-    /// The advice for a host that is up. A silent host may be dead, and then ssh cannot be fixed.
+    /// The advice, unless the host is silent. A silent host may be dead, and then advice about ssh
+    /// would not help.
     pub fn fix(&self) -> Option<Advice> {
         if self.is_silence() {
             return None;
@@ -324,17 +333,17 @@ pub(crate) fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
     let mut known = here.hosts_of_disks();
     known.extend(here.state_entries.iter().map(|entry| entry.host.clone()));
     for HostAnswer { host, answer } in answers.iter() {
-        if !matches!(answer, Err(none) if none.kind == NoAnswerKind::NoAddress) {
+        if !matches!(answer, Err(no_answer) if no_answer.kind == NoAnswerKind::NoAddress) {
             known.push(host.clone());
         }
     }
     for HostAnswer { host, answer } in answers {
-        if let Err(none) = answer
+        if let Err(no_answer) = answer
             && !known.iter().any(|known| known.same_host(host))
             && let Some(advice) = did_you_mean(host.as_str(), &known)
         {
-            none.advice = Some(advice);
-            none.kind = NoAnswerKind::Mistyped;
+            no_answer.advice = Some(advice);
+            no_answer.kind = NoAnswerKind::Mistyped;
         }
     }
 }

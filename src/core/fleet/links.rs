@@ -16,7 +16,7 @@ pub struct DrbdLink<'a> {
     pub hosts: Vec<HostName>,
     /// The connection as the kernel shows it. `None`: only drbd.conf has it.
     pub peer: Option<&'a Peer>,
-    /// The two should be connected. DRBD 9 allows replicas without a connection between them.
+    /// drbd.conf has a connection between the two. DRBD 9 allows replicas without one.
     pub is_wanted: bool,
     /// The peer has no disk on purpose. Such a tiebreaker need not be a Dom0.
     pub is_diskless: bool,
@@ -40,7 +40,7 @@ pub fn links<'a>(replica: &'a Replica, file: Option<&Configured>) -> Vec<DrbdLin
     links
 }
 
-/// A resource that is connected to this host, which proves that the host is up.
+/// A resource that is connected to `host`, which proves that `host` is up.
 pub(crate) fn connected_to<'a>(
     replicas: &'a [Replica],
     files: &[Configured],
@@ -98,7 +98,7 @@ impl Inventory {
         let with_disks = self.hosts_of_disks();
         let mut found = hosts.to_vec();
         found.retain(|host| {
-            has_host(&with_disks, host) || lost.iter().any(|it| it.may_lead_to(host))
+            has_host(&with_disks, host) || lost.iter().any(|link| link.may_lead_to(host))
         });
         for up in connected.iter().filter_map(DrbdLink::host) {
             found.retain(|host| !host.same_host(up));

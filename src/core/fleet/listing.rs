@@ -29,6 +29,7 @@ impl Fleet {
             others.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, &indexes)));
             for (domu, copies) in &index.copies {
                 let migrates = copies.iter().any(|copy| copy.called != CopyName::Plain);
+                // A domU without DRBD is listed only if it has a domain of a migration.
                 if migrates || !has_only_local_disks(domu, &indexes) {
                     others.insert(domu);
                 }
@@ -73,24 +74,37 @@ impl Fleet {
     fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
         let mut hosts: Vec<DomuOnHost<'a>> =
             indexes.iter().map(|index| index.on_host(domu)).collect();
-        // A host without a config, or with an old one, does not know which disks are the domU's.
+        // A host without a config, or with an old one, does not know which disks are the domU's. So
+        // each host also gets those that the others know.
         let known: Vec<DiskOnHost<'a>> = hosts.iter().flat_map(|on| on.disks.clone()).collect();
+        // A disk counts as shareable only if it is so on every host that knows it.
         let mut read_only: Vec<&ResourceName> = known.iter().map(DiskOnHost::name).collect();
-        read_only.retain(|name| known.iter().all(|it| it.name() != *name || it.is_shareable));
+        read_only.retain(|name| {
+            known
+                .iter()
+                .all(|other| other.name() != *name || other.is_shareable)
+        });
         for (on, index) in hosts.iter_mut().zip(indexes) {
             for disk in &known {
                 if on.disk(disk.name()).is_none() && disk.may_be_on(on.host) {
                     let theirs = index.disk(disk.name());
-                    on.disks
-                        .extend(theirs.map(|it| if disk.is_shared { it.shared() } else { it }));
+                    on.disks.extend(theirs.map(|other| {
+                        if disk.is_shared {
+                            other.shared()
+                        } else {
+                            other
+                        }
+                    }));
                 }
             }
-            // Also for a domU that names the whole device: its role tells nothing, and must stay.
+            // A resource that is shared on this host is so even for a domU whose config names the
+            // whole device: its role does not tell where that domU is, and must not be changed.
             for disk in &mut on.disks {
                 disk.is_shared |= index.shared.contains(disk.name());
             }
             on.mark_shareable(&read_only);
             on.mark_disconnected_for_move();
+            // Add what only the inventory knows about each disk.
             for disk in &mut on.disks {
                 let (name, inventory) = (disk.name(), index.inventory);
                 disk.user = index.users.get(name).copied();
@@ -119,9 +133,14 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         .filter_map(|index| index.configs.get(domu))
         .collect();
     let is_local = |config: &Config| config.all_resources().next().is_none();
-    // The host that runs it sees the disk that another one misses.
+    // A host that lacks a disk can only guess that it is on a shared resource. The host that runs
+    // the domU sees that disk, so its config overrules the guess.
     let runs_locally = indexes.iter().any(|index| {
-        index.copies.contains_key(domu) && index.configs.get(domu).is_some_and(|it| is_local(it))
+        index.copies.contains_key(domu)
+            && index
+                .configs
+                .get(domu)
+                .is_some_and(|config| is_local(config))
     });
     let is_guess = |config: &Config| config.missing_disk.is_some() && config.resources.is_empty();
     !configs.is_empty()
@@ -183,7 +202,7 @@ impl<'a> InventoryIndex<'a> {
                 users.extend(config.resources.iter().map(|name| (name, &config.domu)));
             }
         }
-        // What lies below a missing disk is only a guess.
+        // If a config's disk is missing, its shared resources are only a guess, and do not count.
         let with_disks = inventory
             .configs
             .iter()
@@ -241,7 +260,11 @@ impl<'a> InventoryIndex<'a> {
     /// The domUs whose config uses a resource that is up. They are listed even if they are stopped
     /// and in no table, because the table that had them may be lost with its host.
     fn configs_on_drbd(&self) -> impl Iterator<Item = &DomuName> {
-        let is_up = |name| self.replicas.get(name).is_some_and(|it| it.is_up());
+        let is_up = |name| {
+            self.replicas
+                .get(name)
+                .is_some_and(|replica| replica.is_up())
+        };
         self.inventory
             .configs
             .iter()
@@ -299,6 +322,7 @@ impl<'a> InventoryIndex<'a> {
         on
     }
 
+    /// The resource on this host, with its links. `None`: the host does not have it.
     fn disk(&self, name: &ResourceName) -> Option<DiskOnHost<'a>> {
         let mut disk = DiskOnHost::new(self.replicas.get(name)?, self.files.get(name).copied());
         if disk.file.is_some() {

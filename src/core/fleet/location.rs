@@ -19,7 +19,8 @@ pub struct Domu<'a> {
     /// What each host has of the domU, this host first.
     pub hosts: Vec<DomuOnHost<'a>>,
     pub location: Location<'a>,
-    /// Where it belongs, by the files of these hosts. Their lists are not part of it.
+    /// Where it belongs, by the files of these hosts. The lists that they have received are not
+    /// considered.
     pub placement: Placement,
     /// The fleet that the domU is part of. `None`: there are only the snapshots in `hosts`.
     pub(super) fleet: Option<&'a Fleet>,
@@ -37,8 +38,8 @@ pub enum Location<'a> {
     Primary(Option<HostName>),
     /// A state file has it on a host that has not answered, or was not asked, and DRBD cannot tell.
     Recorded(&'a HostName),
-    /// There are only domains under other names, left by a migration. One is on this host, which is
-    /// the source if that has one.
+    /// There are only domains under other names, left by a migration. The variant has a host with
+    /// such a domain: the source, if that has one.
     LeftOver(&'a HostName),
     /// On none of the hosts that have answered. It may be on one of these, or, if there are none,
     /// on a host that nothing names.
@@ -202,6 +203,8 @@ impl<'a> Domu<'a> {
         self.hidden_user().is_some()
     }
 
+    /// The link to a host that has not answered, and is Primary for a disk of the domU. On a shared
+    /// resource that role means nothing.
     fn hidden_user(&self) -> Option<&DrbdLink<'a>> {
         let mut suspects = self.suspect_links().into_iter();
         suspects.find(|link| link.is_primary() && !self.is_shared_only())
@@ -293,10 +296,11 @@ impl<'a> Domu<'a> {
                 || sender.has_state(MigrationState::Here))
     }
 
-    /// Whether the link leads to a host that has not answered, or was not asked.
+    /// Whether the link leads to a *hidden* host: one that has not answered, or was not asked.
     pub(crate) fn is_hidden(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         if link.hosts.is_empty() {
-            // Hosts without names can only be counted.
+            // drbd.conf does not name this peer, so count instead: the disk has one replica more
+            // than links, and one is hidden unless that many hosts have answered.
             let answered = self.hosts.iter().filter_map(|on| on.disk(disk.name()));
             return answered.count() <= disk.links.len();
         }
@@ -310,8 +314,10 @@ impl<'a> Domu<'a> {
     pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
         let mut suspects = Vec::new();
         let is_shared_only = self.is_shared_only();
-        let tells = |disk: &&DiskOnHost<'_>| !disk.is_shareable || is_shared_only && disk.is_shared;
-        for disk in self.disks().filter(tells) {
+        // Only the domU's own disks tell where it is. If it has none, the shared ones must do.
+        let tells_location =
+            |disk: &&DiskOnHost<'_>| !disk.is_shareable || is_shared_only && disk.is_shared;
+        for disk in self.disks().filter(tells_location) {
             for link in &disk.links {
                 if self.is_hidden(disk, link)
                     && !self.is_seen_secondary(disk, link)
@@ -339,12 +345,14 @@ impl<'a> Domu<'a> {
         on.copies.is_empty() && !on.disks.is_empty() && on.own_disks().all(is_unused)
     }
 
+    /// Whether the link is lost, and some host counts its other end as dead for this disk.
     fn is_dead(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         let same = self.disks().filter(|other| other.name() == disk.name());
         let mut dead = same.flat_map(|other| &other.dead);
         link.is_lost() && dead.any(|host| link.leads_only_to(host))
     }
 
+    /// Whether some host that has answered sees the other end of the link as Secondary.
     fn is_seen_secondary(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         if link.is_secondary() {
             return disk.is_fully_shown();
@@ -402,7 +410,8 @@ impl<'a> Domu<'a> {
             .filter(|on| !on.copies.is_empty())
             .min_by_key(|on| (!on.has_state(MigrationState::Leaving), on.host));
         let primary = self.hidden_user();
-        // Beside a domain here, a Primary may be the other half of that migration.
+        // A hidden Primary has the domU, unless a migration has left a domain on a host that has
+        // answered. Then the Primary may only be the other half of that migration.
         if let (Some(link), None) = (primary, left_over) {
             let host = link.host().or(recorded).or_else(|| self.only_missing());
             return Location::Primary(host.cloned());
@@ -439,6 +448,7 @@ impl<'a> Domu<'a> {
             .map(|entry| &entry.host)
             .find(|host| self.reach(host) != Reach::Answered)?;
         if suspects.is_empty() {
+            // DRBD shows that no hidden host uses its disks. The entry counts only if it has none.
             return self.disks().next().is_none().then_some(host);
         }
         // It may have been forwarded to a host to which DRBD here has no connection.

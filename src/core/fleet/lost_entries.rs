@@ -67,7 +67,7 @@ impl Fleet {
         }
         let what = msg!("{} has lost its entry of {}.", home.host, domu);
         let init = OwnCommand::Init.fix().on(&home.host);
-        Some(Note::new(what, [init.read_on(&self.here.host)]))
+        Some(Note::new(what, [init.as_seen_from(&self.here.host)]))
     }
 
     /// The domUs that belong to `home` by the files of other hosts, and that no table has. `own` is

@@ -33,7 +33,8 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// The disks in step with one of this host, for which either generation is unknown.
+    /// The connected disks that should be compared with one of this host, and cannot be, because
+    /// the data generation of either is unknown. Each is given by its resource and host.
     pub(crate) fn uncompared_disks(&self) -> Vec<(&'a ResourceName, HostName)> {
         let mut found = Vec::new();
         for disk in &self.here().disks {
@@ -140,7 +141,8 @@ impl<'a> Domu<'a> {
         problems
     }
 
-    /// Whether [`Domu::mismatches`] has this link, and so knows more of it than one of its ends.
+    /// Whether [`Domu::mismatches`] reports this link. That report compares both ends, so it
+    /// replaces what one end alone would report.
     pub(super) fn has_mismatch(
         &self,
         on: &DomuOnHost<'_>,

@@ -44,7 +44,8 @@ pub struct DomuOnHost<'a> {
     pub bridges: Option<&'a Bridges>,
     /// What the host could not find out about itself.
     pub read_errors: &'a [String],
-    /// The details. A host sends them only where its inventory does not tell everything.
+    /// The details. A host sends them only for the domUs of which its inventory does not tell
+    /// everything.
     pub snapshot: Option<&'a DomuSnapshot>,
 }
 
@@ -118,7 +119,10 @@ impl<'a> DomuOnHost<'a> {
             listed: snapshot.listed.as_deref(),
             has_config: snapshot.config.found().is_some(),
             config_path: snapshot.config.found().map(|config| config.path.as_str()),
-            has_config_for_boot: snapshot.config.found().is_some_and(|it| it.is_for_boot()),
+            has_config_for_boot: snapshot
+                .config
+                .found()
+                .is_some_and(|config| config.is_for_boot()),
             disks: snapshot
                 .replicas
                 .iter()
@@ -259,12 +263,16 @@ impl<'a> DomuOnHost<'a> {
     /// Whether the domU runs here since a takeover from that host, or from an unknown one, and the
     /// table here does not claim it.
     pub(crate) fn runs_in_place_of(&self, home: &HostName) -> bool {
-        let is_from_there =
-            |it: &Takeover| it.home.as_ref().is_none_or(|other| other.same_host(home));
+        let is_from_there = |takeover: &Takeover| {
+            takeover
+                .home
+                .as_ref()
+                .is_none_or(|other| other.same_host(home))
+        };
         self.running().is_some() && self.takeover.is_some_and(is_from_there) && !self.lists_as_own()
     }
 
-    /// The entry that has the domU as away or visiting, if it runs nowhere.
+    /// The state entry of a finished migration, such as away or visiting, if the domU runs nowhere.
     pub(crate) fn entry_of_ended_visit(&self) -> Option<&'a StateEntry> {
         self.state_entry
             .filter(|entry| !entry.is_unfinished() && self.shows_no_trace())
@@ -277,7 +285,8 @@ impl<'a> DomuOnHost<'a> {
         self.is_retired(home).then_some(home)
     }
 
-    /// What is left of a migration, if it takes no other host to tell that the domU belongs here.
+    /// The state entry of a migration that this host can end alone, because it is clear without the
+    /// other host that the domU belongs here.
     pub(crate) fn entry_to_end_alone(&self) -> Option<&'a StateEntry> {
         let entry = self.state_entry?;
         let is_here = match entry.state {
@@ -295,9 +304,9 @@ impl<'a> DomuOnHost<'a> {
         (is_here && !has_stale_copy).then_some(entry)
     }
 
-    /// Whether these declarations call the host dead for every disk that it has.
+    /// Whether `host` has disks of the domU, and these declarations call it dead for all of them.
     pub(crate) fn is_called_dead(&self, host: &HostName, declarations: &[DeadHost]) -> bool {
-        let is_said = |disk: &DiskOnHost<'_>| {
+        let is_declared_dead = |disk: &DiskOnHost<'_>| {
             let mut declarations = declarations.iter();
             declarations.any(|declaration| {
                 declaration.host.same_host(host) && declaration.disks.contains_key(disk.name())
@@ -308,19 +317,20 @@ impl<'a> DomuOnHost<'a> {
             .iter()
             .filter(|disk| disk.may_be_on(host))
             .peekable();
-        disks.peek().is_some() && disks.all(is_said)
+        disks.peek().is_some() && disks.all(is_declared_dead)
     }
 
     /// Whether neither the table nor drbd.conf names the host any more.
     pub(crate) fn is_retired(&self, host: &HostName) -> bool {
         let mut listed = self.listed.into_iter().flatten();
         !host.same_host(self.host)
-            && !listed.any(|it| it.same_host(host))
+            && !listed.any(|other| other.same_host(host))
             && !self.disks.is_empty()
             && self.disks.iter().all(|disk| !disk.may_be_on(host))
     }
 
-    /// Whether this host has only forwarded the domU, for such a home.
+    /// Whether this host has only forwarded the domU, and its home is retired: see
+    /// [`Self::retired_home`].
     pub(crate) fn has_forwarded_for_retired_home(&self) -> bool {
         self.has_state(MigrationState::Passed) && self.retired_home().is_some()
     }
@@ -415,6 +425,7 @@ impl<'a> DiskOnHost<'a> {
         }
     }
 
+    /// The same disk, marked as a shared resource.
     pub(super) fn shared(self) -> DiskOnHost<'a> {
         DiskOnHost {
             is_shared: true,
@@ -468,7 +479,8 @@ impl<'a> DiskOnHost<'a> {
         volumes.any(|volume| volume.disk == NO_DISK && !good.contains(&volume.number))
     }
 
-    /// What is written here waits or fails, because too few hosts are connected.
+    /// Whether this host is Primary, and its writes wait or fail because too few hosts are
+    /// connected.
     pub(super) fn lacks_quorum(&self) -> bool {
         let mut volumes = self.replica.volumes.iter();
         self.is_primary()
@@ -481,7 +493,8 @@ impl<'a> DiskOnHost<'a> {
         self.replica.suspended.first().filter(|_| self.is_primary())
     }
 
-    /// Another host that has every write, as this one does.
+    /// The link to the second of two hosts that have every write, if there are two. The first is
+    /// this host, or a peer if the disk here is not UpToDate.
     pub(super) fn second_copy(&self) -> Option<&DrbdLink<'a>> {
         let mut current = self.links.iter().filter(|link| link.is_up_to_date());
         current.nth(usize::from(!self.replica.is_up_to_date()))

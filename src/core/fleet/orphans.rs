@@ -33,7 +33,8 @@ pub(crate) struct Orphans {
     pub maybe_kept_off: Vec<(Orphan, Message)>,
     /// The domUs whose start the lists of the dead hosts speak against, or the gate.
     pub skipped: Vec<(Orphan, SkipReason)>,
-    /// The domUs of `to_start` that are only there because a config names the disks of a dead host.
+    /// The domUs of `to_start` of which it is only a guess that they ran: a config names the disks
+    /// of a dead host.
     pub guessed: Vec<DomuName>,
 }
 
@@ -41,8 +42,8 @@ pub(crate) struct Orphans {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Orphan {
     pub domu: DomuName,
-    /// A host that has its config and its disks, first one where they are UpToDate, then its home;
-    /// `None`: no host that answers has both.
+    /// The best host that has its config and its disks. One with UpToDate disks is preferred, and
+    /// after that its home. `None`: no host that answers has both.
     pub start_on: Option<HostName>,
     /// The state of its disk there, if its last writes may be missing. It can be UpToDate: see
     /// [`DiskOnHost::may_be_left_behind`].
@@ -64,6 +65,7 @@ impl Orphans {
             if !dead.iter().any(|host| domu.depends_on(host)) || domu.is_alive_without(dead) {
                 continue;
             }
+            // First the domUs that should not run, or may not.
             if let Some(reason) = domu.removal_after_stop() {
                 orphans.skipped.push((domu.orphan(), reason));
                 continue;
@@ -80,10 +82,11 @@ impl Orphans {
                     continue;
                 }
             }
-            let mut others = domu.suspects();
-            others.retain(|host| !is_dead(host));
+            let mut other_suspects = domu.suspects();
+            other_suspects.retain(|host| !is_dead(host));
             let was_sent = domu.state_entries().any(|entry| is_dead(&entry.host));
             let home = domu.hosts.iter().find(|on| on.is_home());
+            // The others are sorted by where they were last, and by who wants them to run.
             if let Location::Recorded(host) = domu.location
                 && !is_dead(host)
             {
@@ -95,12 +98,12 @@ impl Orphans {
                 orphans.add_homeless(domu);
             } else if domu.is_awaited() {
                 awaited.push(domu);
-            } else if others.is_empty() && domu.was_kept_by_dead_host() {
+            } else if other_suspects.is_empty() && domu.was_kept_by_dead_host() {
                 orphans.add_wanted(domu);
-            } else if others.is_empty() {
+            } else if other_suspects.is_empty() {
                 orphans.stopped_at_home.push(domu.orphan());
             } else {
-                orphans.elsewhere.push((domu.name.clone(), others));
+                orphans.elsewhere.push((domu.name.clone(), other_suspects));
             }
         }
         for domu in awaited {
@@ -109,7 +112,8 @@ impl Orphans {
         orphans
     }
 
-    /// Adds a domU whose home has not answered.
+    /// Adds a domU whose home has not answered. Unless a survivor wants to run it, the lists
+    /// decide.
     fn add_homeless(&mut self, domu: &Domu<'_>) {
         let orphan = domu.orphan();
         let mut hosts = domu.hosts.iter();
@@ -128,7 +132,8 @@ impl Orphans {
         }
     }
 
-    /// Adds a domU that a living host wants to run. The lists can only speak against its disks.
+    /// Adds a domU that a living host wants to run. The lists cannot overrule that, except by
+    /// showing that its config has the wrong disks.
     fn add_wanted(&mut self, domu: &Domu<'_>) {
         let orphan = domu.orphan();
         match domu.other_disks(orphan.start_on.as_ref()) {
@@ -153,6 +158,7 @@ impl Orphans {
         self.to_start.len() + self.maybe_kept_off.len() + skipped.count()
     }
 
+    /// The names of all these domUs, except those that are kept off.
     pub(crate) fn names(&self) -> impl Iterator<Item = &DomuName> {
         let startable = self.to_start.iter().chain(&self.stopped_at_home);
         startable
@@ -253,8 +259,9 @@ impl Domu<'_> {
         })
     }
 
-    /// Why the config on a host contradicts the disks last in use. After a takeover the lists are
-    /// older than that config.
+    /// The reason to skip the domU if its config on a host lacks disks that were last in use by the
+    /// lists. That does not apply after a takeover, because the lists are then older than the
+    /// config.
     pub(crate) fn other_disks(&self, host: Option<&HostName>) -> Option<SkipReason> {
         match self.selection(host) {
             Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !self.is_taken_over() => {
@@ -271,7 +278,8 @@ impl Domu<'_> {
         Some(inventory.failover_refusals.get(&self.name)?.note())
     }
 
-    /// Why a stopped domU no longer exists. Only a leftover config here still names it.
+    /// The reason to skip a stopped domU that has been removed since, so that only a leftover
+    /// config here still names it.
     fn removal_after_stop(&self) -> Option<SkipReason> {
         let is_claimed = self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home);
         if !self.is_kept_off() || is_claimed {
@@ -355,9 +363,11 @@ impl Domu<'_> {
             .hosts
             .iter()
             .filter(|on| on.can_start())
-            .map(|on| (on, on.disks.iter().find_map(old_data)))
+            .map(|on| (on, on.disks.iter().find_map(state_if_maybe_old)))
             .min_by_key(|(on, old)| {
                 let is_refused = self.failover_refusal(on.host).is_some();
+                // `false` sorts first: the newest data, then an interrupted migration, then the
+                // home, then a gate that has nothing against it.
                 (old.is_some(), !on.in_flight(), !on.is_home(), is_refused)
             });
         Orphan {
@@ -373,7 +383,7 @@ impl DomuOnHost<'_> {
     pub fn can_start(&self) -> bool {
         let is_usable = |disk: &DiskOnHost<'_>| {
             let volumes = &disk.replica.volumes;
-            // Nothing promotes a shared resource, and nothing starts across its split brain.
+            // A start does not promote a shared resource, and is refused during its split brain.
             let is_ready = disk.replica.is_up()
                 && (!disk.is_shared || disk.is_primary() && !disk.replica.is_standalone());
             is_ready && !volumes.iter().any(|volume| volume.disk.is_unusable())
@@ -396,8 +406,8 @@ impl DiskOnHost<'_> {
     }
 }
 
-/// The state of the disk, unless it has the newest data.
-fn old_data(disk: &DiskOnHost<'_>) -> Option<Disk> {
+/// The state of the disk if its data may be old. `None`: it has the newest data.
+fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
     if disk.replica.is_up_to_date() || disk.is_ahead {
         return disk.may_be_left_behind().then_some(Disk::UpToDate);
     }

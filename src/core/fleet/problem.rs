@@ -60,7 +60,7 @@ pub enum Problem {
     StoppedOnOldData(AbandonedData),
     /// The domU has not shut down after `stop`, or was created by hand since.
     RunningButKeptOff,
-    /// The domU was migrated to this host, and runs nowhere.
+    /// The domU was migrated to the given host, and runs nowhere.
     StoppedAway(HostName),
     /// The domU was migrated to a host that was not asked, and seems stopped. DRBD looks the same
     /// while a domU reboots.
@@ -71,7 +71,7 @@ pub enum Problem {
     /// run it.
     NotRunningHere,
 
-    // The mark of `stop` and `start`. Each has the host that can set it right.
+    // The mark of `stop` and `start`. Each has the host on which to repeat that command.
     MissedStop(HostName),
     MissedStart {
         teller: HostName,
@@ -87,7 +87,7 @@ pub enum Problem {
         /// The host without which `recover` can do nothing.
         waits_for: Option<HostName>,
     },
-    /// The domU was started here while this host was dead.
+    /// The domU was started here while the given host was dead.
     PeerNotNotified(HostName),
     RunsHereButRecordedOn(HostName),
     /// The domU was forwarded from here, and went home from there.
@@ -97,16 +97,19 @@ pub enum Problem {
     },
     /// The domU is on another host than this entry says.
     OutdatedEntry(StateEntry),
-    /// The domU came from this host, and is not here any more.
+    /// The domU came from the given host, and is not here any more.
     VisitorGone(HostName),
 
     // Its domain, and the process that works on it.
+    /// A migration has left this domain behind, under another name than the domU's.
     LeftCopy(Domain),
+    /// With the id of the domain.
     Crashed(u32),
     Paused,
     /// The domU is paused, and unpausing it might make it run twice.
     PausedAndMayRunElsewhere,
-    /// The domU is paused, and unpausing it might make it run twice. There is nothing to recover.
+    /// The domU is paused, and a lost connection hides whether it runs elsewhere. No migration is
+    /// involved, so there is nothing to recover.
     PausedAndCutOff,
     /// Suspended, without a migration in the state file.
     Frozen,
@@ -115,6 +118,7 @@ pub enum Problem {
     Unwatched,
     /// The domU has the cap of a migration that was killed.
     Slowed,
+    /// The process that works on the domU is suspended. With its pid.
     WorkerSuspended(Holder, u32),
     WorkerKilled,
 
@@ -130,7 +134,7 @@ pub enum Problem {
     /// The domU runs, and this disk is Secondary.
     WithoutDisk(ResourceName),
     DiskUsedBy(ResourceName, DomuName),
-    /// The domU runs on another host, and its config here names a disk of this other one.
+    /// The domU runs on another host, and its config here names a disk of the given domU.
     ConfigHasDiskOf(ResourceName, DomuName),
     PrimaryWithoutDomu(ResourceName, PrimaryFix),
     DualPrimary(ResourceName, PrimaryFix),
@@ -143,7 +147,7 @@ pub enum Problem {
     SharedSplit(SharedSplit),
     /// This other domU runs on its volume or image.
     SecondWriter(DomuName, HostName),
-    /// No other host has this shared resource as Primary, and this one could.
+    /// No other host has this shared resource as Primary. The given host could be promoted.
     NotPromoted(ResourceName, HostName),
     /// A volume is not active, or a file system is not mounted.
     DiskMissing(Note),
@@ -160,7 +164,7 @@ pub enum Problem {
     },
     NoDiskLeft(ResourceName),
     ResyncSourceLost(ResourceName),
-    /// The disk here has failed, and this peer, which has another, is not connected.
+    /// The disk here has failed, and the given peer, which has another, is not connected.
     OnlyDiskAway(ResourceName, PeerName),
     /// This host has no disk on purpose, and reaches no good one. These peers have a disk.
     NoDiskReached(ResourceName, Vec<PeerName>),
@@ -282,7 +286,7 @@ impl Problem {
         )
     }
 
-    /// Whether `recover` solves the problem, or says how. A migration would be refused before that.
+    /// Whether `recover` solves the problem, or says how. Until then a migration would be refused.
     pub(crate) fn is_for_recover(&self) -> bool {
         match self {
             Problem::CleanupPending { .. } | Problem::PeerNotNotified(_) | Problem::Slowed => true,
@@ -328,8 +332,9 @@ impl Problem {
         )
     }
 
-    /// Whether the problem's text is true on every host.
-    fn is_general(&self) -> bool {
+    /// Whether the problem's text reads the same on every host, so that it needs no host's name in
+    /// front of it.
+    fn reads_the_same_everywhere(&self) -> bool {
         self.is_running_twice()
             || matches!(
                 self,
@@ -353,7 +358,7 @@ impl Problem {
 impl DomuProblem {
     /// The problem with its advice, for a person on `reader`.
     pub fn note(&self, reader: &HostName) -> Note {
-        let what = if self.host.same_host(reader) || self.problem.is_general() {
+        let what = if self.host.same_host(reader) || self.problem.reads_the_same_everywhere() {
             self.what()
         } else {
             msg!("{}: {}", self.host, self.what())
@@ -361,7 +366,7 @@ impl DomuProblem {
         let advice = self
             .advice()
             .into_iter()
-            .map(|advice| advice.on(&self.host).read_on(reader));
+            .map(|advice| advice.on(&self.host).as_seen_from(reader));
         Note::new(what, advice)
     }
 

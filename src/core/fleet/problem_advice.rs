@@ -43,8 +43,9 @@ impl DomuProblem {
         connect::unless_refused(self.usual_advice(), self.connect_refusal.as_ref())
     }
 
-    /// Advises a restart of a domU that hangs for want of a quorum, which only a forced promotion
-    /// brings back. The failover needs a reason, so it is not on the line that destroys the domU.
+    /// Advises to restart a domU that hangs without a quorum. Only the forced promotion of a
+    /// failover brings it back. The failover is a separate command, because it needs a reason from
+    /// the operator.
     fn restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
         let condition = match dead {
             [] => return Vec::new(),
@@ -247,7 +248,7 @@ impl DomuProblem {
                 msg!("no snapshot is being taken"),
                 format!("drbdadm resume-io {name}"),
             )],
-            // After a failed fencing, `resume-io` could let two hosts write.
+            // `resume-io` is not advised here: after a failed fencing it could let two hosts write.
             Problem::Suspended(..) | Problem::ResyncStalled(..) => {
                 vec![Advice::See("dmesg | grep drbd".to_string())]
             }
@@ -312,14 +313,15 @@ fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
     vec![start.on(host), stop.on(host)]
 }
 
-/// How to bring back the disk of a host, if it is detached. DRBD compares the data of two disks
-/// only when they connect.
+/// The advice to attach a host's failed disk again. It disconnects first, because DRBD compares the
+/// data of two disks only when they connect.
 pub(super) fn attach_and_compare(on: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
     let disk = on.disk(name).filter(|disk| disk.has_failed())?;
-    let all = connect::commands(name, disk.file, &disk.links);
-    let command = format!("drbdadm disconnect {name}; drbdadm attach {name}; {all}");
+    let connect_all = connect::commands(name, disk.file, &disk.links);
+    let command = format!("drbdadm disconnect {name}; drbdadm attach {name}; {connect_all}");
     let attach = Advice::If(msg!("the disk is in order"), command);
-    // As little is known of that disk as if the resource were down.
+    // Nothing is known of the data on that disk, so the advice is checked as for a resource that is
+    // down.
     Some(connect::checked(attach, disk.file, None).on(on.host))
 }
 

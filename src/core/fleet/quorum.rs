@@ -3,48 +3,50 @@
 use super::on_host::DiskOnHost;
 use crate::core::names::HostName;
 
-/// The hosts of a resource. Only disks vote, and most of the tiebreakers decide a tie
-/// (`drbd_state.c`, `calc_quorum`).
+/// Counts the hosts of a resource, and those of them that stay. Only disks vote, and a majority of
+/// the tiebreakers decides a tie (`drbd_state.c`, `calc_quorum`).
 #[derive(Debug, Default)]
 pub(super) struct QuorumVotes {
     disks: usize,
-    disks_left: usize,
+    staying_disks: usize,
     tiebreakers: usize,
-    tiebreakers_left: usize,
+    staying_tiebreakers: usize,
 }
 
 impl QuorumVotes {
     pub(super) fn add(&mut self, is_diskless: bool, stays: bool) {
         if is_diskless {
             self.tiebreakers += 1;
-            self.tiebreakers_left += usize::from(stays);
+            self.staying_tiebreakers += usize::from(stays);
         } else {
             self.disks += 1;
-            self.disks_left += usize::from(stays);
+            self.staying_disks += usize::from(stays);
         }
     }
 
-    pub(super) fn keep_quorum(&self) -> bool {
-        let is_tie = 2 * self.disks_left == self.disks;
-        2 * self.disks_left > self.disks || is_tie && 2 * self.tiebreakers_left > self.tiebreakers
+    pub(super) fn keeps_quorum(&self) -> bool {
+        let is_tie = 2 * self.staying_disks == self.disks;
+        2 * self.staying_disks > self.disks
+            || is_tie && 2 * self.staying_tiebreakers > self.tiebreakers
     }
 }
 
 impl DiskOnHost<'_> {
     /// Whether the disk has a quorum now, and would lose it with the death of that host.
     pub(super) fn needs_for_quorum(&self, dead: &HostName) -> bool {
-        let Some(file) = self.file.filter(|it| it.quorum && !self.lacks_quorum()) else {
+        let Some(file) = self.file.filter(|file| file.quorum && !self.lacks_quorum()) else {
             return false;
         };
         let mut votes = QuorumVotes::default();
         votes.add(file.is_diskless(), true);
-        // Absent disks lose their votes if all of them are Outdated.
-        let mut has_rival = false;
+        // Absent disks lose their votes if all of them are Outdated. So the quorum is only at risk
+        // if one of them is not.
+        let mut has_absent_voter = false;
         for link in &self.links {
             let stays = link.is_connected() && !link.leads_to(dead);
             votes.add(link.is_diskless, stays);
-            has_rival |= !stays && !link.is_diskless && !link.is_outdated();
+            has_absent_voter |= !stays && !link.is_diskless && !link.is_outdated();
         }
-        has_rival && !votes.keep_quorum()
+        has_absent_voter && !votes.keeps_quorum()
     }
 }

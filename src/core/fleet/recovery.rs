@@ -31,13 +31,15 @@ impl Domu<'_> {
             return recorded.cloned();
         }
         let with_copy = others.iter().find(|on| !on.copies.is_empty());
-        // Two domains come before everything else: one of them must not be unpaused.
+        // A second domain comes before everything but an unfinished migration, because one of the
+        // two must not be unpaused.
         let second_copy = with_copy.filter(|_| here.domain().is_some());
         let waiting = others.iter().find(|on| {
             on.state_entry
                 .is_some_and(|entry| entry.is_unfinished() && entry.host.same_host(here.host))
         });
-        // A standby has no part in the domU's migrations.
+        // The host with its domain counts only if the table here has the domU. A mere standby has
+        // no part in its migrations.
         let visited = with_copy.filter(|_| here.listed.is_some());
         let only_other = || match &here.snapshot?.hosts_with_all_disks()[..] {
             [only] => Some(only.clone()),
@@ -54,7 +56,8 @@ impl Domu<'_> {
             .or_else(only_other)
     }
 
-    /// A host of the entry that has disconnected, which this one cannot tell from its being off.
+    /// A host of the domU's entry that is StandAlone towards this one. From here, that looks the
+    /// same as a host that is off.
     fn disconnected_listed_host(&self) -> Option<&HostName> {
         let here = self.here();
         here.listed?.iter().find(|host| {
@@ -64,8 +67,8 @@ impl Domu<'_> {
         })
     }
 
-    /// The host on the other side of a split brain, while a third is connected to one side or to
-    /// both. A replica that is disconnected from all others is a stray one instead.
+    /// The host on the other side of a split brain, if both sides are still connected to a third
+    /// host. A replica that is disconnected from all others counts as a stray one, not as a side.
     fn other_side_of_split(&self) -> Option<&HostName> {
         let here = self.here();
         let has_company = |on: &DomuOnHost<'_>| on.own_links().any(DrbdLink::is_connected);

@@ -65,6 +65,8 @@ impl Rehearsal {
             let is_unseen = matches!(domu.location, Location::Unknown(_));
             if let Some(host) = domu.location.likely_host()
                 && here.copies.is_empty()
+                // Skip a domU that is not seen anywhere if this is its home and it was not sent
+                // away.
                 && !(is_unseen && here.is_home() && here.sent_to().is_none())
                 && !domu.is_kept_off()
             {
@@ -94,6 +96,7 @@ impl Rehearsal {
         rehearsal
     }
 
+    /// Rehearses the death of `dead`, which runs `guests`, and adds the risks and the shortage.
     fn add_death(&mut self, hosts: &RehearsedHosts<'_>, dead: &HostName, guests: &[&Domu<'_>]) {
         let survivors = hosts.without(dead, guests);
         let orphans = survivors.as_ref().map(|fleet| {
@@ -104,7 +107,7 @@ impl Rehearsal {
         for (position, domu) in guests.iter().enumerate() {
             self.guests.push((domu.name.clone(), dead.clone()));
             let guest = RehearsedGuest { hosts, domu, dead };
-            match guest.starters(orphans.as_ref().map(|it| &it[position])) {
+            match guest.starters(orphans.as_ref().map(|domus| &domus[position])) {
                 Ok(starters) => starts.push((guest, starters)),
                 Err(obstacle) => self.risks.push(FailoverRisk {
                     domu: domu.name.clone(),
@@ -113,6 +116,7 @@ impl Rehearsal {
                 }),
             }
         }
+        // The operator may begin on any survivor. Report the first order that runs out of memory.
         let mut firsts = 0..hosts.inventories.len();
         let shortage = firsts.find_map(|first| memory_shortage(hosts, first, dead, starts.clone()));
         self.shortages.extend(shortage);
@@ -145,7 +149,7 @@ impl Rehearsal {
     ) -> Vec<&FailoverRisk> {
         let mut risks: Vec<&FailoverRisk> = self.risks.iter().collect();
         risks.retain(|risk| !(risk.obstacle.is_consequence() && troubled.contains(&risk.domu)));
-        for silent in asked.iter().filter(|it| it.answer.is_err()) {
+        for silent in asked.iter().filter(|other| other.answer.is_err()) {
             risks.retain(|risk| !risk.obstacle.is_absence_of(&silent.host));
         }
         risks
@@ -173,8 +177,9 @@ type GuestsByHost<'d, 'a> = BTreeMap<&'d HostName, Vec<&'d Domu<'a>>>;
 /// The hosts that have answered.
 struct RehearsedHosts<'a> {
     fleet: &'a Fleet,
-    /// Their inventories, sorted by name so that every host comes to the same result. They have no
-    /// snapshots and no refusals of the gate, in which a dead host would still run its domUs.
+    /// Their inventories, sorted by name so that every host comes to the same result. The snapshots
+    /// and the refusals of the gate are removed, because they would still show the domUs running on
+    /// the dead host.
     inventories: Vec<Inventory>,
     configs: HashMap<(&'a HostName, &'a DomuName), &'a Config>,
 }
@@ -353,6 +358,7 @@ impl RehearsedGuest<'_, '_> {
             }
         }
         if starters.is_empty() {
+            // If no obstacle is known, the list stays empty, and the domU is not reported.
             return self.why_nowhere().map_or(Ok(starters), Err);
         }
         Ok(starters)
@@ -366,11 +372,13 @@ impl RehearsedGuest<'_, '_> {
         position: usize,
     ) -> Result<Option<HostName>, FailoverObstacle> {
         let mut orphan = orphan.clone();
+        // Look at the domU from that host, which is done by putting it first.
         orphan.hosts[..=position].rotate_right(1);
         let (here, dead) = (orphan.here(), slice::from_ref(self.dead));
         let host = here.host;
         let plan = Orphans::of([&orphan], dead);
-        // Where drbd.conf names no hosts, `failover ALL` advises the failover of this domU.
+        // Where drbd.conf names no hosts, `failover ALL` does not start the domU, but advises a
+        // failover of it by name. That counts as a start.
         let is_advised = orphan.may_be_orphan_of(dead)
             && here.can_start()
             && here.disks.iter().all(|disk| disk.replica.is_up_to_date());
@@ -421,7 +429,7 @@ impl RehearsedGuest<'_, '_> {
                 && !on.disks.is_empty()
                 && !on.disks.iter().any(DiskOnHost::is_diskless)
         };
-        // The standby whose disks are ready is the nearest to starting it.
+        // Report the standby that is nearest to starting it: one whose disks are ready.
         let standbys = self.domu.hosts.iter().filter(is_standby);
         let nearest = standbys
             .map(|on| (on.host, self.why_not_on(on)))
@@ -495,6 +503,8 @@ impl RehearsedGuest<'_, '_> {
         self.network_obstacle(host, &outlook?.bridges)
     }
 
+    /// The obstacle for a disk outside DRBD. If the domU's entry has `--ignore disks`, the obstacle
+    /// is only that the standby does not know that.
     fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
         let ignores_disks = |on: &&DomuOnHost<'_>| {
             self.outlook(on.host)
@@ -520,8 +530,8 @@ impl RehearsedGuest<'_, '_> {
         })
     }
 
-    /// The resources in use that the standby's config lacks. A list would show that only a minute
-    /// later, and with `xm` there is none.
+    /// The resources in use that the standby's config lacks. They are taken from the running domU,
+    /// because its host's list would show them only a minute later, and with `xm` there is no list.
     fn disks_missing_in_config(&self, host: &HostName) -> Vec<ResourceName> {
         let (Some(runner), Some(config)) = (self.domu.on(self.dead), self.config(host)) else {
             return Vec::new();
@@ -536,13 +546,15 @@ impl RehearsedGuest<'_, '_> {
         missing_disks(&running, &Vec::from_iter(config.all_resources().cloned()))
     }
 
+    /// A bridge of the domU that is missing on that host, or has no uplink there.
     fn network_obstacle(&self, host: &HostName, bridges: &[String]) -> Option<FailoverObstacle> {
         let has = |host: &HostName, bridge: &String| {
             let capacity = self.hosts.capacity(host);
             capacity.is_some_and(|capacity| capacity.interfaces.contains(bridge))
         };
         for bridge in bridges {
-            // A card without `bridge=` that works without the default bridge has another.
+            // A card without `bridge=` is listed with the default bridge. If the domU's present
+            // host does not have that one, the card must be on another.
             let is_unused = bridge == DEFAULT_BRIDGE && !has(self.dead, bridge);
             if !is_unused && !has(host, bridge) {
                 return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
@@ -550,15 +562,17 @@ impl RehearsedGuest<'_, '_> {
         }
         let theirs = &self.hosts.inventory(host)?.bridges;
         let Some(running) = self.hosts.inventory(self.dead) else {
-            // Nothing shows that the domU does without that uplink now.
+            // The domU's host has not answered, so every lost uplink counts: nothing shows that the
+            // domU does without it now.
             let lost = lost_uplinks(bridges, theirs, &[]).into_iter().next()?;
             return Some(FailoverObstacle::NoUplink(host.clone(), lost));
         };
         let now = &running.bridges;
         let mut lost = lost_uplinks(bridges, theirs, &[now]);
-        lost.retain(|it| {
-            now.get(&it.bridge)
-                .is_some_and(|it| it.uplink == Uplink::Live)
+        // A lost uplink counts only if the domU has it on its present host.
+        lost.retain(|lost| {
+            now.get(&lost.bridge)
+                .is_some_and(|bridge| bridge.uplink == Uplink::Live)
         });
         let lost = lost.into_iter().next()?;
         Some(FailoverObstacle::NoUplink(host.clone(), lost))
@@ -576,12 +590,15 @@ impl RehearsedGuest<'_, '_> {
     fn memory_on(&self, host: &HostName) -> u64 {
         let now = self.domu.on(self.dead).and_then(DomuOnHost::domain);
         let configured = self.outlook(host).and_then(|outlook| outlook.memory);
-        configured.or(now.map(|it| it.memory)).unwrap_or(0)
+        configured.or(now.map(|domain| domain.memory)).unwrap_or(0)
     }
 }
 
-/// Starts the domUs on one survivor after the other, in the order of a failover there. Each comes
-/// with the hosts that would start it. `first`: the place of the host on which the operator begins.
+/// Plays through the starts on one survivor after the other, each in the order of a failover there,
+/// and returns the domUs for which no memory is left.
+///
+/// `waiting` has each domU with the hosts that would start it. `first` is the index of the host on
+/// which the operator begins.
 fn memory_shortage(
     hosts: &RehearsedHosts<'_>,
     first: usize,
@@ -590,14 +607,14 @@ fn memory_shortage(
 ) -> Option<MemoryShortage> {
     waiting.retain(|(_, starters)| !starters.is_empty());
     let mut left_free = Vec::new();
-    let (later, earlier) = hosts.inventories.split_at(first);
-    for inventory in earlier.iter().chain(later) {
+    let (before_first, from_first) = hosts.inventories.split_at(first);
+    for inventory in from_first.iter().chain(before_first) {
         let host = &inventory.host;
         let (mut tried, others): (Vec<_>, Vec<_>) = waiting
             .into_iter()
             .partition(|(_, starters)| starters.contains(host));
         waiting = others;
-        // Of a host that does not tell its memory, no shortage is known.
+        // A host that does not tell its free memory is taken to have room for all of its domUs.
         let Some(mut free) = hosts
             .capacity(host)
             .and_then(|capacity| capacity.free_memory)
@@ -624,7 +641,10 @@ fn memory_shortage(
         .map(|(guest, starters)| guest.memory_on(&starters[0]));
     (!waiting.is_empty()).then(|| MemoryShortage {
         dead: dead.clone(),
-        domus: waiting.iter().map(|(it, _)| it.domu.name.clone()).collect(),
+        domus: waiting
+            .iter()
+            .map(|(guest, _)| guest.domu.name.clone())
+            .collect(),
         needed: needed.fold(0, u64::saturating_add),
         left_free,
     })

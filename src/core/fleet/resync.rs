@@ -6,8 +6,9 @@ use crate::core::status_file::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// In seconds. Even a throttled resync copies something in this time.
-const PATIENCE: u64 = 15 * 60;
+/// After this many seconds without progress, a resync counts as stalled. Even a throttled one
+/// copies something in this time.
+const STALLED_AFTER: u64 = 15 * 60;
 
 /// How far the resync of one volume with one peer has come.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +36,7 @@ pub(crate) fn resync_progress(
 ) -> Vec<ResyncProgress> {
     let peers = replicas.iter().flat_map(|replica| &replica.peers);
     let mut volumes = peers.flat_map(|peer| &peer.volumes);
-    // With `resync-after`, one waits for the other.
+    // With `resync-after`, a resync is paused while another one runs. That is no stall.
     let is_one_active = volumes.any(|volume| is_in_resync(volume) && !is_paused(volume));
     let mut found = Vec::new();
     for replica in replicas {
@@ -52,8 +53,8 @@ pub(crate) fn resync_progress(
                     left: volume.unsent,
                     done: volume.done,
                 };
-                let same = before.iter().find(|it| it.position == position);
-                let since = same.map_or(now, |it| it.since);
+                let same = before.iter().find(|earlier| earlier.position == position);
+                let since = same.map_or(now, |earlier| earlier.since);
                 found.push(ResyncProgress { position, since });
             }
         }
@@ -68,7 +69,7 @@ pub(crate) fn stalled_resyncs(
 ) -> BTreeMap<ResourceName, Moment> {
     progress
         .iter()
-        .filter(|resync| now.0.saturating_sub(resync.since.0) >= PATIENCE)
+        .filter(|resync| now.0.saturating_sub(resync.since.0) >= STALLED_AFTER)
         .map(|resync| (resync.position.resource.clone(), resync.since))
         .collect()
 }

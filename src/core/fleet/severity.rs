@@ -65,7 +65,7 @@ impl Problem {
 impl DomuProblem {
     /// `state`: that of its domU. `reader`: the host on which it is printed.
     pub(crate) fn diagnostic(&self, state: &DomuState, reader: &HostName) -> Diagnostic {
-        // Every domU on a shared resource has this problem.
+        // Every domU on a shared resource has its split brain, so DRBD is named and not the domU.
         let subject = match self.problem {
             Problem::SharedSplit(_) => Subject::Drbd,
             _ => Subject::Domu(self.domu.clone()),
@@ -77,17 +77,17 @@ impl DomuProblem {
 impl Domu<'_> {
     /// All that monitoring is told about the domU.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let mut all = Vec::from_iter(self.outage());
+        let mut diagnostics = Vec::from_iter(self.outage());
         let state = self.state();
         for found in self.problems() {
-            all.push(found.diagnostic(&state, self.here().host));
+            diagnostics.push(found.diagnostic(&state, self.here().host));
         }
-        all
+        diagnostics
     }
 
-    /// The diagnostic for a domU that is or may be down, if none of its problems says so: a host
-    /// that does not answer is reported once for all its domUs, and another problem may come first.
-    /// Monitoring names the domU all the same.
+    /// The diagnostic for a domU that is or may be down, if none of its problems says so. That
+    /// happens because a host that does not answer is reported once for all its domUs, or because
+    /// another problem hides the stop. Monitoring must name the domU all the same.
     pub(crate) fn outage(&self) -> Option<Diagnostic> {
         let what = match self.state() {
             DomuState::Unreachable => "host unreachable",
@@ -98,6 +98,7 @@ impl Domu<'_> {
         Some(Diagnostic::new(&self.name, Severity::Critical, note))
     }
 
+    /// Whether a missing host or another problem is reported in place of the domU's stop.
     fn is_stop_unreported(&self) -> bool {
         let mut problems = self.problems();
         problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));

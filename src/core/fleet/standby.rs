@@ -1,7 +1,7 @@
 //! Standbys that may have been disconnected on purpose, to keep their older data.
 //!
-//! DRBD does not record who has ended a connection. So every StandAlone link counts that no
-//! migration accounts for.
+//! DRBD does not record who has ended a connection. So every StandAlone link counts, unless a
+//! migration explains it.
 
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::names::{HostName, ResourceName};
@@ -9,11 +9,11 @@ use crate::core::names::{HostName, ResourceName};
 impl<'a> Domu<'a> {
     /// A disconnected standby that `recover` would bring up to date, with its resource.
     pub(crate) fn disconnected_standby(&self) -> Option<(&'a HostName, &ResourceName)> {
-        let may_be_kept =
+        let may_be_a_backup =
             |disk: &&DiskOnHost<'_>| (disk.is_shared || !disk.is_shareable) && !disk.is_primary();
         let mut found = Vec::new();
         for standby in self.hosts.iter().filter(|on| on.copies.is_empty()) {
-            for disk in standby.disks.iter().filter(may_be_kept) {
+            for disk in standby.disks.iter().filter(may_be_a_backup) {
                 let name = disk.name();
                 let mut others = self.hosts.iter().filter(|on| on.host != standby.host);
                 if others.any(|other| is_kept_disconnected(standby, other, name)) {
@@ -27,6 +27,8 @@ impl<'a> Domu<'a> {
     }
 }
 
+/// Whether the link between the two is StandAlone, the standby has written nothing since, and no
+/// migration explains it.
 fn is_kept_disconnected(
     standby: &DomuOnHost<'_>,
     other: &DomuOnHost<'_>,

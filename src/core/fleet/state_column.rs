@@ -66,8 +66,9 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.executes() => {
                 DomuState::RunningAfterInterruption
             }
-            // A source gives up its domain only when the target runs. But a source that is still
-            // Primary may have a frozen one.
+            // A source gives up its domain only when the target runs, so a hidden target that is
+            // Primary runs the domU. A hidden source that is still Primary may have a frozen
+            // domain.
             Location::Primary(host) if !self.state_entries().any(|entry| entry.state.comes()) => {
                 self.state_on_primary(host.as_ref())
             }
@@ -75,6 +76,7 @@ impl Domu<'_> {
         }
     }
 
+    /// The state of a domU whose disks are Primary on a host that has not answered.
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
         let here = self.here();
         let was_asked = host.is_some_and(|host| self.reach(host) != Reach::NotAsked);
@@ -87,6 +89,7 @@ impl Domu<'_> {
         }
     }
 
+    /// The state of a domU that may be on any of these hosts, none of which has answered.
     fn state_on_one_of(&self, hosts: &[HostName]) -> DomuState {
         let reaches: Vec<Reach<'_>> = hosts.iter().map(|host| self.reach(host)).collect();
         if reaches.contains(&Reach::Missing) {
@@ -101,9 +104,9 @@ impl Domu<'_> {
         }
     }
 
-    /// Whether the hosts that may run the domU unnoticed have no disk of it, and neither its entry
-    /// nor a state file names one. That keeps it from starting, but is no reason to show it on such
-    /// a host.
+    /// Whether only tiebreakers could be running the domU unnoticed, and neither its entry nor a
+    /// state file names one of them. That keeps the domU from starting, but is no reason to show it
+    /// on such a host.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
         let Some(entry) = self.home().and_then(|home| self.on(home)?.listed) else {
             return false;

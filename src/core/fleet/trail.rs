@@ -7,7 +7,7 @@ use super::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
-/// Answers can name any number of hosts. No more than these are added to the first ones.
+/// The most hosts that answers can add to a trail. They could name any number.
 const MOST_FOLLOWED: usize = 16;
 
 /// What leads from one host to the next.
@@ -26,12 +26,14 @@ pub(crate) struct Trail {
     us: HostName,
     /// The hosts on the trail. Those that were asked come first.
     hosts: Vec<HostName>,
+    /// How many of `hosts` were asked.
     asked: usize,
+    /// The most hosts that the trail may have.
     limit: usize,
 }
 
 impl Trail {
-    /// Begins with `first`.
+    /// A trail that begins with the hosts in `first`.
     pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], leads: Leads) -> Trail {
         let mut hosts = Vec::new();
         for host in first.iter().chain(&primary_hosts(here, leads)) {
@@ -55,8 +57,8 @@ impl Trail {
         Some(host)
     }
 
-    /// Takes the answer of a host that does not have the domU. Returns the new hosts to which it
-    /// leads. They are asked next.
+    /// Adds the new hosts to which the answer of a host without the domU leads, and returns them.
+    /// They are asked next.
     pub(crate) fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
         let mut new = Vec::new();
         for host in there
@@ -74,8 +76,8 @@ impl Trail {
     }
 }
 
-/// The hosts that DRBD shows as Primary. A pair needs none: the table has its peer, perhaps under a
-/// name that drbd.conf does not have.
+/// The hosts that DRBD shows as Primary. A resource with only two hosts is left out: the table has
+/// its peer already, perhaps under a name that drbd.conf does not have.
 fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
     if leads == Leads::StateFiles {
         return Vec::new();

@@ -11,12 +11,14 @@ impl<'a> Domu<'a> {
         let Some(bridges) = on.bridges else {
             return Vec::new();
         };
-        // On a host without its disks, the name may be that of an unrelated bridge.
+        // Compare only with the hosts that have a part of the domU. On any other, a bridge of the
+        // same name may be unrelated.
         let standbys = self.hosts.iter().filter(|other| other.has_any_part());
         let others: Vec<&Bridges> = standbys.filter_map(|other| other.bridges).collect();
         network::lost_uplinks(used, bridges, &others)
     }
 
+    /// The problems of a running domU whose bridges have lost their uplink.
     pub(super) fn without_uplink(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
         let Some(snapshot) = on.snapshot.filter(|_| on.running().is_some()) else {
             return Vec::new();

@@ -12,19 +12,21 @@ use crate::core::snapshot::ResourceSnapshot;
 use crate::core::storage::shared::unnamed_hosts;
 use crate::msg;
 
+/// Runs all checks of DRBD's options, on each host that has answered.
 pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for (inventory, health) in facts.answered_hosts() {
         let before = found.len();
-        in_force(facts, inventory, health, found);
-        in_the_files(inventory, health, found);
+        options_in_force(facts, inventory, health, found);
+        options_in_drbd_conf(inventory, health, found);
         shared_without_fencing(inventory, health, found);
         shared_with_our_handler(inventory, health, found);
         stonith_without_handler(inventory, health, found);
         fencing_without_helper(inventory, health, found);
-        split_brain(inventory, health, found);
+        split_brain_policies(inventory, health, found);
         linstor(inventory, health, found);
         unnamed_sharers(inventory, health, found);
-        // Options that differ during a migration are reported with the domU.
+        // A host without findings gets an "ok", unless options differ during a migration. That is
+        // reported with the domU.
         let changed = |r: &ResourceSnapshot| r.replica.is_up() && r.is_changed();
         if found[before..].iter().all(|f| f.level() == Level::Ok)
             && !health.resources.is_empty()
@@ -35,13 +37,13 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             found.push(Finding::ok(&inventory.host, "options", what));
         }
     }
-    differences(facts, found);
-    third_copies(facts, found);
+    differing_policies(facts, found);
+    out_of_sync_third_replicas(facts, found);
 }
 
 /// Reports blocks that differ on a host to which the domU does not migrate. On its partners they
 /// prevent a migration, and are reported with the domU.
-fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+fn out_of_sync_third_replicas(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let host = &facts.here.host;
     let Some(health) = facts.here.health.as_deref() else {
         return;
@@ -67,7 +69,7 @@ fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                     found.push(Finding::warning(
                         host,
                         "drbd",
-                        Note::new(what, [advice.read_on(host)]),
+                        Note::new(what, [advice.as_seen_from(host)]),
                     ));
                 }
             }
@@ -75,44 +77,50 @@ fn third_copies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// The names of the resources that match.
-fn those(
+/// The names of the resources that match, separated by spaces. `None`: none does.
+fn names_where(
     resources: &[ResourceSnapshot],
-    is: impl Fn(&&ResourceSnapshot) -> bool,
+    matches: impl Fn(&&ResourceSnapshot) -> bool,
 ) -> Option<String> {
     let names = join(
-        resources.iter().filter(is).map(|r| &r.replica.resource),
+        resources
+            .iter()
+            .filter(matches)
+            .map(|r| &r.replica.resource),
         " ",
     );
     (!names.is_empty()).then_some(names)
 }
 
 /// Reports the options that differ from drbd.conf although no migration is running.
-fn in_force(
+fn options_in_force(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
     health: &Health,
     found: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let at_work = |resource: &ResourceSnapshot| {
+    let is_in_use_by_command = |resource: &ResourceSnapshot| {
         let mut ends = health.ends.iter();
         let end = ends.find(|end| end.replica(&resource.replica.resource).is_some());
         end.is_some_and(|end| end.holder().is_some())
     };
     // What the state file mentions is reported with the domU.
-    let recorded = |resource: &ResourceSnapshot| {
+    let is_in_state_file = |resource: &ResourceSnapshot| {
         let mut entries = inventory.state_entries.iter();
         entries.any(|entry| entry.open.contains(&resource.replica.resource))
     };
-    let quiet = |resource: &&ResourceSnapshot| {
-        resource.replica.is_up() && !at_work(resource) && !recorded(resource)
+    let is_at_rest = |resource: &&ResourceSnapshot| {
+        resource.replica.is_up() && !is_in_use_by_command(resource) && !is_in_state_file(resource)
     };
-    let open = |r: &&ResourceSnapshot| quiet(r) && r.is_open();
-    let other =
-        |r: &&ResourceSnapshot| quiet(r) && !open(r) && r.options.is_some() && r.is_changed();
-    let adjust = |names: &str| checked(health, facts.fix(host, format!("drbdadm adjust {names}")));
-    if let Some(names) = those(&health.resources, open) {
+    let is_left_open = |r: &&ResourceSnapshot| is_at_rest(r) && r.is_open();
+    let differs_otherwise = |r: &&ResourceSnapshot| {
+        is_at_rest(r) && !is_left_open(r) && r.options.is_some() && r.is_changed()
+    };
+    let adjust = |names: &str| {
+        if_safe_to_connect(health, facts.fix(host, format!("drbdadm adjust {names}")))
+    };
+    if let Some(names) = names_where(&health.resources, is_left_open) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
         found.push(Finding::warning(
             host,
@@ -120,7 +128,7 @@ fn in_force(
             Note::new(what, [adjust(&names)]),
         ));
     }
-    if let Some(names) = those(&health.resources, other) {
+    if let Some(names) = names_where(&health.resources, differs_otherwise) {
         let what = msg!("the options of {} are not those of drbd.conf", names);
         found.push(Finding::warning(
             host,
@@ -128,19 +136,19 @@ fn in_force(
             Note::new(what, [adjust(&names)]),
         ));
     }
-    if let Some(names) = those(&health.resources, |r| quiet(r) && r.options.is_none()) {
+    if let Some(names) = names_where(&health.resources, |r| is_at_rest(r) && r.options.is_none()) {
         let show = facts.see(host, format!("drbdsetup show {names}"));
         let what = msg!("cannot read the DRBD options of {}", names);
         found.push(Finding::warning(host, "window", Note::new(what, [show])));
     }
-    if let Some(names) = those(&health.resources, |r| !r.replica.is_up()) {
+    if let Some(names) = names_where(&health.resources, |r| !r.replica.is_up()) {
         let up = facts.fix(host, format!("drbdadm up {names}"));
-        let mut advice = vec![checked(health, up.clone())];
+        let mut advice = vec![if_safe_to_connect(health, up.clone())];
         if advice.contains(&up) {
             let replicas = health.resources.iter().map(|it| &it.replica);
             let down = replicas.filter(|it| !it.is_up()).map(|it| &it.resource);
             let create = Advice::up_on_new_disks(&unique(down));
-            advice.push(create.on(host).read_on(&facts.here.host));
+            advice.push(create.on(host).as_seen_from(&facts.here.host));
         }
         found.push(Finding::fault(
             host,
@@ -150,11 +158,13 @@ fn in_force(
     }
 }
 
-/// Returns advice that may connect any resource on any host, or what has to come first.
-fn checked(health: &Health, advice: Advice) -> Advice {
+/// Returns `advice`, which may connect any resource on any host, if that is safe. Otherwise returns
+/// what has to be done first.
+fn if_safe_to_connect(health: &Health, advice: Advice) -> Advice {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     for resource in health.resources.iter().chain(shared) {
-        // The end that is StandAlone may be on the other host.
+        // The end that is StandAlone may be on the other host, whose state is not known here. So
+        // the check is also made without a replica.
         if !resource.replica.is_connected()
             && let Err(refusal) = connect::may_adjust(&resource.configured, None).and(
                 connect::may_adjust(&resource.configured, Some(&resource.replica)),
@@ -173,12 +183,14 @@ fn in_drbd_conf(health: &Health, what: Message) -> Advice {
         what,
         "drbdadm adjust all"
     ));
-    checked(health, advice)
+    if_safe_to_connect(health, advice)
 }
 
-fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+/// Warns of settings in drbd.conf that are wrong for a resource of a single domU.
+fn options_in_drbd_conf(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let host = &inventory.host;
-    // A config may name the whole device of a shared resource, which needs its two Primaries.
+    // Leave out the shared resources, which need their two Primaries. One can be in this list if a
+    // config names its whole device.
     let mut own = health.resources.clone();
     for config in inventory
         .configs
@@ -189,11 +201,12 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             own.retain(|resource| resource.replica.resource != *name);
         }
     }
-    // 8.3 cannot change the option at run time, so its file must have it.
-    let old = health.major_version == Some(DrbdVersion::V83);
-    let two = |r: &&ResourceSnapshot| !old && r.configured.options.two_primaries;
+    // DRBD 8.3 cannot change `allow-two-primaries` at run time, so its drbd.conf must have it.
+    let is_drbd_83 = health.major_version == Some(DrbdVersion::V83);
+    let allows_two_primaries =
+        |r: &&ResourceSnapshot| !is_drbd_83 && r.configured.options.two_primaries;
     let promoted = |r: &&ResourceSnapshot| health.promoted_at_boot.contains(&r.replica.resource);
-    if let Some(names) = those(&own, promoted) {
+    if let Some(names) = names_where(&own, promoted) {
         let what = msg!(
             "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
             names
@@ -201,7 +214,7 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
         let advice = in_drbd_conf(health, msg!("Remove become-primary-on"));
         found.push(Finding::warning(host, "boot", Note::new(what, [advice])));
     }
-    if let Some(names) = those(&own, two) {
+    if let Some(names) = names_where(&own, allows_two_primaries) {
         let what = msg!("two Primaries are always allowed for {}", names);
         // drbdadm rejects a file that has `become-primary-on both` without the permission.
         let advice = if health.promoted_at_boot.is_empty() {
@@ -216,10 +229,10 @@ fn in_the_files(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>
             Note::new(what, [advice]),
         ));
     }
-    if let Some(names) = those(&own, |r| can_split(&r.configured)) {
+    if let Some(names) = names_where(&own, |r| can_split(&r.configured)) {
         let what = msg!("no fencing (split brain): {}", names);
         let section = fencing_section(health);
-        // drbdadm rejects a second section of the same name.
+        // The advice names the existing section, because drbdadm rejects a second one of that name.
         let advice = in_drbd_conf(
             health,
             msg!("Add fencing resource-only; to the {} section", section),
@@ -287,14 +300,15 @@ fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut V
     ));
 }
 
-/// With `resource-and-stonith`, a Primary that loses its peer waits for the handler to succeed.
+/// Warns of `resource-and-stonith` without a handler. A Primary that loses its peer would wait in
+/// vain for the handler to succeed.
 fn stonith_without_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let would_freeze = |resource: &&ResourceSnapshot| {
         resource.configured.options.fencing == Fencing::Stonith
             && resource.replica.is_connected()
             && health.without_handler.contains(&resource.replica.resource)
     };
-    let Some(names) = those(&health.resources, would_freeze) else {
+    let Some(names) = names_where(&health.resources, would_freeze) else {
         return;
     };
     let what = msg!(
@@ -325,7 +339,7 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
     if !health.has_no_helper || health.major_version != Some(DrbdVersion::V9) {
         return;
     }
-    if let Some(names) = those(&health.resources, |r| has_fencing(&r.configured)) {
+    if let Some(names) = names_where(&health.resources, |r| has_fencing(&r.configured)) {
         let what = msg!(
             "failover cannot promote {} (usermode_helper=disabled)",
             names
@@ -370,6 +384,7 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports the shared resources whose hosts drbd.conf does not name.
 fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
     let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
     for file in unique(shared.map(|resource| &resource.configured)) {
@@ -405,17 +420,18 @@ fn can_split(file: &Configured) -> bool {
     !file.peers.iter().all(is_fenced)
 }
 
-fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    let all = &health.after_split_brain;
-    let ours = |s: &&AfterSplitBrain| {
+/// Reports each `after-sb` option that is set, with a warning if it can discard data.
+fn split_brain_policies(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+    let settings = &health.after_split_brain;
+    let is_in_question = |s: &&AfterSplitBrain| {
         let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
         let mut resources = health.resources.iter().chain(shared);
         resources.any(|r| r.replica.resource == s.resource)
     };
-    for set in all.iter().filter(ours) {
+    for set in settings.iter().filter(is_in_question) {
         let (name, option, policy) = (&set.resource, &set.option, &set.policy);
         let policies = SplitBrainPolicies::read(|option| {
-            let set = all
+            let set = settings
                 .iter()
                 .find(|s| s.resource == *name && s.option == option)?;
             Some(set.policy.as_str())
@@ -436,8 +452,8 @@ fn split_brain(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>)
 
 /// Reports the options that differ between the hosts, for which DRBD refuses to connect
 /// (`drbd_receiver.c`, `receive_protocol`).
-fn differences(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let of = |health: &Health, resource: &ResourceSnapshot| -> Vec<AfterSplitBrain> {
+fn differing_policies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+    let policies_of = |health: &Health, resource: &ResourceSnapshot| -> Vec<AfterSplitBrain> {
         let all = health.after_split_brain.iter();
         all.filter(|s| s.resource == resource.replica.resource)
             .cloned()
@@ -450,7 +466,7 @@ fn differences(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
         for resource in &own.resources {
             let name = &resource.replica.resource;
             let there = health.resources.iter().any(|r| r.replica.resource == *name);
-            if there && of(own, resource) != of(health, resource) {
+            if there && policies_of(own, resource) != policies_of(health, resource) {
                 let what = msg!(
                     "after-sb options of {} differ, DRBD will not reconnect",
                     name

@@ -21,24 +21,31 @@ use crate::core::status_file::MigrationState;
 use crate::core::storage::own_resource_advice;
 use crate::msg;
 
+/// Checks each domU in question.
 pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for wanted in &facts.domus {
         if let Some(here) = facts.snapshot_here(wanted) {
-            one(facts, wanted, here, found);
+            check_domu(facts, wanted, here, found);
         }
     }
 }
 
-fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: &mut Vec<Finding>) {
+/// Checks one domU: its problems, and then the migration that fits where it is.
+fn check_domu(
+    facts: &HostFacts<'_>,
+    wanted: &CheckedDomu,
+    here: &DomuSnapshot,
+    found: &mut Vec<Finding>,
+) {
     let domu = &wanted.domu;
-    let whole = Domu::of_several(here, facts.snapshots_of_peers(wanted));
-    for problem in whole.problems() {
+    let on_all_hosts = Domu::of_several(here, facts.snapshots_of_peers(wanted));
+    for problem in on_all_hosts.problems() {
         let note = problem.note(&here.host);
         match problem.problem {
             Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
                 found.push(Finding::warning(domu, "table", note));
             }
-            // It stops no migration away from here.
+            // The checks of a migration do not report this, as it prevents none away from here.
             Problem::LocalDiskFailed { .. } if problem.host == here.host => {
                 found.push(Finding::fault(domu, "drbd", note));
             }
@@ -52,23 +59,24 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
             _ => {}
         }
     }
-    found.extend(lost_at_start(facts, &whole, here));
-    if let Some(running) = whole.runner().and_then(|on| on.snapshot) {
+    found.extend(lost_at_start(facts, &on_all_hosts, here));
+    if let Some(running) = on_all_hosts.runner().and_then(|on| on.snapshot) {
         for note in network::cards_without_mac(running, here) {
             found.push(Finding::warning(domu, "config", note));
         }
     }
     // The direction of a migration depends on where the domU is.
     if here.copies.is_empty()
-        && let Some(on) = whole.hosts.iter().find(|on| on.running().is_some())
+        && let Some(on) = on_all_hosts.hosts.iter().find(|on| on.running().is_some())
         && let Some(there) = on.snapshot
     {
-        return back(facts, wanted, on.host, there, here, found);
+        return check_return(facts, wanted, on.host, there, here, found);
     }
-    if let Some(host) = whole.standby_for() {
+    if let Some(host) = on_all_hosts.standby_for() {
         return found.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
     }
     if wanted.partners.is_empty() {
+        // The domU has no valid entry, so there is no migration to check.
         if let Some(split) = twice_warning(here) {
             let advice = Advice::recover(domu);
             found.push(Finding::fault(
@@ -102,8 +110,8 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
         return found.push(Finding::warning(domu, "table", Note::new(what, [advice])));
     }
     if let Some(line) = wanted.line
-        && whole.location == Location::NotFound
-        && !whole.is_kept_off()
+        && on_all_hosts.location == Location::NotFound
+        && !on_all_hosts.is_kept_off()
     {
         let path = migrate_tab::PATH;
         let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
@@ -116,12 +124,17 @@ fn one(facts: &HostFacts<'_>, wanted: &CheckedDomu, here: &DomuSnapshot, found: 
             Note::new(what, advice),
         ));
     }
-    to_partners(facts, wanted, here, &whole, found);
+    check_migrations_to_partners(facts, wanted, here, &on_all_hosts, found);
 }
 
-/// The warning for a running domU that has more than its config here.
-fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -> Option<Finding> {
-    let running = whole
+/// The warning for a running domU that has disks, network cards or memory that its config here
+/// lacks.
+fn lost_at_start(
+    facts: &HostFacts<'_>,
+    on_all_hosts: &Domu<'_>,
+    here: &DomuSnapshot,
+) -> Option<Finding> {
+    let running = on_all_hosts
         .hosts
         .iter()
         .find(|on| on.running().is_some())?
@@ -141,11 +154,11 @@ fn lost_at_start(facts: &HostFacts<'_>, whole: &Domu<'_>, here: &DomuSnapshot) -
 }
 
 /// Checks the migration from here to each host of the domU's entry.
-fn to_partners(
+fn check_migrations_to_partners(
     facts: &HostFacts<'_>,
     wanted: &CheckedDomu,
     here: &DomuSnapshot,
-    whole: &Domu<'_>,
+    on_all_hosts: &Domu<'_>,
     found: &mut Vec<Finding>,
 ) {
     let domu = &wanted.domu;
@@ -162,18 +175,18 @@ fn to_partners(
         _ => vec![],
     };
     found.extend(common.iter().map(|o| finding(&domu.into(), o)));
-    let is_lost = whole.here().has_state(MigrationState::Away)
-        && whole.location == Location::Stopped
-        && !whole.is_kept_off();
+    let is_stopped_away = on_all_hosts.here().has_state(MigrationState::Away)
+        && on_all_hosts.location == Location::Stopped
+        && !on_all_hosts.is_kept_off();
     if let Some(entry) = &here.state_entry
-        && is_lost
+        && is_stopped_away
     {
         let what = msg!("stopped on {}", entry.host);
-        let advice = whole.here().how_to_start(domu);
+        let advice = on_all_hosts.here().how_to_start(domu);
         found.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
     }
     // `migrate` refuses an entry that has a fault.
-    let is_ignored = facts.table.iter().any(|f| Some(f.line) == wanted.line);
+    let has_faulty_entry = facts.table.iter().any(|f| Some(f.line) == wanted.line);
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
         let own = partner.against.iter();
@@ -194,7 +207,7 @@ fn to_partners(
             found.push(Finding::warning(
                 &about,
                 "config",
-                Note::new(what, [configs::compare_them()]),
+                Note::new(what, [configs::advice_to_compare_configs()]),
             ));
         }
         bridge_settings(here, there, found);
@@ -214,8 +227,12 @@ fn to_partners(
                 Note::new(what, [setup]),
             ));
         }
-        let is_free = partner.against.iter().all(|o| o.check == Check::Busy);
-        if is_free && there.maintenance.is_none() && !is_ignored && !is_lost {
+        let has_no_lasting_objection = partner.against.iter().all(|o| o.check == Check::Busy);
+        if has_no_lasting_objection
+            && there.maintenance.is_none()
+            && !has_faulty_entry
+            && !is_stopped_away
+        {
             let what = match here.running() {
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
@@ -264,7 +281,8 @@ impl<'a> PartnerCheck<'a> {
         };
         let mut against = objections(here, there, &migration);
         // Without the key, a migration is checked by what this host shows. With the key, an
-        // unreachable host has a finding of its own, which includes what DRBD does not show of it.
+        // unreachable host has a finding of its own, which covers its DRBD connections. So only the
+        // objections about the domU itself are kept.
         if there.is_none() && facts.key.state != KeyState::Missing {
             against.retain(|o| {
                 matches!(
@@ -290,7 +308,7 @@ impl<'a> PartnerCheck<'a> {
 }
 
 /// Checks the migration from `host` back home.
-fn back(
+fn check_return(
     facts: &HostFacts<'_>,
     wanted: &CheckedDomu,
     host: &HostName,
@@ -312,9 +330,9 @@ fn back(
     let objections = objections(there, Some(here), &migration);
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.
-        let mut told = finding(&about, objection);
-        told.diagnostic.note.what = msg!("{} (reported by {})", told.what(), host);
-        found.push(told);
+        let mut reported = finding(&about, objection);
+        reported.diagnostic.note.what = msg!("{} (reported by {})", reported.what(), host);
+        found.push(reported);
     }
     if let Some(o) = precheck::would_not_send(there, us) {
         found.push(Finding::fault(
@@ -345,6 +363,7 @@ fn objections(
     found
 }
 
+/// Turns an objection to a migration into a finding.
 fn finding(about: &Subject, objection: &Objection) -> Finding {
     let word = match objection.check {
         Check::Domu => "domu",

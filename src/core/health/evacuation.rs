@@ -30,7 +30,8 @@ pub(super) fn deadline(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// Each domU may fit on some host, and all together may not. `migrate ALL` migrates all or none.
+/// Warns if the domUs do not all fit on the other hosts, although each one may fit on some host.
+/// `migrate ALL` migrates all or none.
 pub(super) fn memory(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let plan = facts.plan_of_all(PlanRules::default());
     if plan.is_whole() {

@@ -10,7 +10,7 @@ use crate::core::inventory::HostProblem;
 use crate::core::names::{DomuName, HostName};
 use crate::msg;
 
-/// Reports the domUs that hang, and so are not ready to migrate.
+/// Reports the domUs that hang, and removes the findings that call them ready to migrate.
 pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     let fleet = Fleet::new(facts.here.clone(), facts.asked.to_vec());
     for domu in fleet.named(facts.domus.iter().map(|wanted| &wanted.domu)) {
@@ -20,7 +20,7 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             .filter(|found| found.problem.is_hang())
         {
             let note = hang.note(&facts.here.host);
-            found.retain(|it| it.ready_domu() != Some(&domu.name));
+            found.retain(|finding| finding.ready_domu() != Some(&domu.name));
             found.push(Finding::fault(&domu.name, "drbd", note));
         }
     }
@@ -28,7 +28,9 @@ pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 
 /// Reports what the death of a host would leave down. Nothing is refused for it.
 pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let faults = found.iter().filter(|it| it.level() == Level::Fault);
+    let faults = found
+        .iter()
+        .filter(|finding| finding.level() == Level::Fault);
     let with_fault: HashSet<DomuName> = faults
         .filter_map(|finding| finding.subject().domu())
         .cloned()
@@ -57,7 +59,9 @@ impl HostFacts<'_> {
 impl Finding {
     /// The warning for a host that `init` would give files back. `us`: the host that prints it.
     pub(crate) fn of_lost_files(host: &HostName, problem: &HostProblem, us: &HostName) -> Finding {
-        let advice = problem.advice().map(|advice| advice.on(host).read_on(us));
+        let advice = problem
+            .advice()
+            .map(|advice| advice.on(host).as_seen_from(us));
         Finding::warning(host, "table", Note::new(problem.what.clone(), advice))
     }
 

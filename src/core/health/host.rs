@@ -113,11 +113,13 @@ pub(crate) fn this_host(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Finding>) {
-    let host = &one.host;
-    let inventory = match &one.answer {
+/// Checks one peer: that it answers under its name and can connect back, how it differs from this
+/// host, and what is wrong with it.
+pub(crate) fn peer(facts: &HostFacts<'_>, asked: &HostAnswer, found: &mut Vec<Finding>) {
+    let host = &asked.host;
+    let inventory = match &asked.answer {
         Ok(inventory) => inventory,
-        Err(none) => {
+        Err(no_answer) => {
             let finding = match facts.key.state {
                 KeyState::Missing => {
                     let setup = OwnCommand::Setup(host.as_str()).fix();
@@ -128,9 +130,15 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
                     )
                 }
                 _ => {
-                    // It tells what to do if the host is dead.
-                    let see = none.is_silence().then(|| OwnCommand::StatusOfFleet.see());
-                    Finding::fault(host, "peer", Note::new(none.describe(), none.fix().or(see)))
+                    // `status --fleet` tells what to do if the host is dead.
+                    let see = no_answer
+                        .is_silence()
+                        .then(|| OwnCommand::StatusOfFleet.see());
+                    Finding::fault(
+                        host,
+                        "peer",
+                        Note::new(no_answer.describe(), no_answer.fix().or(see)),
+                    )
                 }
             };
             return found.push(Finding {
@@ -155,7 +163,7 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
         return found.push(Finding::fault(
             host,
             "versions",
-            Note::new(what, [same("xen-migrate")]),
+            Note::new(what, [install_same_version("xen-migrate")]),
         ));
     };
     if let Some(why) = &health.way_back {
@@ -178,10 +186,10 @@ pub(crate) fn peer(facts: &HostFacts<'_>, one: &HostAnswer, found: &mut Vec<Find
     clock(facts, inventory, found);
     differences(facts, inventory, health, found);
     one_host(facts, inventory, health, found);
-    // Another release is one warning, and no reason to doubt the peer.
-    let harmless = usize::from(inventory.version != facts.here.version);
+    // The peer is "ok" if nothing was found, apart from the one warning about another release.
+    let release_warnings = usize::from(inventory.version != facts.here.version);
     let doubts = found[before..].iter().filter(|f| f.level() != Level::Ok);
-    if doubts.count() == harmless {
+    if doubts.count() == release_warnings {
         found.push(Finding::ok(host, "peer", versions(inventory)));
     }
 }
@@ -221,7 +229,7 @@ fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>)
     }
 }
 
-fn same(what: &str) -> Advice {
+fn install_same_version(what: &str) -> Advice {
     Advice::Do(msg!("Install the same version of {} on both hosts.", what))
 }
 
@@ -236,6 +244,7 @@ fn differences(
     let Some(own) = here.health.as_deref() else {
         return;
     };
+    // Adds the finding only if its first argument is true.
     let mut add = |differs, level, what, advice| {
         if differs {
             found.push(Finding::new(
@@ -248,7 +257,12 @@ fn differences(
     };
     let (theirs, ours) = (&inventory.version, &here.version);
     let what = msg!("xen-migrate {}, here {}", theirs, ours);
-    add(theirs != ours, Level::Warning, what, same("xen-migrate"));
+    add(
+        theirs != ours,
+        Level::Warning,
+        what,
+        install_same_version("xen-migrate"),
+    );
     let (theirs, ours) = (inventory.toolstack, here.toolstack);
     let what = msg!("{} and {} cannot migrate to each other", theirs, ours);
     let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
@@ -259,15 +273,20 @@ fn differences(
         theirs,
         ours
     );
-    add(theirs != ours, Level::Warning, what, same("Xen"));
+    add(
+        theirs != ours,
+        Level::Warning,
+        what,
+        install_same_version("Xen"),
+    );
     let what = msg!(
         "DRBD {}, here {}",
         major_version(health),
         major_version(own)
     );
     let differs = health.major_version != own.major_version;
-    add(differs, Level::Warning, what, same("DRBD"));
-    // Where the peer tells its uplinks, they are checked for each domU.
+    add(differs, Level::Warning, what, install_same_version("DRBD"));
+    // A peer that sends its bridges has them checked for each domU. The rest is for older releases.
     if !inventory.bridges.is_empty() {
         return;
     }
@@ -302,6 +321,7 @@ fn one_host(
 ) {
     let host = &inventory.host;
     let fix = |command: &str| facts.fix(host, command.to_string());
+    // Adds the finding only if its first argument is true.
     let mut add = |is_wrong, level, check, what, advice| {
         if is_wrong {
             found.push(Finding::new(level, host, check, Note::new(what, [advice])));
@@ -316,7 +336,7 @@ fn one_host(
             Level::Warning,
             "maintenance",
             what,
-            advice.read_on(&facts.here.host),
+            advice.as_seen_from(&facts.here.host),
         );
     }
     let what = msg!("at boot, DRBD waits without limit for its peer");
@@ -387,7 +407,7 @@ fn warning_of(
     problem: &HostProblem,
 ) -> Finding {
     let advice = match problem.advice() {
-        Some(advice) => advice.on(host).read_on(&facts.here.host),
+        Some(advice) => advice.on(host).as_seen_from(&facts.here.host),
         None => OwnCommand::StatusOfFleet.see(),
     };
     Finding::warning(host, check, Note::new(problem.what.clone(), [advice]))

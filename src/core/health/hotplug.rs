@@ -10,6 +10,7 @@ use crate::core::snapshot::{DomuSnapshot, Promoter};
 use crate::core::xendomains::{NoShutdown, SAVE, XendomainsSnapshot, clear_setting};
 use crate::msg;
 
+/// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.
 pub(super) fn script(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
@@ -80,6 +81,7 @@ fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
     risks
 }
 
+/// Warns if xendomains saves domUs, starts those on DRBD, or does not shut them down.
 pub(super) fn xendomains(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
@@ -111,7 +113,7 @@ pub(super) fn xendomains(
                 domu
             )
         };
-        let fix = fix.advice().on(host).read_on(&facts.here.host);
+        let fix = fix.advice().on(host).as_seen_from(&facts.here.host);
         found.push(Finding::warning(host, "auto", Note::new(what, [fix])));
     }
 }
@@ -122,13 +124,14 @@ fn no_shutdown(
     observed: &XendomainsSnapshot,
 ) -> Option<Finding> {
     let why = observed.no_shutdown.as_ref()?;
-    // It must not be enabled while it would save or start domUs, which has a warning of its own.
+    // Do not advise to enable xendomains while it would save or start domUs. That has a warning of
+    // its own.
     let would_harm = observed.saving_set_in.is_some() || !observed.starts.is_empty();
     if would_harm && matches!(why, NoShutdown::Disabled(_)) {
         return None;
     }
     let (what, advice) = why.describe();
-    let advice = advice.on(host).read_on(&facts.here.host);
+    let advice = advice.on(host).as_seen_from(&facts.here.host);
     Some(Finding::warning(
         host,
         "xendomains",

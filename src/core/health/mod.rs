@@ -67,7 +67,7 @@ pub(crate) struct HostFacts<'a> {
     pub names: Vec<DomuName>,
     /// The table exists.
     pub has_table: bool,
-    /// The second copy of the state file is up to date.
+    /// The duplicate of the state file is up to date.
     pub is_copied: bool,
     pub asked: &'a [HostAnswer],
     /// The time before the peers were asked and after the last answer, by this host's clock, in
@@ -143,6 +143,7 @@ pub(crate) fn has_faults(found: &[Finding]) -> bool {
         .any(|f| f.level() == Level::Fault && !f.unreachable)
 }
 
+/// Whether a peer could not be reached, so that the findings are incomplete.
 pub(crate) fn is_blind(found: &[Finding]) -> bool {
     found.iter().any(|f| f.unreachable)
 }
@@ -196,6 +197,7 @@ impl Finding {
         )
     }
 
+    /// The warning for a StandAlone resource that the checks of the domUs do not cover.
     pub(crate) fn of_stray(about: impl Into<Subject>, what: Message) -> Finding {
         Finding::warning(
             about,
@@ -227,12 +229,12 @@ impl Finding {
 impl HostFacts<'_> {
     /// A command that is typed on `host`.
     fn fix(&self, host: &HostName, command: String) -> Advice {
-        Advice::Fix(command).on(host).read_on(&self.here.host)
+        Advice::Fix(command).on(host).as_seen_from(&self.here.host)
     }
 
     /// The advice to run a command on that host that only shows something.
     fn see(&self, host: &HostName, command: String) -> Advice {
-        Advice::See(command).on(host).read_on(&self.here.host)
+        Advice::See(command).on(host).as_seen_from(&self.here.host)
     }
 
     /// The answer of a peer, if it has sent its health.
@@ -256,6 +258,7 @@ impl HostFacts<'_> {
 }
 
 impl Health {
+    /// The snapshot of a domU on this host.
     fn end(&self, domu: &DomuName) -> Option<&DomuSnapshot> {
         self.ends.iter().find(|end| &end.domu == domu)
     }

@@ -100,8 +100,8 @@ pub(crate) fn lacks_disks(
     (what, Advice::Do(add))
 }
 
-/// What the running domU has and its config has not, so that it is lost at the next start.
-/// `host` has that config, and `resources` are those of it.
+/// What the running domU has and its config lacks, so that it is lost at the next start. `host` has
+/// that config, and `resources` are the DRBD resources in it.
 pub(crate) fn lost_at_start(
     running: &DomuSnapshot,
     host: &DomuSnapshot,
@@ -175,13 +175,14 @@ pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Config
     (is_xl && is_wrong && !has_received(there, ours)).then_some(ConfigUpdate::Offer)
 }
 
+/// Whether this very config was the last one that was sent to `there`.
 fn has_received(there: &DomuSnapshot, ours: &ConfigSnapshot) -> bool {
     let received = there.notes.as_ref().and_then(|notes| notes.config.as_ref());
     received.is_some_and(|received| received.digest == ours.digest)
 }
 
 /// The advice to compare the configs, when only the operator knows which disks are the right ones.
-pub(crate) fn compare_them() -> Advice {
+pub(crate) fn advice_to_compare_configs() -> Advice {
     Advice::Do(msg!(
         "Compare the two configs, and copy the right one to the other host."
     ))

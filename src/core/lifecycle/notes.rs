@@ -73,10 +73,11 @@ pub struct ReceivedConfig {
     pub digest: String,
 }
 
-/// The last `stop` or `start` of a domU. A `start` leaves one, too, so that a host that has missed
-/// it does not spread the `stop` again.
+/// The last `stop` or `start` of a domU. A `start` leaves a mark, too, so that a host that has
+/// missed it does not spread the `stop` again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopMark {
+    /// `true` for a `stop`, and `false` for a `start`.
     pub off: bool,
     /// Of two marks, that with the higher number counts.
     pub serial: u64,
@@ -91,8 +92,9 @@ pub struct StopMark {
 const LONGEST_TEXT: usize = 200;
 
 impl StopMark {
-    /// A mark that replaces the newest one that is known. Its number is the time, unless a wrong
-    /// clock has made that too low; so it also replaces the marks of hosts that could not be asked.
+    /// A mark that replaces the newest one that is known. Its serial is the current time, so that
+    /// it also replaces the marks of hosts that could not be asked. If a wrong clock makes that too
+    /// low, it is one more than the newest serial.
     pub fn after(
         newest: Option<&StopMark>,
         off: bool,

@@ -27,12 +27,14 @@ pub(crate) fn permit(
     };
     let is_leaving = moves_with_peer(|state| state == MigrationState::Leaving);
     let is_permitted = match request {
-        // A `start` changes nothing for a domU that is not stopped.
+        // Any host with the disks may note a `start` of a domU that is not stopped, because that
+        // changes nothing.
         LifecycleRequest::Mark(mark)
             if !mark.off && !here.is_kept_off() && has_disks(here, peer) =>
         {
             true
         }
+        // A mark that is not newer than the one here has no effect, so anybody may send it.
         LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
         LifecycleRequest::Halt(..) => belongs_to(here, peer),
@@ -40,13 +42,15 @@ pub(crate) fn permit(
             if !here.copies.is_empty() {
                 return Err(here.describe_domains());
             }
-            // Without its DRBD resources, nothing shows whose it was, and it cannot run any more.
+            // Any peer may remove a domU whose DRBD resources are gone. Nothing shows whose it was,
+            // and it cannot run any more.
             let is_gone = here.all_replicas().next().is_none()
                 && here.state_entry.is_none()
                 && !here.is_at_home();
             is_gone && here.read_errors.is_empty() || belongs_to(here, peer)
         }
-        // Any peer can announce a migration, so that alone is not enough.
+        // The source may be asked to start it again. On the target the state entry is not enough,
+        // because any peer can announce a migration.
         LifecycleRequest::Boot(_) => {
             is_leaving || moves_with_peer(MigrationState::comes) && may_come_from(here, peer)
         }
@@ -66,8 +70,8 @@ pub(crate) fn permit(
     }
 }
 
-/// Checks that the peer may send a config. A copy of a config may come from any host with the
-/// domU's disks. Before the first one arrives, this host does not know which disks those are.
+/// Checks that the peer may send a config, which any host with the domU's disks may. The first
+/// config is accepted from any peer, because until then this host does not know the disks.
 pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     let mut links = here.all_replicas().flat_map(ResourceSnapshot::links);
     if here.all_replicas().next().is_none() || links.any(|link| link.may_lead_to(peer)) {
@@ -96,8 +100,9 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
 }
 
-/// Whether the domU may come from the peer, which must have its resources. If the domU comes to its
-/// home, the table must not send it elsewhere; the entry of a visitor only forwards it.
+/// Whether the domU may come from the peer, which must have its resources. Unless the domU is a
+/// visitor or was asked back, an own entry in the table here must also list that peer. A visitor's
+/// entry does not count, because it only says where to forward it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let entry = here.state_entry.as_ref();
     let returns = entry.map(|entry| entry.state) == Some(MigrationState::Returning);
@@ -115,6 +120,7 @@ pub(crate) fn refusal_to_boot(
     migration: &Migration,
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
+    // Judge by the target as it will be once the move has been announced to it.
     let mut announced = target.clone();
     let shown = target
         .details()

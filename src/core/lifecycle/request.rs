@@ -108,7 +108,7 @@ impl LifecycleRequest {
     /// How many seconds the peer may take.
     pub fn limit(&self) -> u64 {
         match self {
-            // Each disk is demoted afterwards.
+            // The extra time is for demoting each disk afterwards.
             LifecycleRequest::Stop(time) | LifecycleRequest::Halt(time, _) => {
                 time.as_secs().min(LONGEST_TIMEOUT) + 300
             }

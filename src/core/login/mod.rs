@@ -36,7 +36,7 @@ pub(crate) struct LoginFacts {
     pub sshd_here: Option<SshdSettings>,
 }
 
-/// A reason for a denied login that the line in authorized_keys cannot remove.
+/// A reason for a denied login that the usual line in authorized_keys does not remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LoginObstacle {
     RootForbidden,
@@ -49,6 +49,7 @@ pub(crate) enum LoginObstacle {
     OtherKeyFileHere(String),
 }
 
+/// Tells the reason for a denied login from the facts. `None`: they show none.
 pub(crate) fn obstacle(facts: &LoginFacts) -> Option<LoginObstacle> {
     match facts.verdict {
         KeyVerdict::KnownButDenied => return Some(LoginObstacle::RootForbidden),
@@ -143,7 +144,7 @@ pub(crate) fn unexplained(peer: &HostName, source: Option<IpAddr>) -> Note {
     Note::new(what, [log.on(peer)])
 }
 
-/// The ports that are known after a connection to a peer has failed.
+/// The ssh ports that are known after a connection to a peer has failed.
 #[derive(Debug)]
 pub(crate) struct KnownPorts {
     pub tried: u16,

@@ -19,7 +19,8 @@ pub(crate) enum KeyVerdict {
 impl KeyVerdict {
     pub(crate) fn of(trace: &str) -> KeyVerdict {
         let has = |words: &str| trace.contains(words);
-        // sshd is asked about the public half alone, before the private half has to sign.
+        // sshd accepts the public key before the private one has to sign. If that fails, the denial
+        // is not sshd's doing.
         let cannot_sign = has("signing failed") || has("do not match") || has("Load key ");
         if has("with partial success") {
             KeyVerdict::NotEnough

@@ -1,6 +1,6 @@
-//! The steps with which the target cleans up its own side when the source reports success. That is
-//! one request instead of a snapshot and two rounds of steps. If anything is not as it should be,
-//! the target does nothing, and the source decides from what both hosts show.
+//! The steps with which the target cleans up its own side when the source reports success. That
+//! takes one request, instead of a snapshot and two batches of steps. If anything is not as it
+//! should be, the target does nothing, and the source decides from what both hosts show.
 
 use crate::core::action::Action;
 use crate::core::drbd::Role;
@@ -20,7 +20,8 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     let Some(entry) = expected.filter(|_| is_here_alone && here.nameless == 0) else {
         return vec![];
     };
-    // If the options of two hosts differ, a resource that is not connected could not connect again.
+    // The options are restored only while every resource is connected. Otherwise they would differ
+    // between the hosts, and DRBD could not connect again.
     let is_in_order = |name| {
         here.replica(name).is_some_and(|resource| {
             resource.replica.is_connected() && !resource.replica.peer_is_primary()
@@ -34,8 +35,9 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     }
     let changed = cleanup::changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
-    // On its home the domU needs no entry. The entry is cleared only after the source has restored
-    // its own options: if the link is cut before that, `recover` finds the reason in the entry.
+    // On its home the domU needs no entry, but that is not cleared yet. The source has to restore
+    // its own options first: if the link is cut before that, `recover` finds the reason in the
+    // entry.
     let comes_home = entry.state == MigrationState::Returning
         || entry
             .home
@@ -47,8 +49,8 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     steps
 }
 
-/// Whether the domU has crashed on the target between these two snapshots. By `on_crash` it may be
-/// gone or started again, and then only the log tells.
+/// Whether the domU has crashed on the target between these two snapshots. Depending on `on_crash`
+/// its domain may be gone or started again, and then only the log tells.
 pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     let reason = after
         .copy(CopyName::Plain)
@@ -66,12 +68,17 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
     let copy = there.copy(CopyName::Plain);
     let copy = copy.filter(|copy| copy.kind.as_deref() != Some("hvm"));
     if let Some(blocks) = copy.and_then(|copy| copy.blocks.as_ref()) {
-        let dead = blocks.iter().filter(|block| block.state != 4);
-        let dead = Message::join(dead.map(BlockDevice::describe), ", ");
+        // 4 is `XenbusStateConnected`.
+        let unconnected = blocks.iter().filter(|block| block.state != 4);
+        let unconnected = Message::join(unconnected.map(BlockDevice::describe), ", ");
         let disks = there.disks.iter().filter(|d| d.resource.is_some()).count();
         let count = blocks.len();
-        if !dead.is_empty() {
-            doubts.push(msg!("its disks are not connected on {}: {}", host, dead));
+        if !unconnected.is_empty() {
+            doubts.push(msg!(
+                "its disks are not connected on {}: {}",
+                host,
+                unconnected
+            ));
         } else if count < disks {
             doubts.push(msg!(
                 "only {} of its {} disks are connected on {}",
@@ -81,9 +88,9 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
             ));
         }
     }
-    for r in there.replicas.iter().map(|resource| &resource.replica) {
-        if r.role != Role::Primary && may_use(there, &r.resource) {
-            doubts.push(msg!("{} is {} on {}", r.resource, r.role, host));
+    for replica in there.replicas.iter().map(|resource| &resource.replica) {
+        if replica.role != Role::Primary && may_use(there, &replica.resource) {
+            doubts.push(msg!("{} is {} on {}", replica.resource, replica.role, host));
         }
     }
     doubts

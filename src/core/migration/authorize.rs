@@ -23,7 +23,8 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         .as_ref()
         .filter(|entry| entry.host.same_host(peer));
     let is_coming = entry.is_some_and(|entry| entry.state.comes());
-    let is_disk = |name: &ResourceName| {
+    // Whether the resource belongs to that migration: the domU has it, or the entry names it.
+    let is_migrated_disk = |name: &ResourceName| {
         let mut disks = here.disks.iter();
         let is_its_own = disks.any(|disk| disk.resource.as_ref() == Some(name));
         entry.is_some_and(|entry| is_its_own || entry.open.contains(name))
@@ -32,16 +33,16 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     let is_permitted = match action {
         Action::ExpectIncoming { open, .. } => may_come(here, open, peer),
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirds(name) => {
-            is_coming && is_disk(name)
+            is_coming && is_migrated_disk(name)
         }
         Action::Promote(name) => match here.replica(name) {
-            Some(resource) if is_coming && is_disk(name) => {
+            Some(resource) if is_coming && is_migrated_disk(name) => {
                 return may_promote(resource, here.major_version);
             }
             _ => false,
         },
         Action::Demote(name) => {
-            is_disk(name) && here.copies.iter().all(|copy| copy.domain.state.dying)
+            is_migrated_disk(name) && here.copies.iter().all(|copy| copy.domain.state.dying)
         }
         Action::RestoreOptions(name) | Action::Connect(name)
             if is_stranded_third_replica(here, name, peer) =>
@@ -49,24 +50,27 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             true
         }
         Action::RestoreOptions(name) => {
-            let is_both = |resource: &ResourceSnapshot| {
+            let has_two_primaries = |resource: &ResourceSnapshot| {
                 is_primary(resource) && resource.replica.peer_is_primary()
             };
-            is_disk(name)
+            is_migrated_disk(name)
                 && here
                     .replica(name)
-                    .is_some_and(|resource| !is_both(resource))
+                    .is_some_and(|resource| !has_two_primaries(resource))
         }
         Action::Connect(name) => entry.is_some() && here.replica(name).is_some(),
-        Action::ConnectTo(name, host) => shared_with(here, name, peer).is_some_and(|resource| {
-            reconnect::can_keep(resource) || reconnect::has_nothing_to_lose(here, resource, host)
-        }),
-        Action::TakeDataOf(name, host) => shared_with(here, name, peer)
+        Action::ConnectTo(name, host) => {
+            resource_with_peer(here, name, peer).is_some_and(|resource| {
+                reconnect::can_keep(resource)
+                    || reconnect::has_nothing_to_lose(here, resource, host)
+            })
+        }
+        Action::TakeDataOf(name, host) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
-        Action::Resync(name, _) => shared_with(here, name, peer)
+        Action::Resync(name, _) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| resource.configured.has_three_disks()),
         Action::EndReceiving => entry.is_some(),
-        // If there is none, it has been destroyed already.
+        // If there is no incoming domain, it has been destroyed already, which is fine.
         Action::Destroy {
             called: CopyName::Incoming,
             id,
@@ -77,7 +81,8 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         }
         Action::Unpause { id } => entry.is_some() && is_waiting(here, CopyName::Plain, *id),
         Action::Arrived => entry.is_some() && here.copy(CopyName::Plain).is_some(),
-        // The domU's home has started it again while this host was down or after it was forwarded.
+        // The peer may end the entry of a domU that is not here. Its home has started it again
+        // while this host was down, or after it was forwarded.
         Action::CancelIncoming
             if here
                 .state_entry
@@ -119,8 +124,8 @@ fn situation(here: &DomuSnapshot) -> Message {
     Message::join(facts, "; ")
 }
 
-/// The resource, if drbd.conf has it on that host, too.
-fn shared_with<'a>(
+/// The resource, if drbd.conf has it on the peer, too.
+fn resource_with_peer<'a>(
     here: &'a DomuSnapshot,
     name: &ResourceName,
     peer: &HostName,
@@ -169,7 +174,7 @@ fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool
         entry.is_some_and(|entry| entry.open.contains(name))
             || !here.replica(name).is_some_and(is_primary)
     };
-    let is_right = match entry {
+    let state_allows_it = match entry {
         Some(entry) if entry.state == MigrationState::Leaving => false,
         Some(entry) if entry.state.in_flight() && !entry.host.same_host(peer) => false,
         _ if is_elsewhere(here, peer) => false,
@@ -177,7 +182,7 @@ fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool
         Some(entry) if entry.state == MigrationState::Returning => true,
         _ => here.busy.is_none(),
     };
-    here.copies.is_empty() && open.iter().all(is_free) && is_right
+    here.copies.is_empty() && open.iter().all(is_free) && state_allows_it
 }
 
 /// Whether the state file has the domU on another host than `peer`, and DRBD does not show that

@@ -77,6 +77,7 @@ pub(super) fn choose_disk(
             }
         }
     }
+    // The commands that connect the disks of `end`, and those that discard its changes.
     let connect = |end: &DomuSnapshot, to: &DomuSnapshot| {
         let replicas = lost
             .iter()
@@ -99,6 +100,8 @@ pub(super) fn choose_disk(
     };
     let create = here.create_command();
     let unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
+    // Each choice takes two commands, one on each host. `end` has the disk that is kept, and `on`
+    // is where the command is typed.
     let keep = |end: &DomuSnapshot, on: &DomuSnapshot, command: String| {
         Advice::If(msg!("{} has the disk to keep", end.host), command).on(&on.host)
     };
@@ -139,6 +142,7 @@ pub(crate) fn go_on(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
     Advice::If(condition, command).on(&end.host)
 }
 
+/// The id of the domain under the domU's own name, or a placeholder if there is none.
 pub(super) fn copy_id(end: &DomuSnapshot) -> String {
     end.copy(CopyName::Plain)
         .map_or("ID".to_string(), |c| c.domain.id.to_string())
@@ -170,8 +174,8 @@ pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> V
     ]
 }
 
-/// The advice to start the domU from its disk, and then to clean up after the migration. Only if
-/// all replicas are connected it is known that this disk is the newest.
+/// The advice to start the domU from its disk, and then to clean up after the migration. That disk
+/// is only known to be the newest if all replicas are connected.
 pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
     let is_whole = |resource: &ResourceSnapshot| {
         let replica = &resource.replica;

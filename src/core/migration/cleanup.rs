@@ -18,8 +18,9 @@ use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnap
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::msg;
 
-/// Adds the steps that clean up, and what a person has to do before the commands of `found`: DRBD
-/// has to be connected before the domU is started.
+/// Adds the steps that clean up to `found`. What a person has to do for the cleanup is put before
+/// the commands that `found` already has, because DRBD has to be connected before the domU is
+/// started.
 pub(crate) fn clean_up(
     found: Settlement,
     here: &DomuSnapshot,
@@ -42,7 +43,7 @@ pub(crate) fn clean_up(
         Outcome::Arrived(_) => cleanup.after_arrival(),
         Outcome::Stayed(_) => cleanup.after_staying(),
         // Something is wrong on the target: only the state file is written.
-        Outcome::Unwell(_) => cleanup.write_first(cleanup.entry_when_arrived()),
+        Outcome::Unwell(_) => cleanup.write_interim_entry(cleanup.entry_when_arrived()),
         Outcome::Nowhere(_) => cleanup.while_stopped(),
         Outcome::Moving(_) | Outcome::Undecided(_) => {}
     }
@@ -75,7 +76,8 @@ pub(crate) fn without_peer(here: &DomuSnapshot, entry: &StateEntry, now: Moment)
     actions.into_iter().map(Step::here).collect()
 }
 
-/// The cleanup steps of one round, while they are being collected.
+/// The cleanup steps for one inspection of both hosts, while they are being collected. The methods
+/// only add steps and advice to `settlement`; they change nothing on a host.
 struct Cleanup<'a> {
     here: &'a DomuSnapshot,
     peer: PeerView<'a>,
@@ -104,57 +106,59 @@ impl Cleanup<'_> {
         self.migration.entry_when_arrived(&self.here.domu)
     }
 
+    /// Adds the steps for a domU that has arrived on the target: they remove what it has left here.
     fn after_arrival(&mut self) {
         let entry = self.entry_when_arrived();
-        self.write_first(entry.clone());
+        self.write_interim_entry(entry.clone());
         let is_stale = |copy: &&DomainSnapshot| {
             let state = &copy.domain.state;
             copy.called != CopyName::Plain && !state.dying && !state.executes()
         };
         let stale = self.here.copies.iter().find(is_stale);
-        self.steps(stale.map(|copy| Step::here(destroy(copy))));
-        self.steps(demote(Side::Here, self.here));
+        self.add_steps(stale.map(|copy| Step::here(destroy(copy))));
+        self.add_steps(demote(Side::Here, self.here));
         self.restore_options();
         self.notify_peer();
-        self.write_last(entry);
+        self.write_final_entry(entry);
     }
 
     /// Adds the steps for a domU that has stayed on the source: they remove what the migration has
     /// left on the target.
     fn after_staying(&mut self) {
         let entry = self.migration.entry_when_stayed(&self.here.domu);
-        self.write_first(entry.clone());
+        self.write_interim_entry(entry.clone());
         if let Some(there) = self.there {
             let incoming = there.copy(CopyName::Incoming);
             let incoming = incoming.filter(|copy| !copy.domain.state.dying);
-            self.steps(incoming.map(|copy| Step::there(destroy(copy))));
+            self.add_steps(incoming.map(|copy| Step::there(destroy(copy))));
             if there.copy(CopyName::Plain).is_none() {
-                self.steps(demote(Side::There, there));
+                self.add_steps(demote(Side::There, there));
             }
         }
         if matches!(self.peer, PeerView::Blind) {
             self.report_primary_target();
         }
         self.restore_options();
-        // The domU was started here while the peer was down, which still has it as a visitor.
+        // The peer must be told if it still expects the domU. It must also be told if the domU was
+        // started here while the peer was down, and the peer still has it as a visitor.
         let was_started = self.here.state_entry.as_ref();
         let was_started = was_started.is_some_and(|entry| entry.state == MigrationState::Here);
         let visits = |entry: &StateEntry| entry.visits_from(&self.here.host);
-        let is_told = |there: &DomuSnapshot| {
+        let must_be_told = |there: &DomuSnapshot| {
             let is_visited =
                 there.copies.is_empty() && there.state_entry.as_ref().is_some_and(visits);
             there.in_flight() || was_started && is_visited
         };
         // As long as DRBD is not connected, the target must still expect the domU: else it does not
         // let this host connect the resources there.
-        if !self.settlement.waits && self.there.is_some_and(is_told) {
-            self.steps([Step::there(Action::CancelIncoming)]);
+        if !self.settlement.waits && self.there.is_some_and(must_be_told) {
+            self.add_steps([Step::there(Action::CancelIncoming)]);
         }
-        self.write_last(entry);
+        self.write_final_entry(entry);
     }
 
-    /// Reports a target that is still Primary. Without a key, only that shows that it has kept its
-    /// domain.
+    /// Reports a target that is still Primary. Without a migration key, that role is the only sign
+    /// that the target has kept its domain.
     fn report_primary_target(&mut self) {
         let (to, tool) = (&self.migration.to, self.here.toolstack);
         let is_primary_there = |resource: &&ResourceSnapshot| {
@@ -196,10 +200,10 @@ impl Cleanup<'_> {
         }
         let has_no_copy = |end: &DomuSnapshot| end.copies.iter().all(|c| c.domain.state.dying);
         if has_no_copy(there) && there.state_entry.is_some() {
-            self.steps(demote(Side::There, there));
+            self.add_steps(demote(Side::There, there));
         }
         if has_no_copy(here) {
-            self.steps(demote(Side::Here, here));
+            self.add_steps(demote(Side::Here, here));
         }
         let both_primary = primaries(there).any(|name| primaries(here).any(|other| other == name));
         if has_no_copy(there) || has_no_copy(here) || !both_primary {
@@ -226,24 +230,24 @@ impl Cleanup<'_> {
             for link in resource.thirds(&self.migration.to) {
                 if let Some(host) = link.host().filter(|_| link.is_standalone()) {
                     let call = Action::ConnectTo(resource.replica.resource.clone(), host.clone());
-                    self.steps([Step::here(call)]);
+                    self.add_steps([Step::here(call)]);
                 }
             }
         }
     }
 
-    fn steps(&mut self, steps: impl IntoIterator<Item = Step>) {
+    fn add_steps(&mut self, steps: impl IntoIterator<Item = Step>) {
         self.settlement.steps.extend(steps);
     }
 
-    /// Writes first where the domU is, with the resources whose options are not restored yet. While
-    /// the peer cannot be inspected, its options may not be restored, so the resources stay in the
-    /// entry.
-    fn write_first(&mut self, entry: Option<StateEntry>) {
+    /// Writes where the domU is before any other step, with the resources whose options are not
+    /// restored yet. While the peer cannot be inspected, its options may not be restored, so the
+    /// resources stay in the entry.
+    fn write_interim_entry(&mut self, entry: Option<StateEntry>) {
         let is_hidden = matches!(self.peer, PeerView::Hidden(_));
         // Only a person can end a split brain, so the state file does not wait for that.
         let is_split = |name: &ResourceName| {
-            (self.migration.reconnected.contains(name) || self.is_forgotten())
+            (self.migration.reconnected.contains(name) || self.has_peer_forgotten())
                 && self.is_standalone(name)
         };
         let is_done =
@@ -251,6 +255,7 @@ impl Cleanup<'_> {
         let opened = self.migration.opened.iter();
         let waiting = opened.filter(|name| !is_done(name)).cloned();
         let open = unique(changed_options(self.here).into_iter().chain(waiting));
+        // A host that will end up without an entry still needs one while something is left to do.
         let entry = match entry {
             Some(entry) => entry,
             None if open.is_empty() && !(is_hidden && self.here.state_entry.is_some()) => return,
@@ -265,13 +270,13 @@ impl Cleanup<'_> {
     /// Writes the entry, unless only its time would change.
     fn write(&mut self, entry: StateEntry) {
         let since = entry.since;
-        let now = self
+        let current = self
             .here
             .state_entry
             .clone()
-            .map(|now| StateEntry { since, ..now });
-        if now.as_ref() != Some(&entry) {
-            self.steps([Step::here(Action::WriteStatus(entry))]);
+            .map(|current| StateEntry { since, ..current });
+        if current.as_ref() != Some(&entry) {
+            self.add_steps([Step::here(Action::WriteStatus(entry))]);
         }
     }
 
@@ -286,9 +291,9 @@ impl Cleanup<'_> {
                 let first_step = self.settlement.steps.len();
                 for name in unique(changed.iter().chain(&changed_there)) {
                     let there = changed_there.contains(name);
-                    self.steps(there.then(|| restore(Side::There, name)));
+                    self.add_steps(there.then(|| restore(Side::There, name)));
                     let here = changed.contains(name);
-                    self.steps(here.then(|| restore(Side::Here, name)));
+                    self.add_steps(here.then(|| restore(Side::Here, name)));
                 }
                 self.connect(there, first_step);
                 self.report_disconnected(there);
@@ -302,7 +307,7 @@ impl Cleanup<'_> {
             PeerView::Blind => {
                 for name in &changed {
                     if self.is_connected(name) {
-                        self.steps([restore(Side::Here, name)])
+                        self.add_steps([restore(Side::Here, name)])
                     } else {
                         self.wait_for(not_connected(name))
                     }
@@ -327,13 +332,19 @@ impl Cleanup<'_> {
             }
             // If the peer's state file does not have the migration any more, the domU may have been
             // started there since, so its disk is not connected without a person.
-            let is_for_a_person = was_connected || self.is_forgotten();
+            let is_for_a_person = was_connected || self.has_peer_forgotten();
             if is_for_a_person || !self.may_connect(name, there) {
-                // A later `recover` may find other roles, with which DRBD overwrites nothing.
+                // If only the present roles forbid the connect, the migration stays in the state
+                // file. A later `recover` may find other roles, with which DRBD overwrites nothing.
                 self.settlement.waits |= !is_for_a_person;
                 let migration = Some(self.migration);
-                let split =
-                    split_brain::of_two(resource, self.here, Some(there), migration, &mut vec![]);
+                let split = split_brain::split_between_two(
+                    resource,
+                    self.here,
+                    Some(there),
+                    migration,
+                    &mut vec![],
+                );
                 self.report(split);
                 continue;
             }
@@ -341,14 +352,15 @@ impl Cleanup<'_> {
             let entry_ends =
                 there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
             if entry_ends && is_standalone(resource, &there.host) {
-                // Restoring the options clears that entry, and without an entry the peer refuses to
-                // connect. Nothing is compared before this host connects, too.
+                // Connect the peer before its options are restored. That clears its entry, and
+                // without an entry it refuses to connect. The early connect is safe, because DRBD
+                // compares nothing until this host connects, too.
                 let steps = &mut self.settlement.steps;
                 steps.insert(first_restore, Step::there(connect.clone()));
             } else {
-                self.steps([Step::there(connect.clone())]);
+                self.add_steps([Step::there(connect.clone())]);
             }
-            self.steps([Step::here(connect)]);
+            self.add_steps([Step::here(connect)]);
         }
     }
 
@@ -409,7 +421,7 @@ impl Cleanup<'_> {
     }
 
     /// Whether the peer's state file does not have this migration any more.
-    fn is_forgotten(&self) -> bool {
+    fn has_peer_forgotten(&self) -> bool {
         self.there.is_some_and(|there| there.state_entry.is_none())
     }
 
@@ -419,15 +431,15 @@ impl Cleanup<'_> {
         self.settlement.waits = true;
     }
 
-    /// Reports the split brains of shared resources. Two Primaries that have lost each other are
-    /// one before DRBD says so.
+    /// Reports the split brains of shared resources. Two Primaries that have lost each other count
+    /// as one even before DRBD says so.
     fn report_shared(&mut self) {
         let splits = split_brain::of_shared(self.here, self.there);
         let has_arrived = matches!(self.settlement.ending, Outcome::Arrived(_));
         for resource in &self.here.shared_replicas {
             let name = &resource.replica.resource;
-            let is_told = splits.iter().any(|split| split.resource == *name);
-            if has_arrived && !is_told && !is_connected(resource, &self.migration.to) {
+            let is_reported = splits.iter().any(|split| split.resource == *name);
+            if has_arrived && !is_reported && !is_connected(resource, &self.migration.to) {
                 self.report(Split {
                     resource: name.clone(),
                     what: msg!(
@@ -451,7 +463,7 @@ impl Cleanup<'_> {
     /// Tells the peer that the migration is over, if its state file still has it or waits for the
     /// connection. That happens if the target restored its options while this host was away.
     fn notify_peer(&mut self) {
-        let is_told = |there: &DomuSnapshot| {
+        let must_be_told = |there: &DomuSnapshot| {
             let is_open = there
                 .state_entry
                 .as_ref()
@@ -459,20 +471,20 @@ impl Cleanup<'_> {
             there.in_flight()
                 || is_open && !self.settlement.waits && changed_options(there).is_empty()
         };
-        if self.there.is_some_and(is_told) {
-            self.steps([Step::there(Action::Arrived)]);
+        if self.there.is_some_and(must_be_told) {
+            self.add_steps([Step::there(Action::Arrived)]);
         }
     }
 
     /// Writes the final entry, or clears it, if nothing is left for a later `recover`.
-    fn write_last(&mut self, entry: Option<StateEntry>) {
+    fn write_final_entry(&mut self, entry: Option<StateEntry>) {
         if self.settlement.waits {
             return;
         }
         match entry {
             Some(entry) => self.write(entry),
             None if self.here.state_entry.is_some() => {
-                self.steps([Step::here(Action::ClearStatus)])
+                self.add_steps([Step::here(Action::ClearStatus)])
             }
             None => {}
         }

@@ -67,11 +67,11 @@ pub struct Migration {
     pub from: Option<HostName>,
     pub now: Moment,
     /// The resources for which this migration allowed two Primaries, or all that a cold move hands
-    /// over. They stay in the state file until their options are restored and DRBD is connected:
-    /// only then a split brain is ruled out.
+    /// over. They stay in the state file until their options are restored and DRBD is connected,
+    /// because only then is a split brain ruled out.
     pub opened: Vec<ResourceName>,
-    /// The resources that were connected again. If one is StandAlone afterwards, it is a split
-    /// brain.
+    /// The resources that the cleanup has tried to connect again. If one is StandAlone afterwards,
+    /// it has a split brain.
     pub reconnected: Vec<ResourceName>,
     /// The third hosts were reconnected while the peer could not be inspected, which is tried only
     /// once.
@@ -81,7 +81,7 @@ pub struct Migration {
     /// The source still had its suspended domain when recovery began. So the domU has written
     /// nothing there since the target took it over.
     pub was_suspended: bool,
-    /// What should have ended by itself has had enough time.
+    /// The cleanup has waited long enough for a receiver on the target to end by itself.
     pub waited: bool,
 }
 
@@ -107,8 +107,8 @@ impl Migration {
         }
     }
 
-    /// The migration of an entry in the state file. It is unfinished, or its options are not
-    /// restored yet.
+    /// Rebuilds a migration from its entry in the state file, which is still there because the
+    /// migration is unfinished or its options are not restored yet.
     pub(crate) fn of_entry(entry: &StateEntry, now: Moment) -> Migration {
         let home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
         let (home, from) = match entry.state {
@@ -127,6 +127,8 @@ impl Migration {
         }
     }
 
+    /// An entry of this migration. Only a leaving domU keeps `from`, so that its visit can be
+    /// restored if the migration fails.
     fn state_entry(&self, domu: &DomuName, state: MigrationState, host: &HostName) -> StateEntry {
         let leaving = state == MigrationState::Leaving;
         StateEntry {
@@ -164,11 +166,12 @@ impl Migration {
     /// The entry on the source when `xl` reports success: the options are not restored yet.
     pub(crate) fn entry_when_reported(&self, domu: &DomuName) -> Option<StateEntry> {
         let open = self.opened.clone();
-        let here = || {
+        // A domU that has gone home leaves no entry here, unless options have to be restored.
+        let cleanup_pending = || {
             let is_open = !open.is_empty();
             is_open.then(|| self.state_entry(domu, MigrationState::Here, &self.to))
         };
-        let entry = self.entry_when_arrived(domu).or_else(here)?;
+        let entry = self.entry_when_arrived(domu).or_else(cleanup_pending)?;
         Some(StateEntry { open, ..entry })
     }
 
@@ -190,7 +193,7 @@ impl DomuSnapshot {
     }
 }
 
-/// Why a migration that the state file has is to be recovered.
+/// Says why this entry of the state file needs a `recover`.
 pub(crate) fn unfinished(entry: &StateEntry) -> Message {
     if entry.state.in_flight() {
         msg!("interrupted migration ({})", entry.describe())

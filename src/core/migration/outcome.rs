@@ -6,13 +6,13 @@
 //!
 //! * The domain on the target is called `NAME--incoming` until it is given permission to run. Under
 //!   that name it has never run.
-//! * The source renames its domain to `NAME--migratedaway` after the target has acknowledged that it
-//!   has everything, and before it gives that permission.
-//! * So if a domain executes on the source under the plain name, that on the target does not, and the
-//!   other way round.
+//! * The source renames its domain to `NAME--migratedaway` after the target has acknowledged that
+//!   it has everything, and before it gives that permission.
+//! * So if a domain executes on the source under the plain name, that on the target does not, and
+//!   the other way round.
 //!
-//! The source decides. After each round of steps it looks at both hosts and decides again, until
-//! nothing is left to do.
+//! The source decides. After the steps of one decision it looks at both hosts and decides again,
+//! until nothing is left to do.
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -52,7 +52,7 @@ pub(crate) enum Outcome {
     Undecided(Message),
 }
 
-/// The decision of one round.
+/// One decision: where the domU is, and what to do next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Settlement {
     pub ending: Outcome,
@@ -136,8 +136,8 @@ pub(crate) fn settle(
             here,
             there,
             migration,
-            h: Copies::of(here),
-            t: Copies::of(there),
+            on_source: Copies::of(here),
+            on_target: Copies::of(there),
         }
         .decide(),
         PeerView::Hidden(why) => by_source_alone(here, why, migration, reported),
@@ -165,10 +165,13 @@ enum Liveness {
     Ended,
 }
 
-/// The domains on one host. Those that are being destroyed are only in `dying`.
+/// The domains of the domU on one host, by their names. Those that are being destroyed are only in
+/// `dying`.
 struct Copies<'a> {
     plain: Option<(&'a DomainSnapshot, Liveness)>,
     incoming: Option<(&'a DomainSnapshot, Liveness)>,
+    /// The sender's domain after the toolstack has renamed it: `NAME--migratedaway` with `xl`,
+    /// `migrating-NAME` with `xm`.
     sent: Option<(&'a DomainSnapshot, Liveness)>,
     dying: Option<&'a DomainSnapshot>,
 }
@@ -213,20 +216,22 @@ struct BothHosts<'a> {
     there: &'a DomuSnapshot,
     migration: &'a Migration,
     /// The domains on this host.
-    h: Copies<'a>,
+    on_source: Copies<'a>,
     /// The domains on the target.
-    t: Copies<'a>,
+    on_target: Copies<'a>,
 }
 
 impl BothHosts<'_> {
     /// Decides where the domU is, from the domains on both hosts.
     fn decide(&self) -> Settlement {
-        let (here, there, h, t) = (self.here, self.there, &self.h, &self.t);
+        let (here, there) = (self.here, self.there);
+        let (on_source, on_target) = (&self.on_source, &self.on_target);
         let domu = &here.domu;
         let executes = |end: &&DomuSnapshot| end.copies.iter().any(|c| c.domain.state.executes());
-        // Nothing is more urgent, whatever the domains are called and whoever holds the lock.
+        // A domU that runs twice is reported first, whatever its domains are called and whoever
+        // holds the lock.
         if [here, there].iter().all(executes) {
-            let what = msg!("{} IS RUNNING TWICE{}", domu, self.both_copies());
+            let what = msg!("{} IS RUNNING TWICE{}", domu, self.describe_both_hosts());
             let ends = [here, there].map(|end| (&end.host, end.toolstack));
             let pause = pause_all(domu, ends.into_iter());
             return Settlement::new(Outcome::Undecided(what), pause);
@@ -234,14 +239,20 @@ impl BothHosts<'_> {
         if let Some(in_progress) = self.in_progress() {
             return in_progress;
         }
-        if self.is_foreign() {
+        if self.has_foreign_domains() {
             return self.unclear();
         }
         let (is_expected, leave_paused) = (self.is_expected(), self.migration.leave_paused);
-        match (h.plain, h.sent, t.plain, t.incoming) {
+        match (
+            on_source.plain,
+            on_source.sent,
+            on_target.plain,
+            on_target.incoming,
+        ) {
             // One domain executes.
             (None, _, Some((_, Liveness::Executing)), _) => self.arrived(),
             (Some((copy, Liveness::Executing)), None, None, _) => {
+                // It has stayed here, unless a third host may run it as well.
                 let elsewhere = may_be_elsewhere(here).then(|| self.passed_on(None));
                 let stayed = || stayed(here, copy, Liveness::Executing);
                 elsewhere.flatten().unwrap_or_else(stayed)
@@ -269,15 +280,16 @@ impl BothHosts<'_> {
             (None, Some((_, Liveness::Suspended)), None, Some((copy, Liveness::Paused)))
                 if here.toolstack == Toolstack::Xl && is_expected =>
             {
-                first(here, Step::there(Action::Adopt { id: copy.domain.id }))
+                single_step(here, Step::there(Action::Adopt { id: copy.domain.id }))
             }
             (None, _, Some((_, Liveness::Paused)), None) if leave_paused => self.arrived(),
             // It has its final name, so it was given permission to run, but it was not unpaused.
             (None, None | Some((_, Liveness::Suspended)), Some((copy, Liveness::Paused)), None)
                 if is_expected =>
             {
-                first(here, Step::there(Action::Unpause { id: copy.domain.id }))
+                single_step(here, Step::there(Action::Unpause { id: copy.domain.id }))
             }
+            // It has arrived, and has ended or been suspended there since.
             (
                 None,
                 None | Some((_, Liveness::Suspended | Liveness::Ended)),
@@ -285,6 +297,7 @@ impl BothHosts<'_> {
                 None,
             ) => Settlement::new(Outcome::Arrived(Some(state_of(there, copy))), vec![]),
 
+            // The source has a suspended domain, and the target has none under the final name.
             (Some((copy, Liveness::Suspended)), None, None, incoming) => {
                 self.suspended_here(copy, incoming)
             }
@@ -292,13 +305,14 @@ impl BothHosts<'_> {
                 self.suspended_here(copy, None)
             }
 
-            // No domain can go on.
+            // The source's domain is paused or has ended, and stays as it is.
             (Some((copy, is)), None, None, _) => stayed(here, copy, is),
-            // The incoming domain has never run, but that on the source may have run on after it
-            // was made: its memory may be older than the disk. So it is of no use.
+            // Only the incoming domain is left, and it is destroyed. It has never run, but that on
+            // the source may have run on after it was made, so its memory may be older than the
+            // disk.
             (None, None, None, Some((copy, Liveness::Paused))) if is_expected => {
                 let (called, id) = (CopyName::Incoming, copy.domain.id);
-                first(here, Step::there(Action::Destroy { called, id }))
+                single_step(here, Step::there(Action::Destroy { called, id }))
             }
             (None, None, None, Some((copy, _))) => {
                 let host = &there.host;
@@ -314,7 +328,7 @@ impl BothHosts<'_> {
         }
     }
 
-    fn both_copies(&self) -> Message {
+    fn describe_both_hosts(&self) -> Message {
         let line = |end: &DomuSnapshot| msg!("\n  {}: {}", end.host, end.describe_domains());
         Message::join([self.here, self.there].map(line), "")
     }
@@ -324,7 +338,11 @@ impl BothHosts<'_> {
         let (here, there) = (self.here, self.there);
         let list =
             |end: &DomuSnapshot| Advice::See(format!("{} list", end.toolstack)).on(&end.host);
-        let commands = match (self.h.plain, self.t.plain, self.t.incoming) {
+        let commands = match (
+            self.on_source.plain,
+            self.on_target.plain,
+            self.on_target.incoming,
+        ) {
             (Some(_), Some(_), _) => choose_copy(here, there),
             // The domU was started again here while a migrated domain was waiting on the target.
             (Some(_), None, Some((copy, Liveness::Paused))) => {
@@ -333,7 +351,7 @@ impl BothHosts<'_> {
             // Each host has an unfinished migration to the other.
             (None, None, None)
                 if here.copies.is_empty()
-                    && matches!(self.t.sent, Some((_, Liveness::Suspended))) =>
+                    && matches!(self.on_target.sent, Some((_, Liveness::Suspended))) =>
             {
                 let copies = there.copies.iter();
                 copies
@@ -355,13 +373,14 @@ impl BothHosts<'_> {
                 copies.chain(ways_on).chain([recover(&here.domu)]).collect()
             }
         };
-        let copies = self.both_copies();
+        let copies = self.describe_both_hosts();
         let what = msg!("it is unclear which {} is right{}", here.domu, copies);
         Settlement::new(Outcome::Undecided(what), commands)
     }
 
-    /// The advice to unpause the last domain. The domU ran twice, both domains were paused, and
-    /// that on this host was destroyed. The other one has kept its disks, so its memory fits them.
+    /// The advice to unpause the only domain that is left, if that is the target's and its disks
+    /// are still Primary, so that its memory fits them. This is the state after the domU ran twice,
+    /// both domains were paused, and that on this host was destroyed.
     fn unpause_last_copy(&self) -> Option<Advice> {
         let there = self.there;
         let is_last = self.here.copies.is_empty() && there.copies.len() == 1;
@@ -370,7 +389,7 @@ impl BothHosts<'_> {
             resource.replica.role == Role::Primary
                 || !arrival::may_use(there, &resource.replica.resource)
         });
-        if !is_last || !has_disks || !matches!(self.t.plain, Some((_, Liveness::Paused))) {
+        if !is_last || !has_disks || !matches!(self.on_target.plain, Some((_, Liveness::Paused))) {
             return None;
         }
         let keep = msg!("{} has the data to keep", there.host);
@@ -388,40 +407,42 @@ impl BothHosts<'_> {
             // `xl migrate` has ended here, or the lock would be held. So the receiver will never be
             // given permission to run the domU.
             return Some(if self.migration.waited {
-                first(here, Step::there(Action::EndReceiving))
+                single_step(here, Step::there(Action::EndReceiving))
             } else {
                 moving(msg!("{} is still receiving {}", there.host, here.domu))
             });
         }
-        let copy = self.h.dying.or(self.t.dying)?;
-        let is_only_one = self.h.plain.is_none() && self.t.plain.is_none();
-        is_only_one.then(|| moving(msg!("{} is being torn down", copy.domain.name)))
+        // A dying domain is waited for only if neither host has one under the plain name.
+        let copy = self.on_source.dying.or(self.on_target.dying)?;
+        let has_no_plain_domain = self.on_source.plain.is_none() && self.on_target.plain.is_none();
+        has_no_plain_domain.then(|| moving(msg!("{} is being torn down", copy.domain.name)))
     }
 
     /// Whether some of the domains do not belong to this migration.
-    fn is_foreign(&self) -> bool {
-        let (h, t) = (&self.h, &self.t);
-        let is_other_domu = matches!((h.uuid(), t.uuid()), (Some(a), Some(b)) if a != b)
-            && (t.plain.is_some() || t.incoming.is_some());
+    fn has_foreign_domains(&self) -> bool {
+        let (on_source, on_target) = (&self.on_source, &self.on_target);
+        let is_other_domu = matches!((on_source.uuid(), on_target.uuid()), (Some(a), Some(b)) if a != b)
+            && (on_target.plain.is_some() || on_target.incoming.is_some());
         // A source has no incoming domain, and a target has no sent one.
-        let is_other_way = t.sent.is_some() || h.incoming.is_some() && !self.is_rolled_back();
+        let is_other_way =
+            on_target.sent.is_some() || on_source.incoming.is_some() && !self.is_rolled_back();
         // `xl` never runs a domain under these names.
         let executes =
             |copy: Option<(_, Liveness)>| copy.is_some_and(|(_, is)| is == Liveness::Executing);
-        let was_started =
-            executes(t.incoming) || self.here.toolstack == Toolstack::Xl && executes(h.sent);
+        let was_started = executes(on_target.incoming)
+            || self.here.toolstack == Toolstack::Xl && executes(on_source.sent);
         is_other_domu || is_other_way || was_started
     }
 
-    /// Whether this host is the target, and the domU runs on the source, which does not know the
-    /// migration any more.
+    /// Whether the two hosts have the opposite roles: by its state file this host was the target,
+    /// and the domU runs on the other one, which does not know the migration any more.
     fn is_rolled_back(&self) -> bool {
-        let comes = self
+        let is_target = self
             .here
             .state_entry
             .as_ref()
             .is_some_and(|entry| entry.state.comes());
-        comes && matches!(self.t.plain, Some((_, Liveness::Executing)))
+        is_target && matches!(self.on_target.plain, Some((_, Liveness::Executing)))
     }
 
     /// Whether the target's state file still expects the domU from this host. If it does not, the
@@ -457,11 +478,11 @@ impl BothHosts<'_> {
             // The target's domain goes first, so that there is only one when this one is resumed.
             Some((incoming, Liveness::Paused)) if may_resume => {
                 let (called, id) = (CopyName::Incoming, incoming.domain.id);
-                first(here, Step::there(Action::Destroy { called, id }))
+                single_step(here, Step::there(Action::Destroy { called, id }))
             }
             Some(_) => self.unclear(),
             None if may_resume && !self.migration.resumed => {
-                first(here, Step::here(Action::Resume { called, id }))
+                single_step(here, Step::here(Action::Resume { called, id }))
             }
             None => self.passed_on(Some(copy)).unwrap_or_else(|| {
                 let what = msg!("{} is suspended on {}", here.domu, here.host);
@@ -497,10 +518,13 @@ impl BothHosts<'_> {
     /// The outcome when the domU executes on the target, or is paused there because of option `-p`.
     fn arrived(&self) -> Settlement {
         let (here, there) = (self.here, self.there);
-        // Its start has checked the disks, and a guest that boots may take minutes to connect them.
+        // After a cold move nothing is checked here. The start has checked the disks, and a guest
+        // that boots may take minutes to connect them.
         if self.migration.transfer == Transfer::Cold {
             return Settlement::new(Outcome::Arrived(None), vec![]);
         }
+        // After a live migration, check that the guest has its disks, and that they have all its
+        // writes.
         let mut doubts = arrival::doubts(there);
         let mut commands = Vec::new();
         if !doubts.is_empty() {
@@ -553,8 +577,8 @@ fn still_sending(here: &DomuSnapshot, copy: &DomainSnapshot) -> Settlement {
     )
 }
 
-/// A round with one step, which must be done before anything else can be decided.
-fn first(here: &DomuSnapshot, step: Step) -> Settlement {
+/// A decision with a single step, which must be done before anything else can be decided.
+fn single_step(here: &DomuSnapshot, step: Step) -> Settlement {
     Settlement {
         steps: vec![step],
         ..moving(msg!("{} is not running yet", here.domu))
@@ -573,13 +597,13 @@ fn stayed(here: &DomuSnapshot, copy: &DomainSnapshot, is: Liveness) -> Settlemen
     Settlement::new(Outcome::Stayed(state), vec![])
 }
 
-/// Whether by the state file the domU is on another host, and DRBD does not show the contrary. So
-/// it may have been started here as well.
+/// Whether the domU may also run on another host: the state file says that it went there, and DRBD
+/// does not show that all other hosts are Secondary.
 fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
-    let is_shown_here =
+    let is_unused_elsewhere =
         !here.is_shared_only() && replicas.all(ResourceSnapshot::is_secondary_elsewhere);
-    here.went_on_to().is_some() && !is_shown_here
+    here.went_on_to().is_some() && !is_unused_elsewhere
 }
 
 /// The resources whose last writes the target may lack: it promoted them before the domU had
@@ -636,11 +660,11 @@ fn by_source_alone(
     migration: &Migration,
     reported: bool,
 ) -> Settlement {
-    let (domu, to, h) = (&here.domu, &migration.to, Copies::of(here));
+    let (domu, to, on_source) = (&here.domu, &migration.to, Copies::of(here));
     if let Some(holder) = &here.busy {
         return moving(msg!("{} is locked by {}", domu, holder));
     }
-    match (h.plain, h.sent) {
+    match (on_source.plain, on_source.sent) {
         (Some((_, Liveness::Executing)), None) if may_be_elsewhere(here) => {
             let what = msg!(
                 "{} is running here; it is unknown whether it is running on {}, too",
@@ -672,7 +696,7 @@ fn by_source_alone(
     commands.push(Advice::Do(inspect_command));
     // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
     // the name `--incoming` it has never run there.
-    if let Some((copy, Liveness::Suspended)) = h.sent
+    if let Some((copy, Liveness::Suspended)) = on_source.sent
         && here.toolstack == Toolstack::Xl
     {
         let incoming = domu.incoming();
@@ -683,9 +707,9 @@ fn by_source_alone(
         commands.push(Advice::If(only, resume_command(here, copy)).on(&here.host));
     }
     commands.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
-    // If DRBD is connected, the peer is not dead. `failover` starts the domU from its disk, and not
-    // from a suspended domain: if the domU ran on the peer, the domain's memory is older than the
-    // disk.
+    // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.
+    // `failover` starts the domU from its disk, and not from a suspended domain: if the domU ran on
+    // the peer, the domain's memory is older than the disk.
     if !here
         .all_replicas()
         .any(|r| split_brain::is_connected(r, to))

@@ -29,18 +29,22 @@ pub(crate) fn plan(
         ..migration.state_entry(&here.domu, MigrationState::Leaving, &migration.to)
     };
     let mut steps = vec![Step::here(Action::WriteStatus(leaving))];
-    let is_late = here.toolstack == Toolstack::Xl && !migration.own_transport;
+    let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.own_transport;
+    // The resources that a step promotes before the transfer: none if migrate2 does it later.
     let mut promoted_now = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
-    promoted_now.retain(|_| !is_late);
+    promoted_now.retain(|_| !uses_migrate2);
     if let Some(there) = there {
-        // The config there may name resources that the running domU does not have.
+        // The target allows two Primaries for the resources that are opened here, and for those
+        // that need it only there. Resources that only its config names, and the running domU does
+        // not have, are left alone.
         let is_opened = |r: &ResourceSnapshot| {
             let name = &r.replica.resource;
             open.contains(name)
                 || here.replica(name).is_some() && needs_opening(r, there.major_version)
         };
         let open_there = there.resources_where(is_opened);
-        // The target promotes only what its config or its state file names.
+        // The target promotes only what its config or its state file names. So its entry also gets
+        // the resources to promote that its config lacks.
         let configured = resources_of(&there.disks);
         let expected = there.resources_where(|r| {
             let name = &r.replica.resource;
@@ -57,7 +61,7 @@ pub(crate) fn plan(
     steps.extend(allow.map(Step::here));
     let mut checks = ReceiveChecks::default();
     if let Some(there) = there {
-        if is_late {
+        if uses_migrate2 {
             // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5),
             // `auto-promote`). It would promote the others by itself, but then also demote them at
             // each reboot.
@@ -69,6 +73,7 @@ pub(crate) fn plan(
                 primary: resources_with(here, is_promoted),
                 shared: here.shared_resources().into_iter().cloned().collect(),
             };
+            // An older target does not know `shared`, so it checks those resources like the others.
             if !there.contact().has(Ability::SharedDisks) {
                 checks.primary.append(&mut checks.shared);
             }
@@ -98,13 +103,14 @@ fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> V
     resources.into_iter().cloned().collect()
 }
 
-/// The resources whose options the plan changes on this host.
+/// The resources that the plan opens on this host: it allows two Primaries for them, and sets
+/// fencing.
 pub(crate) fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
     here.resources_where(|r| needs_opening(r, here.major_version))
 }
 
-/// Whether two Primaries are not allowed yet, or fencing is not set. DRBD 8.3 cannot change either
-/// at run time. A third host that is away needs a change, too.
+/// Whether the options have to change for the migration: two Primaries are not allowed yet, fencing
+/// is not set, or a third host is away. Never with DRBD 8.3, which cannot change them at run time.
 fn needs_opening(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
     let is_open = |options: &Options| options.two_primaries && options.fencing.guards();
     let is_ready = resource.options.as_ref().is_some_and(is_open)

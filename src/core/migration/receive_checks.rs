@@ -15,7 +15,8 @@ pub(crate) fn may_promote(
     let name = &resource.replica.resource;
     let source = resource.replica.peers.iter().find(|peer| is_source(peer));
     let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
-    // Without a source, that is what has to be said.
+    // Two cases pass without fencing. If no connection leads to a source, the next check reports
+    // that instead. And DRBD 8.3 cannot be given fencing at run time.
     let guarded = towards_source
         .or(resource.options.as_ref())
         .is_some_and(|o| o.fencing.guards())
@@ -40,15 +41,17 @@ pub(crate) fn may_promote(
 /// Whether the source may hear that the target is ready. Until then it can resume the domU. The
 /// resource is still Primary on the source, so if it is Primary, UpToDate and connected here, it
 /// has every write of the domU.
-pub(crate) fn may_say_ready(r: &Replica) -> Result<(), Message> {
-    let is_ready = r.role == Role::Primary && r.is_up_to_date() && r.peers.iter().any(is_source);
+pub(crate) fn may_say_ready(replica: &Replica) -> Result<(), Message> {
+    let is_ready = replica.role == Role::Primary
+        && replica.is_up_to_date()
+        && replica.peers.iter().any(is_source);
     if is_ready {
         Ok(())
     } else {
         Err(msg!(
             "{} is not Primary, UpToDate and connected here: {}",
-            r.resource,
-            r.describe()
+            replica.resource,
+            replica.describe()
         ))
     }
 }

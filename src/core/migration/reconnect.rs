@@ -20,7 +20,8 @@ pub(crate) struct Reconnect {
     pub taker: HostName,
 }
 
-/// Finds such split brains between each two of these hosts. The first host has the resources.
+/// Finds such split brains between each two of these hosts. The resources to look at are those of
+/// the first host.
 ///
 /// The disks of a guest belong together. So a host takes data only if it has no changes on any of
 /// them: else a person may still choose its disks, and needs them all.
@@ -34,12 +35,14 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reconnect> {
                 ends[0].replica(&resource.replica.resource).is_none()
                     && is_pair_disconnected(resource, one, other)
             });
-            let all: Vec<&ResourceSnapshot> = own.iter().copied().chain(shared).collect();
+            let own_and_shared: Vec<&ResourceSnapshot> =
+                own.iter().copied().chain(shared).collect();
             let either_way = |disconnected| {
                 of_all(disconnected, one, other).or_else(|| of_all(disconnected, other, one))
             };
+            // If the shared resources cannot be reconnected, the domU's own ones still may be.
             found.extend(
-                either_way(&all)
+                either_way(&own_and_shared)
                     .or_else(|| either_way(&own))
                     .unwrap_or_default(),
             );
@@ -58,6 +61,7 @@ fn is_pair_disconnected(ours: &ResourceSnapshot, one: &DomuSnapshot, other: &Dom
     ours.configured.peers.len() == 1 && sides.any(|resource| resource.replica.is_standalone())
 }
 
+/// The reconnects of all these resources in one direction; `None` if any of them is not safe.
 fn of_all(
     replicas: &[&ResourceSnapshot],
     keeper: &DomuSnapshot,
@@ -73,16 +77,18 @@ fn of_all(
 fn of(ours: &ResourceSnapshot, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reconnect> {
     let name = &ours.replica.resource;
     let (kept, taken) = (keeper.any_replica(name)?, taker.any_replica(name)?);
+    // It must be certain which connection of the keeper leads to the taker.
     kept.peer_towards(&taker.host)?;
     // A third host that is Primary may write to the taker at any moment.
-    let is_on_other_side = taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();
+    let taker_has_third_primary =
+        taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();
     let taking = LinkEnd::of(taker, name, &keeper.host).with_policies_of(ours);
     let keeping = LinkEnd::of(keeper, name, &taker.host);
     let is_possible = keeper.read_errors.is_empty()
         && can_keep(kept)
         && has_nothing_to_lose(taker, taken, &keeper.host)
         && may_connect(&taking, &keeping, Intent::TakeData).is_ok()
-        && !is_on_other_side
+        && !taker_has_third_primary
         // DRBD does not connect while one of them has the options of a migration.
         && !kept.is_open()
         && !taken.is_open();

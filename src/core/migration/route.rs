@@ -15,7 +15,7 @@ pub(crate) struct Route<'a> {
     pub hosts: Vec<HostName>,
     /// The domU's entry in the table. `None` for a visitor that can only go back.
     pub entry: Option<&'a TableEntry>,
-    /// A visitor's home, and the host that it came from.
+    /// A visitor's home and the host that it came from, then the fallback hosts of a takeover.
     way_back: Vec<HostName>,
 }
 
@@ -38,7 +38,8 @@ impl<'a> Route<'a> {
         for host in fallback_hosts {
             add_host(&mut way_back, host);
         }
-        // A visitor can have an entry that was copied from its home, and that names this host.
+        // A visitor can have an entry that was copied from its home, and that names this host. Such
+        // an entry is not used.
         let names_us = |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
         let entry = entry.filter(|entry| way_back.is_empty() || !names_us(entry));
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
@@ -95,17 +96,21 @@ impl Migration {
         now: Moment,
     ) -> Migration {
         let visit = source.state_entry.as_ref().filter(|_| source.is_visited());
-        // A host that asks for the domU is its home, even if this host's state file has no entry
-        // that says so: the domU may have been started here at boot or by hand.
-        let home = visit.map(|entry| entry.home_for(&source.host));
-        // The state files cannot say that a home is unknown. Such a domU leaves no entry, as if it
-        // came home.
+        // The home is that of the visit, else the host that asks for the domU, else that of a
+        // takeover. A host that asks is the home even if the state file here has no entry that says
+        // so: the domU may have been started here at boot or by hand.
+        let home_by_visit = visit.map(|entry| entry.home_for(&source.host));
+        // The state files cannot say that a home is unknown. So the target then counts as the home,
+        // and the domU leaves no entry.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
-        let noted = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
+        let home_by_takeover = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {
             transfer,
             is_fetched,
-            home: home.or(is_fetched.then_some(to)).or(noted).cloned(),
+            home: home_by_visit
+                .or(is_fetched.then_some(to))
+                .or(home_by_takeover)
+                .cloned(),
             from: visit.map(|entry| entry.host.clone()),
             opened: match transfer {
                 Transfer::Live => plan::opening(source),

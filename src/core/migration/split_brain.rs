@@ -66,7 +66,8 @@ pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool
     !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
 }
 
-/// A third host that one of the two is StandAlone towards.
+/// The problem and the advice if one of the two hosts is StandAlone towards a third host.
+///
 /// Earlier versions allow two Primaries towards every connected host. A host that is disconnected
 /// before the option is restored keeps it, and DRBD does not connect until `drbdadm adjust` has
 /// restored it there.
@@ -80,7 +81,7 @@ pub(crate) fn disconnected_third(
         let resource = end.replica(name)?;
         let thirds = resource.standalone_thirds(&other.host);
         let split = disconnected_from(resource, &end.host, thirds.into_iter())?;
-        Some(below_guests(name, &[here, there]).unwrap_or(split))
+        Some(as_shared_split(name, &[here, there]).unwrap_or(split))
     })
 }
 
@@ -91,22 +92,34 @@ pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) ->
     for resource in &here.replicas {
         let name = &resource.replica.resource;
         let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
-        if let Some(split) = below_guests(name, &ends) {
+        if let Some(split) = as_shared_split(name, &ends) {
             found.push(split);
         } else if let Some(there) = there {
             if is_either_standalone(name, here, there) {
-                found.push(of_two(resource, here, Some(there), None, &mut destroyed));
+                found.push(split_between_two(
+                    resource,
+                    here,
+                    Some(there),
+                    None,
+                    &mut destroyed,
+                ));
             }
             found.extend(disconnected_third(name, here, there));
         } else if resource.replica.peers.len() > 1 {
             // It is unknown which of them the domU migrates to.
             found.extend(stray(resource, &here.host));
         } else if is_standalone(resource, &here.host) {
-            found.push(of_two(resource, here, None, None, &mut destroyed));
+            found.push(split_between_two(
+                resource,
+                here,
+                None,
+                None,
+                &mut destroyed,
+            ));
         }
     }
-    // A resource can be the domU's own on a host whose volumes are not active, and shared on the
-    // other.
+    // Add the shared resources, but none twice: a resource can be the domU's own on a host whose
+    // volumes are not active, and shared on the other.
     for split in of_shared(here, there) {
         if found.iter().all(|it| it.resource != split.resource) {
             found.push(split);
@@ -155,7 +168,7 @@ fn disconnected_from<'a>(
 ) -> Option<Split> {
     let name = &resource.replica.resource;
     let peers: Vec<&Peer> = peers.collect();
-    let link = &peers.first()?.connection;
+    let state = &peers.first()?.connection;
     let names: Vec<String> = peers
         .iter()
         .map(|peer| DrbdLink::of(peer, Some(&resource.configured)).called())
@@ -172,7 +185,8 @@ fn disconnected_from<'a>(
             commands.push(Advice::Fix(connect::command(&resource.configured, peer)).on(host));
         }
     }
-    // On a third host, `adjust` connects to every other one, and none of them was inspected.
+    // On a third host, `adjust` connects to every other one, and none of them was inspected. So the
+    // advice has to be safe towards any host.
     let anyone = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
     let refusal = peers.iter().find_map(|peer| {
         let ours = LinkEnd::from_snapshot(host, resource, Some(peer));
@@ -192,7 +206,7 @@ fn disconnected_from<'a>(
             name,
             host,
             names.join(" and "),
-            link
+            state
         ),
         commands,
     })
@@ -228,6 +242,8 @@ fn if_standalone_again(
             commands.push(on(host.as_str(), again));
         }
     }
+    // Discarding is advised only if this replica is connected to no host, and has changes that
+    // these peers lack.
     let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
     if !is_alone || !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
         return commands;
@@ -284,9 +300,10 @@ pub(crate) fn left_primary(
     }
 }
 
-/// A resource that is StandAlone on one of the two hosts. `migration`: from `here` to `there`, if
-/// it is being recovered.
-pub(crate) fn of_two(
+/// The problem and the advice for a resource that is StandAlone on one of the two hosts.
+/// `migration`: from `here` to `there`, if it is being recovered. `destroyed`: the hosts for which
+/// earlier advice already destroys the domU's domains. This call adds to them.
+pub(crate) fn split_between_two(
     resource: &ResourceSnapshot,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
@@ -294,11 +311,11 @@ pub(crate) fn of_two(
     destroyed: &mut Vec<HostName>,
 ) -> Split {
     let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
-    if let Some(split) = below_guests(&resource.replica.resource, &ends) {
+    if let Some(split) = as_shared_split(&resource.replica.resource, &ends) {
         return split;
     }
     let (name, domu) = (&resource.replica.resource, &here.domu);
-    // It was connected, and is StandAlone again.
+    // It is certainly a split brain if the cleanup has connected it, and it is StandAlone again.
     let is_certain = migration.is_some_and(|migration| migration.reconnected.contains(name));
     let [ours, theirs] = link_ends(resource, here, there);
     let refusal = may_connect(&ours, &theirs, Intent::Join).err();
@@ -317,20 +334,20 @@ pub(crate) fn of_two(
     if let Some(refusal) = refusal.as_ref().filter(|_| !is_certain) {
         what = Message::join([what, refusal.what()], "; ");
     }
-    let has_copy = |end: &DomuSnapshot| {
+    let has_domain = |end: &DomuSnapshot| {
         let copy = end.copy(CopyName::Plain).map(|copy| &copy.domain.state);
         copy.is_some_and(|state| state.shutdown.is_none() && !state.dying)
     };
-    let (with, without): (Vec<&DomuSnapshot>, Vec<_>) =
-        ends.iter().copied().partition(|end| has_copy(end));
-    let was_suspended = is_certain
-        && with.len() == 1
+    let (with_domain, without_domain): (Vec<&DomuSnapshot>, Vec<_>) =
+        ends.iter().copied().partition(|end| has_domain(end));
+    let source_wrote_nothing = is_certain
+        && with_domain.len() == 1
         && migration.is_some_and(|migration| migration.was_suspended && !migration.resumed)
-        && there.is_some_and(|there| took_everything(name, here, there));
+        && there.is_some_and(|there| target_had_all_writes(name, here, there));
     // The host that loses nothing when it gets the data of the other, and why.
-    let loser = without.iter().copied().find_map(|end| {
+    let loser = without_domain.iter().copied().find_map(|end| {
         let other = ends.iter().find(|other| other.host != end.host)?;
-        if was_suspended && end.host == here.host {
+        if source_wrote_nothing && end.host == here.host {
             let why = msg!(
                 "No data will be lost: {} was suspended on {} all the time.",
                 domu,
@@ -344,6 +361,7 @@ pub(crate) fn of_two(
         );
         has_written_nothing(name, end, other).then_some((end, why))
     });
+    // Unless the split brain is certain, a plain connect is tried first.
     let mut commands = vec![];
     if !is_certain {
         commands = unless_refused(connect_both(name, &ends), refusal.as_ref());
@@ -352,11 +370,12 @@ pub(crate) fn of_two(
         // The other side must not be discarded: it may be the only one that can be read.
         commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
         commands.push(stop_and_connect(&end.host));
-    } else if let Some(end) = with.iter().find(|end| has_no_disk(end, name)) {
+    } else if let Some(end) = with_domain.iter().find(|end| has_no_disk(end, name)) {
         // The guest's data is on the other hosts, so none of them is to be discarded for it.
         commands.push(stop_and_connect(&end.host));
     } else if let Some((end, why)) = loser {
-        // A plain connect could overwrite the other side, so the discard comes first.
+        // If a plain connect could overwrite the other side, it is left out, and the discard is
+        // advised at once.
         let is_outvoted = refusal
             .as_ref()
             .is_some_and(|refusal| !refusal.is_by_policy());
@@ -373,9 +392,11 @@ pub(crate) fn of_two(
         };
         commands.extend(discard_on(&[end], &ends, name, discard, destroyed));
     } else {
+        // Both sides may have changes, so a person has to choose.
         let copy = msg!("In doubt, first copy the volume below DRBD on both hosts.");
         commands.insert(0, Advice::Do(copy));
-        // Nothing shows what lies on a volume group that is not active.
+        // Other domUs may lie on such a resource unnoticed, because nothing shows what is on a
+        // volume group that is not active.
         let file = &resource.configured;
         if file.options.two_primaries || file.volumes.len() > 1 {
             commands.insert(0, spare_other_domus(name));
@@ -392,16 +413,17 @@ pub(crate) fn of_two(
                 command,
             )
         };
-        match (&with[..], &without[..]) {
+        match (&with_domain[..], &without_domain[..]) {
             ([keeper], [end]) => {
-                // It need not wait until the disks are equal again.
+                // A paused guest on the host whose data stays can go on at once. It need not wait
+                // for the resync.
                 let copy = keeper.copy(CopyName::Plain);
                 if copy.is_some_and(|copy| copy.domain.state.paused) {
                     let unpause = format!("{} unpause {domu}", keeper.toolstack);
                     let keep = msg!("{} has the data to keep", keeper.host);
                     commands.push(Advice::If(keep, unpause).on(&keeper.host));
                 }
-                commands.extend(discard_on(&without, &ends, name, discard, destroyed));
+                commands.extend(discard_on(&without_domain, &ends, name, discard, destroyed));
                 if !has_never_run(end) {
                     commands.push(keep_instead(end, keeper));
                 }
@@ -513,8 +535,9 @@ fn spare_other_domus(name: &ResourceName) -> Advice {
     ))
 }
 
-/// The resource's split brain, if one of these hosts knows of domUs with volumes on it.
-fn below_guests(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
+/// The split brain of a resource as a shared one, if one of these hosts knows of domUs with volumes
+/// on it.
+fn as_shared_split(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
     ends.iter()
         .find(|end| end.guests_while_disconnected.contains_key(name))?;
     SharedSplit::of(name, ends).map(Split::from)
@@ -540,7 +563,7 @@ fn discard_on_thirds(
             let condition = msg!("{} has the discarded changes, too", third);
             let discard = discarding_on_standby(resource, keeper.as_str());
             commands.push(on(&third, Advice::If(condition, discard)));
-            // It has gone StandAlone when it met the third.
+            // The keeper has gone StandAlone when it met the third, so it has to connect again.
             let connect = Advice::Then(connecting(resource, &third));
             commands.push(connect.on(keeper));
         }
@@ -580,9 +603,10 @@ fn written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Op
     end.replica(name)?.written_without(peer)
 }
 
-/// Whether the target of a migration had all writes of the source when it took the domU over. DRBD
-/// 8.3 cannot be told for the time of a migration to refuse a promotion without a connection.
-fn took_everything(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+/// Whether the target of a migration had all writes of the source when it took the domU over. That
+/// is not certain with DRBD 8.3, where a migration cannot set the fencing that refuses a promotion
+/// without a connection.
+fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     !promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
 }
 
@@ -617,23 +641,24 @@ fn keep_instead(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
     })
 }
 
-/// The commands that discard the changes of one of these hosts. `first` makes the advice with the
-/// first command. `both`: the two hosts of the resource, as far as they could be inspected.
+/// The commands that discard the changes of one of the `losers`, as alternatives if there are two.
+/// `make_advice` turns the first command into advice. `both`: the two hosts of the resource, as far
+/// as they could be inspected.
 ///
 /// DRBD discards only if the replica is StandAlone and Secondary, which it can only be if no domain
 /// of the domU has it open. The commands for several resources are typed one after the other, so
-/// only the first destroy the domain.
+/// only those for the first destroy the domains. `destroyed` collects the hosts where they do.
 fn discard_on(
-    ends: &[&DomuSnapshot],
+    losers: &[&DomuSnapshot],
     both: &[&DomuSnapshot],
     name: &ResourceName,
-    first: impl Fn(&DomuSnapshot, String) -> Advice,
+    make_advice: impl Fn(&DomuSnapshot, String) -> Advice,
     destroyed: &mut Vec<HostName>,
 ) -> Vec<Advice> {
     let mut commands = Vec::new();
     let harmless = msg!("An error of \"disconnect\" does not matter.");
     commands.push(Advice::Do(harmless));
-    for (n, end) in ends.iter().enumerate() {
+    for (n, end) in losers.iter().enumerate() {
         let Some(resource) = end.replica(name) else {
             continue;
         };
@@ -649,10 +674,10 @@ fn discard_on(
         let destroy = copies.map(|copy| format!("{} destroy {}", end.toolstack, copy.domain.name));
         let keeper = name_of_other(resource, other);
         let connect = connecting(resource, end.host.as_str());
-        let mut all = destroy.chain(discarding(end.major_version, resource, &keeper));
-        let first = all.next().map(|command| first(end, command));
-        let all = first.into_iter().chain(all.map(Advice::Then));
-        commands.extend(all.map(|advice| advice.on(&end.host)));
+        let mut steps = destroy.chain(discarding(end.major_version, resource, &keeper));
+        let first = steps.next().map(|command| make_advice(end, command));
+        let steps = first.into_iter().chain(steps.map(Advice::Then));
+        commands.extend(steps.map(|advice| advice.on(&end.host)));
         destroyed.push(end.host.clone());
         commands.push(match other {
             Some(DomuSnapshot { host, .. }) => {
@@ -669,7 +694,7 @@ fn discard_on(
 
 /// The commands that discard the changes of the host where they are typed, for those of `keeper`.
 /// The first disconnects, because DRBD accepts `--discard-my-data` only on a host that is
-/// StandAlone, and the other is often Connecting.
+/// StandAlone, and this one may be Connecting.
 ///
 /// With a third disk, only the keeper is connected. The third may have the discarded changes, and
 /// write them back if it connects first, or when it returns.

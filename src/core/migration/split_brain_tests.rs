@@ -126,7 +126,7 @@ fn what_was_suspended_all_the_time_has_no_changes() {
     };
     let printed = |here: &DomuSnapshot, migration: &Migration| {
         let observed = &here.replicas[0];
-        let split = of_two(observed, here, Some(&there), Some(migration), &mut vec![]);
+        let split = split_between_two(observed, here, Some(&there), Some(migration), &mut vec![]);
         let lines = split.commands.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>()
     };

@@ -118,8 +118,8 @@ impl Stream {
         self.skip = self.skip.saturating_sub(count);
     }
 
-    /// Returns how many of the bytes the relay may pass on. If there is a mark, the relay handles
-    /// it first, and then feeds the rest again.
+    /// Reads the next bytes of the stream, and returns how many of them the relay may pass on. If
+    /// there is a mark, the relay handles it first, and then feeds the rest again.
     pub fn feed(&mut self, bytes: &[u8]) -> (usize, Option<Mark>) {
         let mut at = 0;
         while at < bytes.len() {
@@ -161,6 +161,7 @@ impl Stream {
         };
         if let (StreamPart::PageBatch(length), Some(first)) = (self.part, header.last_chunk()) {
             let page = u64::from_le_bytes(*first) & PAGE_NUMBER;
+            // A new round begins when the page numbers start again, or after a short batch.
             if page <= self.page || self.ends_round {
                 (*number, *bytes) = (number.saturating_add(1), 0);
             }
@@ -168,8 +169,11 @@ impl Stream {
             self.page = page;
             let count = header.first_chunk().map_or(0, |it| u32::from_le_bytes(*it));
             let count = u64::from(count);
+            // Only the last batch of a round is short. The 8 bytes are the record's count and its
+            // padding.
             self.ends_round = count < FULL_BATCH && length <= 8 + count * PAGE_ENTRY;
         } else if *number > 0 && !header.starts_with(&LIBXC_PAGE_DATA.to_le_bytes()) {
+            // Any other record after the pages means that all of them are sent.
             self.round = CopyRound::Over;
         }
     }

@@ -17,7 +17,8 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
 
 impl ResourceSnapshot {
-    /// The peers other than `partner`. None if it is unknown which connection leads to `partner`.
+    /// The links to the peers other than `partner`. Empty if it is unknown which connection leads
+    /// to `partner`.
     pub(crate) fn thirds(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
         let towards = self.links_towards(partner);
         let mut links = self.links();
@@ -57,8 +58,9 @@ impl ResourceSnapshot {
         }
     }
 
-    /// Whether the fencing of this connection can be set by itself, and no cluster has to fence the
-    /// host.
+    /// Whether a migration may go on without this peer. The connection needs options of its own, so
+    /// that its fencing can be lifted. With a policy that has a cluster fence the host, the peer
+    /// must be Outdated already.
     fn can_go_without(&self, peer: &Peer) -> bool {
         let is_outdated = peer
             .volumes
@@ -80,7 +82,8 @@ impl ResourceSnapshot {
 }
 
 /// A resource on the source and on the target, without the third hosts that both have lost. One
-/// that only one of them has lost is not away: a link is broken.
+/// that only one of them has lost is not away: a link is broken. `None` if the target lacks the
+/// resource, or its version cannot migrate without them.
 pub(crate) fn without_absent(
     ours: &ResourceSnapshot,
     source: &HostName,
@@ -104,8 +107,8 @@ pub(crate) fn without_absent(
     Some(both)
 }
 
-/// The resources for which a cold move has to disconnect third hosts, and can. A third host with a
-/// disk that is connected could pass the data on to the absent one.
+/// The resources for which a cold move disconnects the third hosts: those of which every third host
+/// with a disk is away. One that is connected could pass the data on to an absent one.
 pub(crate) fn to_disconnect(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<ResourceName> {
     if !source.contact().has(Ability::MigrationWithoutThirds) {
         return Vec::new();
@@ -143,7 +146,11 @@ pub(crate) fn without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapsh
 
 /// Whether a migration that began in the state `before` has lost a peer that it needs: the target,
 /// or one without which the fencing of drbd.conf refuses the target's promotion.
-pub(crate) fn has_lost_its_way(before: &ResourceSnapshot, now: &Replica, to: &HostName) -> bool {
+pub(crate) fn has_lost_needed_peer(
+    before: &ResourceSnapshot,
+    now: &Replica,
+    to: &HostName,
+) -> bool {
     let thirds = before.thirds(to);
     let is_needed = |peer: &Peer| {
         let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);

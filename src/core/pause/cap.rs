@@ -11,11 +11,13 @@ pub(crate) enum Scheduler {
     Credit,
 }
 
-/// credit parks a vCPU until it has repaid up to 30 ms, which takes 3 s at 1 % of a CPU
-/// (`csched_acct`). Real Xen took up to a tenth longer.
+/// How many seconds the credit scheduler can stall a vCPU with a cap of 1 %. It parks a vCPU until
+/// that has repaid up to 30 ms, which takes 3 s at 1 % of a CPU (`csched_acct`). Real Xen took up
+/// to a tenth longer.
 const CREDIT_STALL_AT_ONE_PERCENT: f64 = 3.5;
 
-/// With this cap for each vCPU, credit2 has its least quota of 500 µs for every one in each period.
+/// With this cap for each vCPU, credit2 can give every vCPU its least quota of 500 µs in each
+/// period.
 const CREDIT2_FAIR_PERCENT: f64 = 5.0;
 
 /// Below this cap for each vCPU, credit2 starved some of them for many seconds on real Xen.
@@ -52,7 +54,7 @@ pub(crate) struct CapRecord {
     pub scheduler: Scheduler,
     /// The cap that it had before.
     pub own: u32,
-    /// The last caps that the migration may have set. Any other was set by the operator since.
+    /// The last caps that the migration may have set. Any other cap was set by the operator since.
     pub ours: Vec<u32>,
     /// The id of the domain that was slowed.
     #[serde(default)]
@@ -63,6 +65,9 @@ pub(crate) struct CapRecord {
 }
 
 impl CapRecord {
+    /// Whether `cap`, which the domain `id` has now, was left behind by the migration. A guest
+    /// keeps its cap when it reboots under a new id, so `is_lifted` counts only for the id that was
+    /// slowed.
     pub(crate) fn is_left(&self, id: u32, cap: u32) -> bool {
         !(self.is_lifted && self.id == id) && cap != self.own && self.ours.contains(&cap)
     }
@@ -78,7 +83,8 @@ impl CapRecord {
     /// never above its own.
     pub(crate) fn slowdown(&self, percent: u32, lowest_cap: u32) -> Slowdown {
         let own = if self.own == 0 { u32::MAX } else { self.own };
-        // A cap of several processors may not hold back the one that writes.
+        // Full speed counts as one processor at most. A cap of several processors may not hold back
+        // the one that writes.
         let full = own.min(100);
         let lowest_cap = lowest_cap.clamp(1, own);
         let cap = (full * percent / 100).max(lowest_cap);

@@ -2,8 +2,8 @@
 //! up.
 //!
 //! A guest is slowed only when the rounds prove that it would miss the limit. Its cap changes
-//! between two rounds, while the stream is held back. Before the suspend there is a gate, and after
-//! it a deadline.
+//! between two rounds, while the stream is held back. Just before the suspend the copy is
+//! cancelled if it cannot keep the limit, and after it as soon as the last copy takes too long.
 
 use super::outlook::Outlook;
 use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound, Rounds};
@@ -16,16 +16,19 @@ const AIM: f64 = 0.8;
 /// Like [`AIM`], for a cap that is raised by more than [`STEEP`] times. Few rounds are left by then
 /// in which to correct it.
 const AIM_WHEN_RAISED: f64 = 0.65;
+/// The factor above which a raise of the cap counts as steep.
 const STEEP: u32 = 3;
 
-/// In the middle of a round, a cap stays as long as it keeps this part of the limit.
+/// In the middle of a round, a cap is not lowered as long as the last copy is foreseen to take no
+/// more than this part of the limit.
 const TOLERATED: f64 = 0.9;
 
 /// A cap is not raised, nor lowered within a round, by less than this factor.
 const LEAST_CHANGE: f64 = 1.3;
 
-/// A round that ends with a full batch cannot be held back. After so long a silence, the guest has
-/// probably been asked to suspend.
+/// After so long a silence of the stream, the guest has probably been asked to suspend, and its cap
+/// is lifted. This is for a round that ends with a full batch: its end is not recognised, so it
+/// cannot be held back.
 const LONGEST_SILENCE: Duration = Duration::from_secs(1);
 
 /// Like [`LONGEST_SILENCE`], in the round that Xen makes its last in any case.
@@ -51,11 +54,12 @@ pub(crate) struct PauseLimit {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CopyPhase {
     Live,
-    /// The end of a round waits, with so much sent before it.
+    /// The end of a round is held back. The number is how many bytes were sent before it.
     Held(u64),
     /// The last live round has ended.
     Suspending,
-    /// The last copy began then, and ends at this position.
+    /// The last copy is under way: when it began, and at which position it ends, once that is
+    /// known.
     LastCopy(Duration, Option<u64>),
     /// The copy has ended, or the stream does not follow Xen's rule.
     Over,
@@ -74,19 +78,20 @@ pub(crate) struct Controller {
     least_percent: u32,
     /// The guest is known to miss the limit by itself.
     needs_cap: bool,
+    /// False once it has turned out that the guest cannot be given a cap.
     has_caps: bool,
     /// The shortest time that a change of the cap has taken; zero before the first.
-    cap_takes: Duration,
+    cap_change_time: Duration,
     has_warned: bool,
-    /// The last round that is known to be a live one.
+    /// The last round during which the guest is known to have run.
     live_round: usize,
-    /// When [`Controller::take_doubt`] was last true.
-    doubted: Duration,
-    /// The round that it was about, as long as that goes on.
+    /// When [`Controller::take_doubt`] last returned true.
+    last_doubt_at: Duration,
+    /// The round that this doubt was about, as long as that round goes on.
     doubted_round: Option<usize>,
     now: Duration,
     /// When the stream last moved.
-    moved: Duration,
+    last_moved_at: Duration,
     notes: Vec<CopyNote>,
 }
 
@@ -100,13 +105,13 @@ impl Controller {
             least_percent: 1,
             needs_cap: false,
             has_caps: true,
-            cap_takes: Duration::ZERO,
+            cap_change_time: Duration::ZERO,
             has_warned: false,
             live_round: 1,
-            doubted: Duration::ZERO,
+            last_doubt_at: Duration::ZERO,
             doubted_round: None,
             now: Duration::ZERO,
-            moved: Duration::ZERO,
+            last_moved_at: Duration::ZERO,
             notes: Vec::new(),
         }
     }
@@ -117,7 +122,7 @@ impl Controller {
         self.now = now;
         self.rounds.pass_until(now);
         if event != CopyEvent::Tick {
-            self.moved = now;
+            self.last_moved_at = now;
         }
         match event {
             _ if matches!(self.phase, CopyPhase::Over | CopyPhase::Cancelled) => {}
@@ -151,12 +156,12 @@ impl Controller {
     }
 
     /// Notes that the guest has this share of its speed from now on.
-    pub(crate) fn cap_is_set(&mut self, now: Duration, share: Option<f64>) {
+    pub(crate) fn note_cap_change(&mut self, now: Duration, share: Option<f64>) {
         let took = now.saturating_sub(self.now);
-        if self.cap_takes.is_zero() || took < self.cap_takes {
-            self.cap_takes = took;
+        if self.cap_change_time.is_zero() || took < self.cap_change_time {
+            self.cap_change_time = took;
         }
-        self.moved = now;
+        self.last_moved_at = now;
         self.rounds.pass_until(now);
         self.rounds.share = share;
     }
@@ -172,22 +177,25 @@ impl Controller {
 
     /// Whether the caller should check if the guest is suspended already. Xen sends nothing for a
     /// round without pages, and suspends the guest after it. So a round that outlasts the limit may
-    /// be the last copy. If the doubt gets no answer, it comes again later.
+    /// be the last copy.
+    ///
+    /// A `true` is remembered, so that the answer can be matched to its round. If no answer comes,
+    /// it is returned again when the limit has passed once more.
     pub(crate) fn take_doubt(&mut self) -> bool {
         let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
         let has_doubt = self.seems_live()
             && self.rounds.all.len() > self.live_round
             && self.is_too_long(Duration::from_secs_f64(elapsed))
-            && self.is_too_long(self.now.saturating_sub(self.doubted));
+            && self.is_too_long(self.now.saturating_sub(self.last_doubt_at));
         if has_doubt {
-            self.doubted = self.now;
+            self.last_doubt_at = self.now;
             self.doubted_round = Some(self.rounds.all.len());
         }
         has_doubt
     }
 
-    /// Answers [`Controller::take_doubt`]: the guest is suspended. If the round has ended
-    /// meanwhile, that may have happened only after it.
+    /// Answers [`Controller::take_doubt`]: the guest is suspended, so the copy is cancelled. But
+    /// not if the round has ended meanwhile, because the suspend may have come only after it.
     pub(crate) fn guest_is_suspended(&mut self) {
         if self.seems_live() && self.doubted_round == Some(self.rounds.all.len()) {
             self.cancel(CopyNote::TooLong);
@@ -230,15 +238,16 @@ impl Controller {
         let Some(outlook) = self.outlook(&self.rounds.all) else {
             return;
         };
-        let wanted = self.wanted(outlook, AIM);
+        let wanted = self.wanted_percent(outlook, AIM);
         let must_fall = self
-            .wanted(outlook, TOLERATED)
-            .is_some_and(|most| self.percent.is_none_or(|now| most < now));
-        // In the middle of a round, its length is not known well enough to raise the cap.
+            .wanted_percent(outlook, TOLERATED)
+            .is_some_and(|most| self.percent.is_none_or(|current| most < current));
+        // In the middle of a round the cap is only lowered, by `LEAST_CHANGE` at least. The length
+        // of the round is not known well enough to raise it.
         if is_new_round {
             self.slow_to(wanted);
         } else if must_fall && !outlook.is_round_lost() {
-            let lower = |now| (f64::from(now) / LEAST_CHANGE).round() as u32;
+            let lower = |current| (f64::from(current) / LEAST_CHANGE).round() as u32;
             let most = self.percent.map_or(100, lower);
             self.slow_to(wanted.map(|wanted| wanted.min(most)));
         }
@@ -278,25 +287,28 @@ impl Controller {
             LONGEST_SILENCE
         };
         self.rounds.all.last().is_some_and(|round| !round.is_whole)
-            && self.now.saturating_sub(self.moved) >= longest
+            && self.now.saturating_sub(self.last_moved_at) >= longest
             && self.has_arrived(self.rounds.announced)
     }
 
-    /// What is still on its way at the end of a round would lengthen the next.
+    /// Whether the target has probably received all of the `sent` bytes. It confirms only in steps,
+    /// so the time for the rest is estimated. The end of a round waits for this, because what is
+    /// still on its way would lengthen the next.
     fn has_arrived(&self, sent: u64) -> bool {
         let receipt = self.rounds.receipt;
         let rest = sent.saturating_sub(receipt.position) as f64;
-        let since = self.now.saturating_sub(receipt.time).as_secs_f64();
+        let since_receipt = self.now.saturating_sub(receipt.time).as_secs_f64();
         let speed = self.rounds.speed().unwrap_or(f64::INFINITY);
-        self.rounds.is_confirmed(sent) && since >= rest / speed
+        self.rounds.is_confirmed(sent) && since_receipt >= rest / speed
     }
 
+    /// Lets a round end that was held back, and chooses the cap for the next.
     fn end_round(&mut self) {
-        self.moved = self.now;
+        self.last_moved_at = self.now;
         // Even if this was the last copy, nothing is gained by cancelling it now.
         (self.live_round, self.doubted_round) = (self.rounds.all.len(), None);
         if self.rounds.is_last_live(self.rounds.all.len()) {
-            return self.gate();
+            return self.before_suspend();
         }
         self.phase = CopyPhase::Live;
         let outlook = self.outlook(&self.rounds.all);
@@ -316,7 +328,7 @@ impl Controller {
 
     /// Lifts the cap before the guest is asked to suspend, for which it needs its full speed, and
     /// cancels a copy that cannot keep the limit.
-    fn gate(&mut self) {
+    fn before_suspend(&mut self) {
         (self.phase, self.percent) = (CopyPhase::Suspending, None);
         let Some(outlook) = self.outlook(&self.rounds.all) else {
             return;
@@ -327,28 +339,33 @@ impl Controller {
         }
     }
 
+    /// Like `wanted_percent`, as if the next round had just begun with so many bytes.
     fn wanted_for_next_round(&self, bytes: u64) -> Option<u32> {
         let rounds = [&self.rounds.all[..], &[MeasuredRound::of(bytes)]].concat();
-        self.wanted(self.outlook(&rounds)?, AIM)
+        self.wanted_percent(self.outlook(&rounds)?, AIM)
     }
 
-    fn wanted(&self, outlook: Outlook<'_>, part_of_limit: f64) -> Option<u32> {
+    /// The percent of its speed that the guest can keep, if the last copy is to take this part of
+    /// the limit. `None`: it needs no cap.
+    fn wanted_percent(&self, outlook: Outlook<'_>, part_of_limit: f64) -> Option<u32> {
         let limit = self.limit?.time.as_secs_f64();
         if !self.needs_cap && outlook.unslowed() <= limit {
             return None;
         }
-        let percent_for = |part| outlook.percent_for(limit, part, self.cap_takes.as_secs_f64());
+        let percent_for =
+            |part| outlook.percent_for(limit, part, self.cap_change_time.as_secs_f64());
         let wanted = percent_for(part_of_limit);
         Some(match self.percent {
-            Some(now) if wanted > STEEP * now => percent_for(AIM_WHEN_RAISED).max(now),
+            Some(current) if wanted > STEEP * current => percent_for(AIM_WHEN_RAISED).max(current),
             _ => wanted,
         })
     }
 
+    /// Takes the wanted percent, unless that is a raise by less than [`LEAST_CHANGE`].
     fn slow_to(&mut self, wanted: Option<u32>) {
         self.needs_cap |= wanted.is_some();
-        if let (Some(now), Some(wanted)) = (self.percent, wanted)
-            && (1.0..LEAST_CHANGE).contains(&(f64::from(wanted) / f64::from(now)))
+        if let (Some(current), Some(wanted)) = (self.percent, wanted)
+            && (1.0..LEAST_CHANGE).contains(&(f64::from(wanted) / f64::from(current)))
         {
             return;
         }
@@ -372,6 +389,7 @@ impl Controller {
         let [_, .., last, current] = rounds else {
             return None;
         };
+        // A round that has reached nine tenths of the one before shows that they do not shrink.
         if current.bytes >= last.bytes / 10 * 9 {
             return Some(last.bytes as f64 / self.rounds.speed()?);
         }

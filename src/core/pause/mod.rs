@@ -77,22 +77,24 @@ pub enum CopyEvent {
     },
     /// The format of the stream is unknown, so no rounds will be reported.
     UnknownFormat,
-    /// Only the end of a round is missing. The stream, and with it `xl`, waits for
+    /// All of a round but its very end is sent. The stream, and with it `xl`, waits for
     /// [`Steering::On`].
     RoundEnds { sent: u64 },
     /// The target has everything up to this position.
     Confirmed(u64),
     /// `xl` has written all of it.
     Complete { sent: u64 },
-    /// All that has happened so far was reported.
+    /// All that has happened so far was reported, so the controller can act on the time that has
+    /// passed.
     Tick,
 }
 
 /// What the transport does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Steering {
+    /// Goes on with the stream.
     On,
-    /// The end of the round still waits.
+    /// Keeps holding back the end of the round.
     Hold,
     /// Ends the stream, so the guest goes on at the source.
     Stop,
@@ -119,16 +121,19 @@ pub(crate) enum CopyNote {
     LastCopy(u32),
 }
 
-const NOTE: &str = "xen-migrate: copy: ";
+const NOTE_PREFIX: &str = "xen-migrate: copy: ";
 
 impl CopyNote {
     /// Parses a line of the log. It may begin with a part of another program's line.
     pub(crate) fn of_line(line: &str) -> Option<CopyNote> {
-        serde_json::from_str(line.split_once(NOTE)?.1).ok()
+        serde_json::from_str(line.split_once(NOTE_PREFIX)?.1).ok()
     }
 
     pub(crate) fn line(&self) -> String {
-        format!("{NOTE}{}", serde_json::to_string(self).unwrap_or_default())
+        format!(
+            "{NOTE_PREFIX}{}",
+            serde_json::to_string(self).unwrap_or_default()
+        )
     }
 }
 

@@ -1,12 +1,11 @@
 //! Foresees the last copy, and finds the highest cap that keeps it short.
 //!
 //! Each round carries what the guest has changed during the one before. The plan gives the guest
-//! the same share of its speed in all rounds that are left, because that is the least that it must
-//! bear.
+//! the same share of its speed in all rounds that are left, because that slows it the least.
 //!
 //! Two things are hidden. The stream tells the size of a round only with its last batch. And a
 //! guest that rewrites its whole working set in a round does not show how fast it is. So the plan
-//! follows the guest that is likely, and keeps enough in hand for the worst that the rounds allow.
+//! is made for the likely guest, and leaves enough margin for the worst one that the rounds allow.
 //!
 //! Sizes are given here as the seconds that the link needs for them, rates as multiples of the
 //! link's, and work as seconds at full speed.
@@ -18,7 +17,7 @@ const MIB: f64 = 1024.0 * 1024.0;
 /// How many bytes a second one processor can change. The first write to each page costs a fault.
 const FASTEST_GUEST: f64 = 2048.0 * MIB;
 
-/// No plan gives up a guest that changes so many bytes a second, however slow the link is.
+/// Every plan allows for a guest that changes so many bytes a second, however slow the link is.
 const MODEST_GUEST: f64 = 16.0 * MIB;
 
 /// The rate that is tried first for a guest that hides its own.
@@ -31,10 +30,10 @@ const TRICKLE: f64 = 0.35;
 const NOT_SHRUNK: f64 = 0.8;
 
 /// Two rates, or two amounts of work, that differ by no more than this factor are the same.
-const SAME: f64 = 1.25;
+const SAME_WITHIN: f64 = 1.25;
 
 /// The part of the limit that the worst guest may need.
-const RESCUED: f64 = 0.95;
+const WORST_CASE_PART: f64 = 0.95;
 
 /// From this percent of its speed on, a cap is mild.
 const MILD_PERCENT: u32 = 4;
@@ -42,13 +41,14 @@ const MILD_PERCENT: u32 = 4;
 /// How long a guest works on at full speed after the last live round.
 const TIME_TO_SUSPEND: f64 = 0.03;
 
-/// What it changes in order to suspend itself, in bytes.
-const SUSPENDING: f64 = MIB;
+/// How many bytes a guest changes while it suspends itself.
+const BYTES_TO_SUSPEND: f64 = MIB;
 
 /// The copy as it is in its third round or later.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outlook<'a> {
     rounds: &'a [MeasuredRound],
+    /// The three newest rounds, oldest first. `current` is under way.
     before: &'a MeasuredRound,
     last: &'a MeasuredRound,
     current: &'a MeasuredRound,
@@ -74,6 +74,7 @@ struct Guest {
 }
 
 impl Guest {
+    /// The size of what the guest changes in so much work.
     fn changes_in(self, work: f64) -> f64 {
         let size = (self.rate * work).min(self.working_set);
         self.curve.map_or(size, |curve| size.min(curve.at(work)))
@@ -96,11 +97,14 @@ impl Curve {
         let least = *samples.iter().min_by(by_work)?;
         let larger = samples
             .iter()
-            .filter(|sample| sample.work > SAME * least.work);
+            .filter(|sample| sample.work > SAME_WITHIN * least.work);
         let next = larger.min_by(by_work).copied();
         (least.size > 0.0).then_some(Curve { least, next })
     }
 
+    /// The size of what the guest changes in so much work. Above the smallest sample it grows in
+    /// proportion. Below it, it follows the two samples: on a straight line if that is as flat as
+    /// [`TRICKLE`], else by a power law.
     fn at(self, work: f64) -> f64 {
         let least = self.least;
         let in_proportion = least.size * work / least.work;
@@ -143,7 +147,7 @@ impl<'a> Outlook<'a> {
     pub(super) fn unslowed(&self) -> f64 {
         let guest = Guest {
             rate: self.least_rate(),
-            working_set: self.time(self.last.bytes.max(self.current.bytes)),
+            working_set: self.seconds_for(self.last.bytes.max(self.current.bytes)),
             curve: None,
         };
         guest.changes_in(self.last_work(guest, 1.0, 1.0))
@@ -152,19 +156,20 @@ impl<'a> Outlook<'a> {
     /// How many percent of its speed the guest can keep, if the last copy is to take this part of
     /// the limit. `lifting`: the seconds that it takes to lift a cap, in which the guest works on.
     pub(super) fn percent_for(&self, limit: f64, part: f64, lifting: f64) -> u32 {
-        let aim = (part * limit - SUSPENDING / self.speed).max(part * limit / 2.0);
+        let aim = (part * limit - BYTES_TO_SUSPEND / self.speed).max(part * limit / 2.0);
         let worst = self.worst_guest(limit);
         let likely = self.likely_guest(worst);
         let at_the_end = self.guest_at_the_end(likely, worst);
-        let will_do = |percent: &u32| {
+        // The likely guest must meet the aim, and the lowest cap must still save the worst one.
+        let keeps_limit = |percent: &u32| {
             let share = f64::from(*percent) / 100.0;
             let planned = self.last_work(likely, share, share);
             let rescued = self.last_work_if_mistaken(likely, worst, share);
             let afterwards = TIME_TO_SUSPEND.max(share * lifting);
             at_the_end.changes_in(planned + afterwards) <= aim
-                && worst.changes_in(rescued + TIME_TO_SUSPEND) <= RESCUED * limit
+                && worst.changes_in(rescued + TIME_TO_SUSPEND) <= WORST_CASE_PART * limit
         };
-        let highest = (self.least_percent..=100).rev().find(will_do);
+        let highest = (self.least_percent..=100).rev().find(keeps_limit);
         highest.unwrap_or(self.least_percent)
     }
 
@@ -179,13 +184,15 @@ impl<'a> Outlook<'a> {
     /// Whether the working set fits into so few batches that a round that has shrunk shows its size
     /// with the first.
     pub(super) fn has_few_batches(&self) -> bool {
-        self.working_set() <= self.time(3 * FULL_BATCH)
+        self.working_set() <= self.seconds_for(3 * FULL_BATCH)
     }
 
     /// The least time that the last copy takes, at the end of the last live round.
     pub(super) fn least_last_copy(&self) -> f64 {
+        // The last copy is to this round as the work in this round is to that in the one before. It
+        // is unknown how many processors are busy, so the smaller result for 1 and for 64 counts.
         let ratio = |busy| self.current.work_with(busy) / self.last.work_with(busy).max(0.001);
-        self.time(self.current.bytes) * ratio(1.0).min(ratio(64.0)).min(1.0)
+        self.seconds_for(self.current.bytes) * ratio(1.0).min(ratio(64.0)).min(1.0)
     }
 
     fn likely_guest(&self, worst: Guest) -> Guest {
@@ -238,6 +245,8 @@ impl<'a> Outlook<'a> {
             curve: None,
         };
         let mut samples = self.samples();
+        // The sample of the current round counts only if it is complete, or already larger than the
+        // others predict.
         let current = samples.pop();
         guest.curve = Curve::through(&samples);
         if let Some(current) = current
@@ -268,6 +277,8 @@ impl<'a> Outlook<'a> {
     fn working_set(&self) -> f64 {
         let mut bytes = 0;
         for pair in self.rounds.windows(2) {
+            // A complete round that follows one without a cap shows the working set. Any other
+            // shows only a lower bound.
             let is_over = !std::ptr::eq(&pair[1], self.current) || self.current.is_whole;
             bytes = if is_over && !pair[0].was_capped() {
                 pair[1].bytes
@@ -275,17 +286,19 @@ impl<'a> Outlook<'a> {
                 bytes.max(pair[1].bytes)
             };
         }
-        self.time(bytes)
+        self.seconds_for(bytes)
     }
 
+    /// One sample for each round after the first: its size, and the work during the round before.
     fn samples(&self) -> Vec<Sample> {
         let sample = |pair: &[MeasuredRound]| Sample {
             work: pair[0].work().max(0.001),
-            size: self.time(pair[1].bytes),
+            size: self.seconds_for(pair[1].bytes),
         };
         self.rounds.windows(2).map(sample).collect()
     }
 
+    /// The highest rate that the last two rounds have shown. The guest is at least so fast.
     fn least_rate(&self) -> f64 {
         let of_last = self.last.rate_during(self.before);
         of_last.max(self.current.rate_during(self.last)) / self.speed
@@ -298,7 +311,7 @@ impl<'a> Outlook<'a> {
             (round.bytes as f64) < NOT_SHRUNK * before.bytes as f64
         };
         let seems_faster =
-            self.current.rate_during(self.last) > SAME * self.last.rate_during(self.before);
+            self.current.rate_during(self.last) > SAME_WITHIN * self.last.rate_during(self.before);
         !has_shrunk(self.current, self.last)
             || !has_shrunk(self.last, self.before) && !self.current.is_whole
             || seems_faster && !self.last.was_capped()
@@ -329,8 +342,9 @@ impl<'a> Outlook<'a> {
         work
     }
 
+    /// The seconds that the current round will still last with this guest.
     fn rest_of_round(&self, guest: Guest) -> f64 {
-        let mut length = self.time(self.current.bytes);
+        let mut length = self.seconds_for(self.current.bytes);
         if !self.current.is_whole {
             length = length.max(guest.changes_in(self.last.work()));
         }
@@ -341,7 +355,7 @@ impl<'a> Outlook<'a> {
         f64::from(self.least_percent) / 100.0
     }
 
-    fn time(&self, bytes: u64) -> f64 {
+    fn seconds_for(&self, bytes: u64) -> f64 {
         bytes as f64 / self.speed
     }
 }

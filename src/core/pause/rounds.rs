@@ -52,8 +52,9 @@ impl MeasuredRound {
         self.capped + self.free * processors
     }
 
-    /// In bytes a second: the guest changes its memory at least so fast. It may be much faster,
-    /// because a page counts once however often it was written.
+    /// The bytes of this round for each second of work in the round `before`. The guest changes its
+    /// memory at least so fast. It may be much faster, because a page counts once however often it
+    /// was written.
     pub(super) fn rate_during(&self, before: &MeasuredRound) -> f64 {
         self.bytes as f64 / before.work().max(0.001)
     }
@@ -71,14 +72,17 @@ pub(super) struct Receipt {
 pub(super) struct Rounds {
     /// The rounds in order. The last one is under way.
     pub all: Vec<MeasuredRound>,
-    /// Where the last batch ends.
+    /// The position in the stream at which the newest batch ends.
     pub announced: u64,
+    /// The newest receipt.
     pub receipt: Receipt,
     /// The part of its speed that the guest has; `None`: no cap.
     pub share: Option<f64>,
+    /// The time up to which [`Rounds::pass_until`] has counted.
     counted_until: Duration,
-    /// The first round that tells the speed of the last copy, and where it begins.
+    /// The first round whose speed is like that of the last copy.
     measured_round: usize,
+    /// The position in the stream at which that round begins.
     measured_from: Option<u64>,
     first_receipt: Option<Receipt>,
 }
@@ -93,6 +97,7 @@ impl Rounds {
         }
     }
 
+    /// Adds the time since the last call to the round that is under way.
     pub(super) fn pass_until(&mut self, now: Duration) {
         let seconds = now.saturating_sub(self.counted_until).as_secs_f64();
         self.counted_until = now;

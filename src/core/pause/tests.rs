@@ -200,7 +200,7 @@ impl Model {
             self.controller.set_least_percent(self.case.least_percent);
             self.cap = self.controller.percent();
             self.outcome.caps.extend(self.cap);
-            self.controller.cap_is_set(self.now(), self.share());
+            self.controller.note_cap_change(self.now(), self.share());
         }
         (steering != Steering::Stop).then_some(steering)
     }

@@ -96,9 +96,10 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
     }
 }
 
-/// The writes for a `stop`. The host that runs the domU is told first: if it refuses, nothing has
-/// been changed.
+/// The writes for a `stop`. The host that runs the domU is told first, so that nothing has been
+/// changed if it refuses.
 fn stopped(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
+    // A second `stop` keeps the mark of the first, unless it gives a reason.
     let mark = match &domu.placement.wanted {
         Wanted::Stopped(mark) if order.reason.is_none() => mark.clone(),
         _ => new_mark(domu, order, true),
@@ -131,11 +132,13 @@ fn ended(domu: &Domu<'_>) -> Vec<HostWrite> {
 fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
     let is_down = domu.location == Location::Stopped && here.shows_no_trace();
-    // While its home is dead, the host that has sent it stands in for that.
+    // After a takeover, this host stands in for the home if it has forwarded the domU.
     let mut other_entries = domu.hosts[1..].iter().filter_map(|on| on.state_entry);
     let was_forwarded = domu.is_taken_over()
         && here.has_state(MigrationState::Passed)
         && other_entries.all(|entry| entry.visits_from(here.host));
+    // Only the home or its stand-in ends a visit, and only if the domU is down and nothing works on
+    // it.
     if !(here.is_home() || was_forwarded)
         || !(is_down || domu.has_ended_on_last_host())
         || domu.is_busy()
@@ -159,9 +162,9 @@ fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
     writes
 }
 
-/// The writes after a start by name. A host that could not be asked, or cannot read its mark, may
-/// know of a later `stop`. Only a new mark keeps that from turning the domU off when the host is
-/// back.
+/// The writes after a start by name. A new mark is written unless it is certain that no host knows
+/// of a `stop`. A host that could not be asked, or cannot read its mark, may know of one, which
+/// would turn the domU off when that host is back.
 fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
     let mut links = domu.here().links();
     let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
@@ -177,6 +180,8 @@ fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
     }
 }
 
+/// The writes for a mark that another host has sent. If the newest mark is a `stop`, a visit that
+/// is over ends, too.
 fn notified(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let here = domu.here();
     let mut writes = vec![required(domu, here, PlacementWrite::Mark(mark.clone()))];
@@ -203,8 +208,8 @@ fn compared(domu: &Domu<'_>) -> Vec<HostWrite> {
 }
 
 /// The writes when the domU has come to run on `host`. A takeover passes to the host that runs the
-/// domU, and ends if that is the home. The old host keeps the domU unless the new one has saved
-/// that it does.
+/// domU, and ends if that is the home. The new takeover is saved first, and the old one stays
+/// if that fails.
 fn runs_on(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite> {
     let Some(runner) = domu.on(host) else {
         return Vec::new();
@@ -252,7 +257,7 @@ fn new_mark(domu: &Domu<'_>, order: &Order, off: bool) -> StopMark {
     StopMark::after(domu.mark(), off, order.now, &order.by, reason)
 }
 
-/// Saves a mark here, and on every host that knows marks and needs this one.
+/// The writes that save a mark here, and on every host that knows marks and needs this one.
 fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let write = PlacementWrite::Mark(mark.clone());
     let mut writes = vec![required(domu, domu.here(), write.clone())];

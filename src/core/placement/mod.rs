@@ -28,7 +28,8 @@ pub struct Placement {
     pub at_boot: AtBoot,
     /// A failover has started the domU on the disks that this host has outside DRBD.
     pub has_accepted_local_disks: bool,
-    /// The domU's entry has `--ignore disks`: its hosts see the same data on its disks outside DRBD.
+    /// The domU's entry has `--ignore disks`: its hosts see the same data on its disks outside
+    /// DRBD.
     pub ignores_disks: bool,
     /// By its list, another host keeps the domU or has kept it, other than for a visit that is
     /// over.
@@ -175,11 +176,12 @@ impl Placement {
 }
 
 fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
-    let mut witnesses: Vec<_> = hosts.iter().filter(|host| host.has_own_entry()).collect();
+    // The first host with an entry in its state file decides. Without one, the tables do.
+    let mut sources: Vec<_> = hosts.iter().filter(|host| host.has_own_entry()).collect();
     if let Some(with_entry) = hosts.iter().find(|records| records.state_entry.is_some()) {
-        witnesses = vec![with_entry];
+        sources = vec![with_entry];
     }
-    let homes: Vec<&HostName> = witnesses
+    let homes: Vec<&HostName> = sources
         .iter()
         .filter_map(|records| records.home())
         .collect();
@@ -250,6 +252,7 @@ fn at_boot(here: &HostRecords<'_>, stay: Stay, listed: Option<&ListedDomu>) -> A
     }
 }
 
+/// The domU in the list that its home has sent.
 fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let mut listed = here.in_received_lists.iter().copied();
     listed.find(|listed| !listed.is_removed && listed.entry.is_some())
@@ -268,15 +271,18 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
         return None;
     }
     let listed = here.in_received_lists.iter().copied();
+    // Without a config of the operator's here, any list will do, and one with a config is
+    // preferred.
     if here.config_path.is_none() || here.has_received_config() {
         return listed.max_by_key(|listed| listed.config.is_some());
     }
-    // The operator's own file was there before the domU came. Once it has been in the boot folder,
-    // its place decides.
+    // The operator's own config was here before the domU came. The former home decides whether it
+    // starts at boot only as long as that file has never been in the boot folder.
     let is_former_home = |listed: &&ListedDomu| {
         !listed.is_visitor && !listed.is_taken_over && (listed.is_handed_over || !listed.is_removed)
     };
-    // Of several former homes, the last is not known.
+    // It is unknown which of several former homes was the last. So the domU starts at boot only if
+    // all of them say so.
     let most_cautious = listed
         .filter(is_former_home)
         .min_by_key(|it| it.starts_at_boot);

@@ -9,8 +9,9 @@ use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::{HostName, add_host, has_host};
 use crate::core::status_file::MigrationState;
 
-/// The takeover that `runner` should have. One begins if the home is among the `lost` hosts, or may
-/// be.
+/// The takeover that `runner`, the host that runs the domU, should have; `None` if it needs none.
+/// One begins if the home is among the `lost` hosts, or may be. One that exists passes to `runner`,
+/// unless that is the home.
 pub(super) fn by(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
     if shows_that_it_is_home(domu, runner) {
         return None;
@@ -36,7 +37,8 @@ pub(super) fn by(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) ->
 /// Whether a host's files show that it is the home. Its name alone does not: a replacement has the
 /// name of the home, and none of its files.
 fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
-    // A new entry in the table must not keep a domU from starting at boot where it did so far.
+    // A host that has taken the domU over starts it at boot. A new entry in its table ends the
+    // takeover only if the config is in the boot folder, so that it still does.
     if on.takeover.is_some() {
         return on.is_home_by_table() && on.has_config_for_boot;
     }
@@ -44,18 +46,20 @@ fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
     on.is_home_by_table() || is_named && on.has_config_for_boot
 }
 
+/// The homes that the takeovers of all hosts name.
 fn noted_homes<'a>(domu: &Domu<'a>) -> impl Iterator<Item = &'a HostName> {
     let takeovers = domu.hosts.iter().filter_map(|on| on.takeover);
     takeovers.filter_map(|takeover| takeover.home.as_ref())
 }
 
-/// The home, if all other hosts with the disks have answered and none of them is.
+/// The only host with all disks that has not answered, if there is exactly one. It must be the
+/// home, because none of the others is.
 fn only_unasked_host(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Option<HostName> {
     let mut hosts = Vec::new();
     for link in on.links().filter(|link| !link.is_diskless) {
         for host in &link.hosts {
-            let has_all = on.disks.iter().all(|disk| disk.may_be_on(host));
-            if has_all && domu.reach(host) != Reach::Answered {
+            let has_all_disks = on.disks.iter().all(|disk| disk.may_be_on(host));
+            if has_all_disks && domu.reach(host) != Reach::Answered {
                 add_host(&mut hosts, host);
             }
         }

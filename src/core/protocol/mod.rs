@@ -149,7 +149,7 @@ pub(crate) const REFUSAL: &str = "xen-migrate migrate2: refused: ";
 pub(crate) const STOPPED: &str = "stopped as asked";
 
 /// A message of ssh without the place in its source code, which `LogVerbose` puts in front.
-pub(crate) fn without_place(line: &str) -> &str {
+pub(crate) fn without_source_location(line: &str) -> &str {
     let place = line.strip_prefix("packet.c:");
     place
         .and_then(|rest| rest.split_once("): "))
@@ -184,14 +184,18 @@ pub enum BadRequest {
 impl fmt::Display for Request {
     /// Formats the request as it is sent.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fn all<T: fmt::Display>(words: &[T]) -> String {
+        fn with_spaces<T: fmt::Display>(words: &[T]) -> String {
             words.iter().map(|word| format!(" {word}")).collect()
         }
         let request = match &self.kind {
             RequestKind::Ping => "ping".to_string(),
-            RequestKind::Snapshot { domu, resources } => format!("look {domu}{}", all(resources)),
+            RequestKind::Snapshot { domu, resources } => {
+                format!("look {domu}{}", with_spaces(resources))
+            }
             RequestKind::Glance { domu } => format!("glance {domu}"),
-            RequestKind::Finish { domu, resources } => format!("finish {domu}{}", all(resources)),
+            RequestKind::Finish { domu, resources } => {
+                format!("finish {domu}{}", with_spaces(resources))
+            }
             RequestKind::Snapshots { domus } => {
                 let word = |(domu, names): &(DomuName, Vec<ResourceName>)| {
                     format!(" {domu}={}", join(names, ","))
@@ -201,21 +205,23 @@ impl fmt::Display for Request {
             RequestKind::Survey(Scope { domus, health }) => {
                 let health = if *health { " @health" } else { "" };
                 let words = domus.iter().map(|(domu, names)| scope_word(domu, names));
-                format!("survey{health}{}", all(&words.collect::<Vec<_>>()))
+                format!("survey{health}{}", with_spaces(&words.collect::<Vec<_>>()))
             }
-            RequestKind::Details(inquiry) => format!("details{}", all(&inquiry_words(inquiry))),
-            RequestKind::Probe { hosts } => format!("hear{}", all(hosts)),
+            RequestKind::Details(inquiry) => {
+                format!("details{}", with_spaces(&inquiry_words(inquiry)))
+            }
+            RequestKind::Probe { hosts } => format!("hear{}", with_spaces(hosts)),
             RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
                 let words: Vec<String> = absences.iter().map(PeerAbsence::word).collect();
-                format!("absences{}", all(&words))
+                format!("absences{}", with_spaces(&words))
             }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
             RequestKind::Do { domu, actions } => {
                 let words: Vec<String> = actions.iter().filter_map(Action::word).collect();
-                format!("do {domu}{}", all(&words))
+                format!("do {domu}{}", with_spaces(&words))
             }
-            RequestKind::Send { domu, options } => format!("send {domu}{}", all(options)),
+            RequestKind::Send { domu, options } => format!("send {domu}{}", with_spaces(options)),
             RequestKind::Lifecycle { domu, request } => {
                 format!("lifecycle {domu} {}", request.words())
             }
@@ -227,7 +233,7 @@ impl fmt::Display for Request {
             RequestKind::TakeList => "take-list".to_string(),
             RequestKind::ReturnList => "return-list".to_string(),
             RequestKind::Receive { what, words } => match what {
-                None => return write!(f, "xl{}", all(words)),
+                None => return write!(f, "xl{}", with_spaces(words)),
                 Some(Coming {
                     domu,
                     host,
@@ -237,7 +243,7 @@ impl fmt::Display for Request {
                     format!(
                         "receive {domu}{} {host} xl{}",
                         receive_options(*has_frames, checks),
-                        all(words)
+                        with_spaces(words)
                     )
                 }
             },
@@ -299,7 +305,7 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         .map(str::trim)
         .filter(|t| !t.is_empty())
         .ok_or(BadRequest::Missing)?;
-    let shown = || {
+    let not_understood = || {
         BadRequest::Unknown(format!(
             "{:?}",
             without_config(text).chars().take(120).collect::<String>()
@@ -314,35 +320,38 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         return Err(BadRequest::TooLong(longest));
     }
     if !text.chars().all(|c| c == ' ' || c.is_ascii_graphic()) {
-        return Err(shown());
+        return Err(not_understood());
     }
     let words: Vec<&str> = text.split(' ').filter(|w| !w.is_empty()).collect();
 
+    // A plain `xl migrate` sends only its command line, without a version.
     if words[0] == "xl" {
-        let words = receive_words(&words[1..]).ok_or_else(shown)?;
+        let words = receive_words(&words[1..]).ok_or_else(not_understood)?;
         return Ok(Request {
             from: None,
             wants_tags: false,
             kind: RequestKind::Receive { what: None, words },
         });
     }
-    let version = words[0].strip_prefix("xen-migrate/").ok_or_else(shown)?;
+    let version = words[0]
+        .strip_prefix("xen-migrate/")
+        .ok_or_else(not_understood)?;
     if version != PROTOCOL.to_string() {
         return Err(match version.parse::<u32>() {
             Ok(_) => BadRequest::Version(words[0].to_string()),
-            Err(_) => shown(),
+            Err(_) => not_understood(),
         });
     }
     let mut rest = &words[1..];
     let mut from = None;
     if let Some(name) = rest.first().and_then(|w| w.strip_prefix("from=")) {
-        from = Some(name.parse::<HostName>().map_err(|_| shown())?);
+        from = Some(name.parse::<HostName>().map_err(|_| not_understood())?);
         rest = &rest[1..];
     }
     let wants_tags = rest.first() == Some(&TAGS);
     let rest = &rest[usize::from(wants_tags)..];
-    let (verb, rest) = rest.split_first().ok_or_else(shown)?;
-    let kind = kind(verb, rest).ok_or_else(shown)?;
+    let (verb, rest) = rest.split_first().ok_or_else(not_understood)?;
+    let kind = kind(verb, rest).ok_or_else(not_understood)?;
     Ok(Request {
         from,
         wants_tags,
@@ -353,15 +362,17 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
 /// Parses the verb of a request and its arguments.
 fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
     let scope = |words, health| {
-        let domus = meant(words)?;
+        let domus = domus_with_resources(words)?;
         Some(RequestKind::Survey(Scope { domus, health }))
     };
     match (verb, words) {
         ("ping", []) => Some(RequestKind::Ping),
         ("take-list", []) => Some(RequestKind::TakeList),
         ("return-list", []) => Some(RequestKind::ReturnList),
-        ("looks", [_, ..]) => meant(words).map(|domus| RequestKind::Snapshots { domus }),
-        // No domU can have this name.
+        ("looks", [_, ..]) => {
+            domus_with_resources(words).map(|domus| RequestKind::Snapshots { domus })
+        }
+        // No domU can be called `@health`, so the word is not mistaken for one.
         ("survey", ["@health", words @ ..]) => scope(words, true),
         ("survey", _) => scope(words, false),
         ("details", [_, ..]) => inquiry(words).map(RequestKind::Details),
@@ -433,7 +444,7 @@ fn resources(list: &str) -> Option<Vec<ResourceName>> {
 
 /// Parses domUs with their resources. Each is `web=r0,r1`; `web` or `web=` if its resources are not
 /// known.
-fn meant(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceName>)>> {
+fn domus_with_resources(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceName>)>> {
     let domu = |word: &&str| {
         let (domu, list) = word.split_once('=').unwrap_or((word, ""));
         let resources = match list {
@@ -449,7 +460,9 @@ fn meant(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceName>)>> {
 fn receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     let has_frames = words.first() == Some(&FRAMES);
     let mut words = &words[usize::from(has_frames)..];
-    let mut checked = |name: &str| match words.split_first() {
+    // Takes the next word if it is this option, and returns its resources. An absent option has
+    // none.
+    let mut take_option = |name: &str| match words.split_first() {
         Some((word, rest)) if word.starts_with(name) => {
             words = rest;
             resources(&word[name.len()..])
@@ -457,9 +470,9 @@ fn receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
         _ => Some(vec![]),
     };
     let checks = ReceiveChecks {
-        promote: checked("promote=")?,
-        primary: checked("primary=")?,
-        shared: checked("shared=")?,
+        promote: take_option("promote=")?,
+        primary: take_option("primary=")?,
+        shared: take_option("shared=")?,
     };
     let [host, "xl", words @ ..] = words else {
         return None;
@@ -522,11 +535,12 @@ fn inquiry(words: &[&str]) -> Option<Inquiry> {
 }
 
 /// Splits an inquiry into parts, each of which fits into a request.
-pub(crate) fn parts_of(whole: &Inquiry) -> Vec<Inquiry> {
+pub(crate) fn split_inquiry(whole: &Inquiry) -> Vec<Inquiry> {
     // The rest is for the version, the host's name and the verb.
     const ROOM: usize = LONGEST - 512;
     let words = inquiry_words(whole);
     let mut parts: Vec<Vec<&str>> = Vec::new();
+    // The length of the last part. A word that is too long for any request is left out.
     let mut length = ROOM;
     for word in words.iter().filter(|word| word.len() < ROOM) {
         length += word.len() + 1;

@@ -66,7 +66,7 @@ fn a_long_inquiry_is_sent_in_parts() {
         ..Inquiry::default()
     };
     let mut sum = Inquiry::default();
-    for part in parts_of(&whole) {
+    for part in split_inquiry(&whole) {
         let from = Some("dom0-alpha".parse().unwrap());
         let sent = Request {
             wants_tags: false,

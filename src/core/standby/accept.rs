@@ -30,12 +30,15 @@ pub(crate) fn accept(
         }
         let mut new = new.clone();
         if refused.iter().any(|(name, _)| name == domu) {
-            // The disks in use still count: they keep a failover from booting the old config.
+            // Only the config stays as it was. The new disks in use are taken, because they keep a
+            // failover from booting the old config.
             new.config = old.and_then(|old| old.config.clone());
         } else if let Some(old) = old
             && is_rolled_back(old, &new)
             && !transfer.confirmed.contains(domu)
         {
+            // The sender does not know the stored config, as after a restore from a backup. So the
+            // stored one stays until an operator confirms the sender's.
             new.config.clone_from(&old.config);
             new.resources.clone_from(&old.resources);
             receipt.newer.push(domu.clone());
@@ -53,12 +56,15 @@ pub(crate) fn accept(
             listed.is_removed = true;
         }
     }
-    // A host that has lost its files cannot say that it no longer runs a domU for this one.
+    // A domU that the sender ran for this host counts as removed once it is back here. A sender
+    // that has lost its files could not say so itself.
     for (domu, listed) in &mut list.domus {
         if listed.entry.is_none() && !transfer.list.domus.contains_key(domu) && is_back(domu) {
             listed.is_removed = true;
         }
     }
+    // Tell the sender of the domUs with a config that are kept here for it, and that it has not
+    // listed.
     for (domu, listed) in list.all_kept() {
         if listed.config.is_some() && transfer.list.kept(domu).is_none() {
             receipt.unmentioned.push(domu.clone());
@@ -68,6 +74,7 @@ pub(crate) fn accept(
     Accepted { list, receipt }
 }
 
+/// Whether the new record has a config that is neither the old one nor a successor of it.
 fn is_rolled_back(old: &ListedDomu, new: &ListedDomu) -> bool {
     match (&old.config, &new.config) {
         (Some(old), Some(new)) => !new.follows(old),

@@ -77,6 +77,7 @@ pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Opti
     let entry = match &facts.entry {
         FileLookup::Found(entry) => Some(entry.clone()),
         FileLookup::Missing => None,
+        // With an unreadable table the entry stays as it was, unless another host is the home.
         FileLookup::Unreadable if facts.other_lists == InOtherLists::AtOtherHome => None,
         FileLookup::Unreadable => kept.and_then(|listed| listed.entry.clone()),
     };
@@ -117,7 +118,8 @@ fn removed(listed: &ListedDomu) -> ListedDomu {
     }
 }
 
-/// The record of a visitor that runs here. Its home lists all but the disks that it uses now.
+/// The record of a visitor that runs here. It has only the disks in use, because its home lists the
+/// rest.
 fn visitor(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
     let Presence::Here(resources) = &facts.presence else {
         return None;
@@ -137,7 +139,7 @@ fn visitor(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDom
 fn disks_in_use(kept: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceName> {
     match &facts.presence {
         Presence::Here(Some(resources)) => resources.clone(),
-        // It may get other disks there.
+        // The domU is on another host, where it may get other disks.
         Presence::UsedElsewhere => Vec::new(),
         Presence::NotSeen if facts.placement.stay == Stay::Away => Vec::new(),
         Presence::Here(None) | Presence::NotSeen => {
@@ -153,7 +155,8 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
         if listed.resources.is_empty() {
             listed.resources.clone_from(&listed.in_use);
         }
-        // While the domU runs here, `init` can put a lost file back where it was.
+        // A domU whose config is gone still counts as starting at boot while it runs here, so that
+        // `init` can put the file back where it was. So does one whose config is only unreadable.
         listed.starts_at_boot &=
             facts.config == FileLookup::Unreadable || matches!(facts.presence, Presence::Here(_));
         return;
@@ -166,7 +169,8 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
         return;
     }
     listed.resources.clone_from(&config.resources);
-    // A host that runs the domU for its home must not spread a config of its own.
+    // Whether the config is sent to the standbys. The home sends its own file. A host that runs the
+    // domU for its home must not spread a config of its own.
     let is_passed_on = match (listed.entry.is_some(), config.is_copy) {
         (true, false) => true,
         (true, true) | (false, false) => facts.other_lists != InOtherLists::AtOtherHome,
@@ -176,8 +180,8 @@ fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
     listed.config = is_passed_on.then_some(version);
 }
 
-/// Whether the file has only some of the disks that it had, or none, and no start has confirmed
-/// that.
+/// Whether the config may be truncated: it has only some of the disks that it had, or none, and no
+/// start has confirmed that.
 fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence) -> bool {
     if config.resources.is_empty() {
         return *presence != Presence::Here(Some(Vec::new()));
@@ -208,7 +212,8 @@ fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool 
         _ if was_kept => {
             listed.entry.is_some() || has_own_file && facts.other_lists != InOtherLists::AtOtherHome
         }
-        // The table of a standby can have an entry, too, to forward a visitor.
+        // An entry alone does not make this host keep a domU that another one uses. The table of a
+        // standby can have one, too, to forward a visitor.
         (_, Presence::UsedElsewhere) => false,
         _ if listed.entry.is_some() => {
             has_own_file && facts.other_lists != InOtherLists::AtOtherHome

@@ -55,8 +55,8 @@ pub struct ListedDomu {
     /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
     /// that has lost its files removes nothing.
     pub is_removed: bool,
-    /// The standby ran the domU when it learned that the host no longer keeps it. Only a standby
-    /// sets it.
+    /// The domU was running on the standby when that learned that the host no longer keeps it. Only
+    /// a standby sets this, in its copy of the list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_handed_over: bool,
 }
@@ -194,8 +194,8 @@ impl ListedDomu {
             && !self.was_in_boot_folder
     }
 
-    /// Where its config belongs at its home. The file's name comes from a peer, so outside the boot
-    /// folder it is not used: `/etc/xen` has other files, too.
+    /// Where its config belongs at its home. The file's name comes from a peer, so it is used only
+    /// in the boot folder. In `/etc/xen` it could be that of another file.
     pub(crate) fn home_path(&self, domu: &DomuName) -> String {
         if !self.starts_at_boot {
             format!("/etc/xen/{domu}.cfg")

@@ -54,12 +54,13 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     for (host, list) in &lists {
         kept.extend(list.kept(facts.domu).map(|listed| (*host, *list, listed)));
     }
-    // A host that has run the domU for its home knows more than the home.
+    // The record that counts comes first: one by which the domU should run, and among those that of
+    // a host that has run it for its home, which knows more than the home.
     kept.sort_by_key(|(_, _, listed)| (!listed.should_run, listed.entry.is_some()));
     if let Some((host, list, listed)) = kept.first() {
         let mut missing = Vec::new();
         // While a domU is away, only its host knows the disks in use.
-        if let Some((_, _, last)) = kept.iter().find(|(_, _, it)| !it.in_use.is_empty()) {
+        if let Some((_, _, last)) = kept.iter().find(|(_, _, listed)| !listed.in_use.is_empty()) {
             missing = missing_disks(last, facts.resources);
         }
         return if !listed.should_run && list.is_kept_current {
@@ -72,6 +73,7 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
             Selection::Guess
         };
     }
+    // No absent host keeps it under this name. Its disks may belong to another domU of theirs.
     for (other, listed) in lists.iter().flat_map(|(_, list)| list.all_kept()) {
         let uses = |name| listed.resources.contains(name) || listed.in_use.contains(name);
         if listed.should_run && facts.own_resources.iter().any(uses) {
@@ -83,9 +85,10 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     if !facts.absent.iter().all(has_list) {
         return Selection::Guess;
     }
+    // A list that has the domU without keeping it has removed it.
     if let Some((host, _)) = lists
         .iter()
-        .find(|(_, it)| it.domus.contains_key(facts.domu))
+        .find(|(_, list)| list.domus.contains_key(facts.domu))
     {
         return Selection::Skip(SkipReason::Removed((*host).clone()));
     }
@@ -98,13 +101,14 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
 }
 
 /// The disks last in use that a config with these resources lacks. One that was only attached by
-/// hand does not count: its home would boot without it, too.
+/// hand does not count: its home would boot without it, too. But if the config has a disk that was
+/// not in use, every missing one counts, because it may have been replaced.
 pub(crate) fn missing_disks(listed: &ListedDomu, resources: &[ResourceName]) -> Vec<ResourceName> {
-    let has_another = resources.iter().any(|name| !listed.in_use.contains(name));
+    let has_unused_disk = resources.iter().any(|name| !listed.in_use.contains(name));
     let mut missing = listed.in_use.clone();
     missing.retain(|name| {
         let is_configured = !listed.is_visitor && listed.resources.contains(name);
-        !resources.contains(name) && (has_another || is_configured)
+        !resources.contains(name) && (has_unused_disk || is_configured)
     });
     missing
 }

@@ -28,8 +28,8 @@ pub(crate) fn of_disks(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
     volumes
 }
 
-/// The first of the volumes that the others lack. Two hosts may have different paths for a volume,
-/// and moving it changes its identity.
+/// The first of the volumes that the others lack. The same path or the same identity is enough for
+/// a match: two hosts may have different paths for a volume, and moving it changes its identity.
 pub(crate) fn first_not_in<'a>(
     volumes: &'a [SharedVolume],
     others: &[SharedVolume],
@@ -50,6 +50,7 @@ pub(crate) fn missing<'a>(
     let mut found = None;
     for listed in lists.values().filter_map(|list| list.kept(domu)) {
         if !listed.volumes_in_use.is_empty() {
+            // The `?` returns `None` for a list that agrees with the config.
             found = Some(first_not_in(&listed.volumes_in_use, configured)?);
         }
     }

@@ -16,9 +16,9 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         return Some(Proof::DisconnectedForMove);
     }
     let name = &replica.resource;
-    let all = links(replica, Some(file));
+    let all_links = links(replica, Some(file));
     let (connected, mut absent): (Vec<_>, Vec<_>) =
-        all.iter().cloned().partition(DrbdLink::is_connected);
+        all_links.iter().cloned().partition(DrbdLink::is_connected);
     if facts.cause.is_for_cluster()
         || absent.is_empty()
         || !absent.iter().all(is_awaited)
@@ -26,18 +26,21 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
     {
         return None;
     }
-    // A host without a disk cannot write while it is cut off from all disks.
+    // Absent hosts without a disk need no proof. They cannot write while they are cut off from all
+    // disks.
     absent.retain(|link| !link.is_diskless);
-    if are_called_dead(facts, name, &all) {
+    if are_called_dead(facts, name, &all_links) {
         return Some(Proof::CalledDead);
     }
-    let witnesses: Vec<_> = connected.iter().filter(|it| !it.is_diskless).collect();
-    if witnesses.is_empty() || file.lacks_quorum(replica) {
+    // Otherwise every absent disk must be Outdated, as seen from here and from each connected host
+    // with a disk. There must be at least one such host.
+    let connected_disks: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
+    if connected_disks.is_empty() || file.lacks_quorum(replica) {
         return None;
     }
     let is_outdated_everywhere = |link: &DrbdLink<'_>| {
         link.is_outdated()
-            && witnesses
+            && connected_disks
                 .iter()
                 .all(|witness| is_outdated_there(facts, name, witness, link))
     };
@@ -54,12 +57,13 @@ pub(super) fn are_called_dead(
     links: &[DrbdLink<'_>],
 ) -> bool {
     let with_disks = links.iter().filter(|link| !link.is_diskless);
-    let (witnesses, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
-    // An absent host may have caught up through another one, of which this host need not know.
+    let (connected, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
+    // Each connected host with a disk must confirm that it has gone on without the absent one. That
+    // may have caught up through another host without this one knowing.
     let is_dead_everywhere = |link: &&DrbdLink<'_>| {
         is_awaited(link)
             && is_called_dead(facts, name, link)
-            && witnesses
+            && connected
                 .iter()
                 .all(|witness| is_ahead_there(facts, name, witness, link))
     };
@@ -99,7 +103,7 @@ pub(super) fn lapsed_declaration(
 
 /// The replica with its Consistent volumes as UpToDate: it is ahead of the hosts that were declared
 /// dead.
-pub(super) fn as_newest(mut replica: Replica) -> Replica {
+pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
     for volume in &mut replica.volumes {
         if volume.disk == Disk::Consistent {
             volume.disk = Disk::UpToDate;
@@ -128,7 +132,8 @@ pub(super) fn is_called_dead(
     })
 }
 
-/// Whether the witness has answered that it shows the absent host as Outdated, too.
+/// Whether the connected host `witness` has answered that it shows the absent host as Outdated,
+/// too.
 fn is_outdated_there(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -148,7 +153,8 @@ fn is_outdated_there(
         .any(|link| link.leads_only_to(host) && is_awaited(link) && link.is_outdated())
 }
 
-/// Whether the witness has answered that its disk has gone on without the absent host, too.
+/// Whether the connected host `witness` has answered that its disk has gone on without the absent
+/// host, too.
 fn is_ahead_there(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -161,6 +167,7 @@ fn is_ahead_there(
     ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))
 }
 
+/// The snapshot that the host behind this link has sent, if it has answered.
 pub(super) fn answer_of<'a>(
     facts: &StartFacts<'a>,
     link: &DrbdLink<'_>,

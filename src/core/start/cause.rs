@@ -46,8 +46,8 @@ impl StartCause {
         matches!(self, Self::ColdArrival | Self::ColdRollback)
     }
 
-    /// Whether a `stop` keeps the domU off, because nobody has asked to take it back. `failover
-    /// ALL` leaves out such domUs when it selects.
+    /// Whether an earlier `stop` forbids this start. It does for the automatic starts, where nobody
+    /// has asked to take it back. `failover ALL` leaves out such domUs when it selects.
     pub(crate) fn heeds_stop(self) -> bool {
         matches!(self, Self::Boot | Self::Waited)
     }

@@ -59,9 +59,9 @@ impl Proof {
         matches!(self, Proof::DeadPeers | Proof::CalledDead)
     }
 
-    /// Whether the proof is about certain peers, so no further one may be lost: see
-    /// [`lost_no_peer`].
-    pub(crate) fn names_peers(self) -> bool {
+    /// Whether the proof covers only the peers that were missing when it was made, so that no
+    /// further one may be lost: see [`lost_no_peer`].
+    pub(crate) fn covers_only_known_peers(self) -> bool {
         self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::DisconnectedForMove)
     }
 }
@@ -169,10 +169,10 @@ impl ClaimStep {
 }
 
 /// The DRBD options during a claim: no second Primary, and no promotion while a peer is missing. A
-/// stricter fencing policy is kept.
-pub fn fenced(now: &Options, proof: Proof) -> Options {
-    let fencing = if proof == Proof::Quorum || now.fencing.guards() {
-        now.fencing.clone()
+/// stricter fencing policy is kept. So is any policy if the proof is a quorum.
+pub fn fenced(current: &Options, proof: Proof) -> Options {
+    let fencing = if proof == Proof::Quorum || current.fencing.guards() {
+        current.fencing.clone()
     } else {
         Fencing::ResourceOnly
     };
@@ -190,6 +190,8 @@ pub(crate) fn option_changes(
     let replica = &resource.replica;
     let mut missing = links(replica, Some(&resource.configured));
     missing.retain(|link| !link.is_connected());
+    // With these proofs the promotion goes ahead without the missing peers, so fencing towards them
+    // is lifted. All other connections are fenced.
     let covers_missing = matches!(
         proof,
         Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData | Proof::DisconnectedForMove
@@ -205,13 +207,13 @@ pub(crate) fn option_changes(
     })
 }
 
-/// Lifts `resource-only` where it would refuse the promotion. `--force` is no substitute: on a
-/// Consistent disk DRBD 8.4 then overwrites the bitmap UUID, and the peer cannot resync when it is
-/// back.
-fn towards_missing(now: &Options, replica: &Replica, link: &DrbdLink<'_>) -> Options {
+/// The options towards a missing peer: `resource-only` is lifted where it would refuse the
+/// promotion. `--force` is no substitute: on a Consistent disk DRBD 8.4 then overwrites the bitmap
+/// UUID, and the peer cannot resync when it is back.
+fn towards_missing(current: &Options, replica: &Replica, link: &DrbdLink<'_>) -> Options {
     let refuses = !link.is_outdated() || !replica.is_up_to_date();
-    let mut options = now.clone();
-    if refuses && now.fencing == Fencing::ResourceOnly {
+    let mut options = current.clone();
+    if refuses && current.fencing == Fencing::ResourceOnly {
         options.fencing = Fencing::DontCare;
     }
     options
@@ -258,6 +260,7 @@ pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<
     Ok(())
 }
 
+/// Whether the proof on which the claim began still holds after the promotion.
 fn is_still_proved(replica: &Replica, file: &Configured, claimed_on: Proof) -> bool {
     let links = links(replica, Some(file));
     let mut others = links.iter().filter(|link| !link.is_secondary());
@@ -326,6 +329,7 @@ pub fn stands(domain: Option<&Domain>, disks: &[BlockDevice]) -> Stands {
         let dead = Message::join(dead, ", ");
         Stands::Dead(msg!("disks do not respond: {}", dead))
     } else if disks.iter().any(|disk| disk.state != 4) {
+        // 4 is Xenbus's state Connected.
         Stands::NotYet(msg!("still booting, disks are not connected yet"))
     } else {
         Stands::Well

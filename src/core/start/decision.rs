@@ -34,8 +34,8 @@ pub struct LeftAlone {
     pub evidence: Note,
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
     pub well: bool,
-    /// Somebody has stopped it, so it is left alone although it runs nowhere. Older versions read
-    /// the boot state, too, so this is no decision of its own.
+    /// Somebody has stopped it, so it is left alone although it runs nowhere. This is a flag and
+    /// not a variant of [`Decision`], because older versions read the boot state, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
 }
@@ -50,7 +50,7 @@ impl Decision {
     pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
-            Decision::Migrated(evidence) => !evidence.well,
+            Decision::Migrated(left_alone) => !left_alone.well,
             Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
         }
     }
@@ -70,17 +70,19 @@ impl Decision {
     /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
     pub fn is_well(&self) -> bool {
         match self {
-            Decision::Exists(evidence)
-            | Decision::Migrated(evidence)
-            | Decision::Ignored(evidence) => evidence.well,
+            Decision::Exists(left_alone)
+            | Decision::Migrated(left_alone)
+            | Decision::Ignored(left_alone) => left_alone.well,
             Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
         }
     }
 
     pub(crate) fn set_evidence(&mut self, note: Note) {
         match self {
-            Decision::Exists(left) | Decision::Migrated(left) | Decision::Ignored(left) => {
-                left.evidence = note;
+            Decision::Exists(left_alone)
+            | Decision::Migrated(left_alone)
+            | Decision::Ignored(left_alone) => {
+                left_alone.evidence = note;
             }
             Decision::Wait(evidence) => *evidence = note,
             Decision::Fault(reason) | Decision::Claim(reason) => *reason = note.what,

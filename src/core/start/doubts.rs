@@ -45,6 +45,7 @@ impl DiskDoubt {
         }
     }
 
+    /// Whether a start for this cause goes ahead in spite of the doubt.
     fn is_accepted_by(&self, cause: StartCause) -> bool {
         match (self, cause) {
             // The guest has just run on this very disk.
@@ -53,7 +54,8 @@ impl DiskDoubt {
             (DiskDoubt::Mapping { .. }, _) => false,
             (_, StartCause::Failover | StartCause::ColdArrival) => true,
             (DiskDoubt::OtherVolume(_), _) => false,
-            // A cluster has its own notes of old data, and no `failover` that could end this one.
+            // Pacemaker accepts the doubts about old data. A cluster has its own notes of that, and
+            // no `failover` that could end this one.
             _ => cause.is_for_cluster(),
         }
     }

@@ -17,20 +17,23 @@ use crate::msg;
 /// The decision that the answers of other hosts force, if any. A host that did not answer forbids
 /// nothing: DRBD alone decides then.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
-    // The guest has just run, and both ends claim every disk that it has used, so DRBD decides.
-    // What another host has under its name did not stop it before, and must not keep it down now.
+    // The answers do not count in a cold move. The guest has just run, and both ends claim every
+    // disk that it has used, so DRBD decides. What another host has under its name did not stop it
+    // before, and must not keep it down now.
     if facts.cause.is_cold_move() {
         return None;
     }
     let others = &facts.answers.snapshots;
-    // On a shared resource the answers have been heard before DRBD.
-    let found = has_it(&resources_of(facts.disks), others).filter(|_| !facts.is_shared_only());
+    // For a domU that is only on shared resources, the gate has checked the answers already, in
+    // `shared::found_elsewhere`.
+    let found =
+        domu_on_other_host(&resources_of(facts.disks), others).filter(|_| !facts.is_shared_only());
     found.or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
 }
 
 /// The decision if another host has a domain of the domU. `ours` has the resources in its config on
 /// this host.
-fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
+fn domu_on_other_host(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
     for there in others {
         let Some(copy) = there.copies.iter().find(|copy| may_run(&copy.domain)) else {
             continue;
@@ -39,8 +42,8 @@ fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
         if !has_other_disks(ours, there) {
             return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
         }
-        // This is final. A daemon that waited would start the domU from the old disks as soon as
-        // it reboots there.
+        // This is a fault, and no reason to wait. A daemon that waited would start the domU from
+        // the old disks as soon as it reboots there.
         let what = msg!("it is {} on {}, with other disks", state, there.host);
         let advice = Advice::Do(msg!("Make its config the same on both hosts."));
         return Some(Decision::Fault(msg!(
@@ -49,7 +52,8 @@ fn has_it(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
             advice::lines(&[advice])
         )));
     }
-    // In the middle of a cold move, no host has the domU or its disks.
+    // In the middle of a cold move, no host has the domU or its disks. Only the state file and the
+    // lock show it.
     if let Some(there) = others
         .iter()
         .find(|there| there.in_flight() && there.holder().is_some())
@@ -106,6 +110,7 @@ fn may_run(domain: &Domain) -> bool {
     !domain.state.dying && domain.state.shutdown != Some(ShutdownReason::Poweroff)
 }
 
+/// Whether the domU has disks on that host, and none of them is on one of the resources `ours`.
 fn has_other_disks(ours: &[&ResourceName], there: &DomuSnapshot) -> bool {
     let theirs = resources_of(&there.disks);
     there.disks.known().is_some_and(|disks| !disks.is_empty())

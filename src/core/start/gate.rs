@@ -34,7 +34,8 @@ pub struct StartFacts<'a> {
     /// The domains on this host that have the domU's name, or one of its names during a migration.
     pub copies: Vec<&'a Domain>,
     pub state_entry: Option<&'a StateEntry>,
-    /// Why this host takes no domUs: it is in maintenance, or shuts down.
+    /// Why this host is closed to domUs: it is in maintenance, or shuts down. `None`: it takes
+    /// them.
     pub closed: Option<Note>,
     /// All resources that the kernel shows, also those of other domUs.
     pub replicas: &'a [Replica],
@@ -68,8 +69,10 @@ pub struct PeerAnswers {
     /// whether it is worth asking.
     pub were_asked: bool,
     pub snapshots: Vec<DomuSnapshot>,
-    /// The answers of the first round. On a shared resource the hosts are asked twice.
+    /// The answers to the first request. On a shared resource the hosts are asked twice, and
+    /// `snapshots` has the second answers.
     pub earlier: Vec<DomuSnapshot>,
+    /// The hosts that were asked and have not answered.
     pub silent: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here
     /// either.
@@ -136,6 +139,8 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
 /// Checks everything but the answers that only count under the domU's lock.
 fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let permit = by_this_host(facts);
+    // A `stop` is reported in place of any other result, unless that shows that the domU may be
+    // running, or is a fault.
     let finds_no_domu = permit.as_ref().err().is_none_or(Decision::finds_no_domu);
     if finds_no_domu && let Some(off) = elsewhere::kept_off(facts) {
         return Err(off);
@@ -168,7 +173,8 @@ pub fn decide(facts: &StartFacts<'_>) -> Decision {
 /// What the domains, the state file and DRBD of this host allow.
 fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let resources = resources_of(facts.disks);
-    // `start` takes back the `stop` of a guest that runs, also while its volume has a snapshot.
+    // A domU without a usable DRBD disk is a fault, with one exception: `start` has to take back
+    // the `stop` of a running guest, also while its volume has a snapshot.
     let runs_on_drbd = facts.cause == StartCause::Operator
         && !facts.copies.is_empty()
         && facts.disks.iter().any(|disk| disk.stack.is_some());
@@ -183,6 +189,8 @@ fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
             stopped: false,
         }));
     }
+    // The resources whose roles tell where this domU is. Those that other guests may use too do
+    // not.
     let own: Vec<(&ResourceName, Option<&Replica>)> = resources
         .iter()
         .filter(|name| !facts.may_share(name))
@@ -262,6 +270,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         let reasons = Message::join(reasons, "; ");
         return Err(Decision::Wait(Note::new(reasons, all_advice)));
     }
+    // The permit keeps only the declarations on which a proof rests.
     let mut dead_peers = facts.dead_peers.to_vec();
     dead_peers.retain(|dead| {
         let relied_on = (dead.resource.clone(), Proof::CalledDead);
@@ -304,9 +313,9 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
     Ok(())
 }
 
-/// Checks that a cold move claims all disks that the guest has used. Only DRBD keeps the two ends
-/// of a cold move from both starting the domU, so each must claim every disk that the guest has
-/// used. The entry of the move has them.
+/// Checks that the config has every disk that the guest has used, which the entry of the cold move
+/// lists. Only DRBD keeps the two ends of the move from both starting the domU, so each must claim
+/// all of them.
 fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
     let Some(entry) = facts.state_entry.filter(|entry| entry.state.in_flight()) else {
         let why = msg!("the state file has no migration of {}", facts.domu);
@@ -322,10 +331,12 @@ fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
     Err(Decision::Fault(why))
 }
 
-/// Whether DRBD shows that the domU has ended on the host where the state file has it. For `xl
-/// create`, DRBD overrules the state file: the daemon leaves a domU alone that was stopped on
-/// another host or lost in a migration, but a person may start it. With two Primaries allowed, one
-/// that is away may be rebooting there, under a script that checks nothing.
+/// Whether `xl create` may overrule the state file, because DRBD shows that the domU has ended on
+/// the host where the state file has it. The daemon leaves a domU alone that was stopped on another
+/// host or lost in a migration, but a person may start it.
+///
+/// This does not hold for a domU that is away if drbd.conf allows two Primaries. It may be
+/// rebooting there, under a script that checks nothing.
 fn has_ended_elsewhere(facts: &StartFacts<'_>, entry: &StateEntry, own: &Replicas<'_>) -> bool {
     facts.cause == StartCause::Hotplug
         && own.iter().all(|(name, replica)| {
@@ -353,23 +364,26 @@ fn interrupted(entry: &StateEntry) -> Note {
 fn migrated(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Replicas<'_>) -> LeftAlone {
     let (domu, host) = (facts.domu, &entry.host);
     let is_away = entry.state == MigrationState::Away;
+    // No other host uses a replica if each is a connected Secondary, or is a lost third host that
+    // has no disk or counts as dead.
     let is_unused = |replica: &Replica| {
         let file = facts.file(&replica.resource);
         let cannot_run_it = |link: &DrbdLink<'_>| {
-            let is_out = link.is_diskless || absent::is_called_dead(facts, &replica.resource, link);
-            link.is_secondary() || is_out && link.is_lost() && !link.may_lead_to(host)
+            let is_diskless_or_dead =
+                link.is_diskless || absent::is_called_dead(facts, &replica.resource, link);
+            link.is_secondary() || is_diskless_or_dead && link.is_lost() && !link.may_lead_to(host)
         };
         replica.has_connected_peer()
             && links(replica, file).iter().all(cannot_run_it)
             && file.is_some_and(|file| file.unshown(replica).is_none())
     };
     let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));
-    let from_snapshot = || replicas.iter().filter_map(|(_, replica)| *replica);
-    let all_links: Vec<DrbdLink<'_>> = from_snapshot()
+    let replicas_up = || replicas.iter().filter_map(|(_, replica)| *replica);
+    let all_links: Vec<DrbdLink<'_>> = replicas_up()
         .flat_map(|replica| links(replica, facts.file(&replica.resource)))
         .collect();
     let primary = all_links.iter().find(|link| link.is_primary());
-    let is_cut_off = from_snapshot().count() < replicas.len()
+    let is_cut_off = replicas_up().count() < replicas.len()
         || all_links
             .iter()
             .any(|link| !link.is_connected() && link.may_lead_to(host));
@@ -486,8 +500,8 @@ impl<'a> StartFacts<'a> {
         (!written.is_empty() || self.is_shared_only()) && !written.contains(&name)
     }
 
-    /// Whether another guest has made the resource Primary, and this one can read it as it is. A
-    /// claim would demote it.
+    /// Whether the resource needs no claim, because another guest has made it Primary and this one
+    /// only reads it. A claim would demote it.
     fn is_in_shared_use(&self, name: &ResourceName) -> bool {
         let Some(replica) = self.replica(name).filter(|_| self.may_share(name)) else {
             return false;
@@ -495,7 +509,7 @@ impl<'a> StartFacts<'a> {
         if !replica.peer_is_primary() {
             return replica.role == Role::Primary && !self.may_be_primary(name);
         }
-        // `block-drbd` promotes it beside the peer.
+        // It is Primary on a peer. That will do if `block-drbd` can promote it beside that one.
         let mut disks = self
             .disks
             .iter()

@@ -209,9 +209,9 @@ impl Mode {
     }
 }
 
-/// Whether a new domain belongs to the guest that uses a disk: as its stub domain, or in a
-/// migration within one host. A new `web` beside `web--incoming` or `migrating-web` would run the
-/// domU twice.
+/// Whether the domain `new` belongs to the same guest as the domain `user`, which has the disk: as
+/// its stub domain, or in a migration within one host. The reverse does not count: a new `web`
+/// beside `web--incoming` or `migrating-web` would run the domU twice.
 pub(crate) fn is_same_guest(user: &str, new: &str) -> bool {
     let [user, new] = [user, new].map(|name| name.strip_suffix("-dm").unwrap_or(name));
     user == new || new.strip_suffix("--incoming") == Some(user)

@@ -101,7 +101,8 @@ impl DomuOnHost<'_> {
         })
     }
 
-    /// A command that brings the domU to this host, for a reader on any host.
+    /// Completes the advice for a command that brings the domU to this host: it is to be typed
+    /// here, and after the maintenance if there is one.
     pub(crate) fn how_to_receive(&self, command: Advice) -> Advice {
         if self.is_in_maintenance {
             command.after_maintenance().on(self.host)

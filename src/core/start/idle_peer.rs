@@ -1,10 +1,15 @@
-//! A peer of a shared resource of which DRBD alone shows that it runs nothing.
+//! When a peer of a shared resource need not answer before a start, because DRBD alone shows that
+//! it runs nothing.
 //!
 //! A Secondary has no guest on the resource. If it is promoted and starts the domU, it asks here,
-//! and finds the lock or the domain. It could still run the domU on other disks than the config
-//! here names, so it has to be a connected Secondary for every resource that it has with this host.
-//! With a third host, only its answer tells of writes that did not reach this one. And only its
-//! answer tells of disks that this host does not have, so the domU must be at home here.
+//! and finds the lock or the domain. There are three more conditions:
+//!
+//! * The peer is a connected Secondary for every resource that it has with this host. Otherwise it
+//!   could run the domU on other disks than the config here names.
+//! * The shared resources have no third host. With one, only the peer's answer tells of writes that
+//!   did not reach this host.
+//! * The domU is at home here. Otherwise only the peer's answer tells of disks that this host does
+//!   not have.
 
 use crate::core::drbd::Configured;
 use crate::core::fleet::{DrbdLink, links};
@@ -30,7 +35,8 @@ pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
 
 fn is_secondary_for(facts: &StartFacts<'_>, file: &Configured, host: &HostName) -> bool {
     facts.replica(&file.resource).is_some_and(|replica| {
-        let is_it = |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_secondary();
-        file.unshown(replica).is_none() && links(replica, Some(file)).iter().any(is_it)
+        let is_secondary_there =
+            |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_secondary();
+        file.unshown(replica).is_none() && links(replica, Some(file)).iter().any(is_secondary_there)
     })
 }

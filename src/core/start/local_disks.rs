@@ -22,6 +22,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let domu = facts.domu;
     let what = disk.why_local();
     match facts.cause {
+        // These starts are refused below if the domU's home is, or may be, another host.
         StartCause::Boot | StartCause::Waited | StartCause::Operator => {}
         StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => {
             return None;
@@ -83,6 +84,7 @@ pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
     warnings
 }
 
+/// Whether drbd.conf has this host for any of the domU's resources.
 fn has_disks(facts: &StartFacts<'_>, host: &HostName) -> bool {
     all_resources_of(facts.disks)
         .into_iter()

@@ -48,6 +48,7 @@ pub(super) fn is_older(facts: &StartFacts<'_>, replica: &Replica, file: &Configu
     let (Some(noted), Some(peer)) = (noted, peer_without_disk(replica)) else {
         return false;
     };
+    // The first decision only finds out whether it is worth asking the peer.
     if !facts.answers.were_asked {
         return true;
     }

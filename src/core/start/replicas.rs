@@ -62,7 +62,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     };
     let mut used = claim::as_used(replica, facts.cause);
     if proof == Proof::CalledDead {
-        used = absent::as_newest(used);
+        used = absent::with_consistent_as_up_to_date(used);
     }
     match objection_to_data(&used, file, facts) {
         Some(objection) => Err(objection),
@@ -174,6 +174,7 @@ fn proof_for_failover(
     }
 }
 
+/// Refuses if a volume here has no usable disk.
 pub(super) fn check_usable(replica: &Replica) -> Result<(), Note> {
     let Some(volume) = replica
         .volumes
@@ -199,8 +200,10 @@ fn proof_by_peers(
     let (name, missing) = (&replica.resource, missing_peers(replica));
     let are_outdated = facts.cause == StartCause::ClusterWithOutdatedPeers;
     let proof = claim::proof(replica, file);
+    // Outdated peers are a proof only if they have confirmed it over ssh, as they do for Pacemaker.
     match proof.filter(|proof| *proof != Proof::OutdatedPeers || are_outdated) {
         None => {
+            // Name a peer that is in the way, and if possible one that does not count as dead.
             let peers = replica.peers.iter();
             let peer = peers
                 .filter(|p| p.connection != Connection::Connected || !is_secondary(p))
@@ -211,7 +214,8 @@ fn proof_by_peers(
             })
         }
         Some(Proof::Quorum) if !facts.trust_quorum => {
-            // Not `--trust-quorum`: that holds for every host, and outlasts the return of this one.
+            // The advice is not `--trust-quorum`, because that holds for every host, and outlasts
+            // the return of this one.
             let advice = Advice::failover_if_dead(&missing, facts.domu);
             let what = msg!(
                 "DRBD {} has quorum without {}, which may be running it",
@@ -308,8 +312,8 @@ pub(super) fn objection_to_data(
     facts: &StartFacts<'_>,
 ) -> Option<Note> {
     let (name, domu) = (&replica.resource, facts.domu);
-    // The guest of a cold move has just run on these data, so a failed disk has none that are
-    // newer.
+    // A peer's disk that DRBD could not compare may have newer data. That is ruled out in a cold
+    // move, whose guest has just run on the data here.
     if !facts.cause.is_cold_move()
         && let Some((peer, volume)) = replica.uncompared()
         && !outlived::is_older(facts, replica, file)

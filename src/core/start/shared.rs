@@ -1,7 +1,7 @@
 //! The start of a domU on a shared resource.
 //!
-//! DRBD only has to show that the data here is the current one. That no other host has the domU,
-//! each of them has to say itself, unless it is [idle](super::idle_peer). This host asks while it
+//! DRBD only has to show that the data here is current. Each other host has to say itself that it
+//! does not have the domU, unless it is [idle](super::idle_peer). This host asks while it
 //! holds the domU's lock, and keeps the lock until the domain exists. So of two hosts that start it
 //! together, at least one finds the other's lock or its domain.
 //!
@@ -79,7 +79,8 @@ fn proof_by_peers(
     let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
         return Ok(Proof::EveryPeer);
     };
-    // The guest has just written to this side, so it goes on here. The other end has to answer.
+    // After a failed cold move the domU may start again without a link to the target, because it
+    // has just written to this side. The target still has to answer: see `must_answer`.
     if links
         .iter()
         .all(|link| link.is_connected() || is_rollback_from(facts, link))
@@ -113,6 +114,7 @@ fn proof_by_peers(
     })
 }
 
+/// Refuses if the replica is StandAlone towards a host with a disk.
 fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note> {
     if !links
         .iter()
@@ -128,8 +130,8 @@ fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note
     Err(Note::new(what, Some(see)))
 }
 
-/// Checks the shared resources below disks that only one host can use. A thin volume may lie on a
-/// shared resource, too. After a split brain it may be the old one.
+/// Refuses if a disk that only one host can use lies on a shared resource that is StandAlone. A
+/// thin volume can be such a disk, and after a split brain this host may have its old data.
 pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), Note> {
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
@@ -252,14 +254,15 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
         if !must_answer(facts, &link) {
             continue;
         }
-        let has_answered = |round: &[DomuSnapshot]| {
-            let mut round = round.iter();
-            round.any(|there| link.leads_only_to(&there.host))
+        let has_answered = |snapshots: &[DomuSnapshot]| {
+            let mut snapshots = snapshots.iter();
+            snapshots.any(|there| link.leads_only_to(&there.host))
         };
         if !has_answered(&answers.snapshots) || !has_answered(&answers.earlier) {
             return Err(no_answer(facts, &link));
         }
-        // It does not tell of a guest that is between two domains of a reboot.
+        // The answer of an older version is not enough. It does not tell of a guest that is between
+        // two domains of a reboot.
         let there = absent::answer_of(facts, &link);
         if there.is_some_and(|there| !there.contact().has(Ability::SharedDisks)) {
             let what = msg!("{} has an older xen-drbd", link.called());
@@ -278,6 +281,7 @@ fn is_rollback_from(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
             .is_some_and(|entry| link.leads_only_to(&entry.host))
 }
 
+/// Whether the start needs an answer from the host behind this link.
 fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     let cause = facts.cause;
     if is_rollback_from(facts, link) && !link.is_connected() {
@@ -289,7 +293,8 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
             link.is_diskless || cause.is_cold_move() || idle_peer::is_idle(facts, link);
         return !(link.is_secondary() && needs_no_more);
     }
-    // A guest on a host without a disk goes on when the link is back.
+    // Of the hosts that are not connected, `proof` has dealt with those that have a disk. One
+    // without a disk has to answer, because a guest there goes on when the link is back.
     link.is_diskless && !cause.is_failover() && !cause.is_cold_move()
 }
 
@@ -325,14 +330,16 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
             continue;
         };
         let ours = links(replica, facts.file(name));
-        // It takes a third host. The writes may still be missing when that one is back.
+        // Writes can only be missed in this way if the resource has a third host. It need not be
+        // absent: they may still be missing when it is back.
         if ours.len() < 2 {
             continue;
         }
         let theirs = resource.links();
         let to_there = ours.iter().find(|link| link.leads_only_to(&there.host));
         let to_here = theirs.iter().find(|link| leads_back(link, &ours));
-        // An online verify marks the same blocks on both hosts.
+        // Only a surplus on the other host counts, because an online verify marks the same blocks
+        // on both.
         if let (Some(to_there), Some(to_here)) = (to_there, to_here)
             && out_of_sync(to_here) > out_of_sync(to_there)
         {
@@ -398,15 +405,15 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
     None
 }
 
-/// The disk that another domU uses, or is about to. Of two domUs that start together on one disk,
-/// at least one finds the other's lock. The guest of a cold move has held its lock since it last
-/// ran, so the other one is that which waits.
+/// The disk of this domU that `user`, another domU, uses or is about to use. Of two domUs that
+/// start together on one disk, at least one finds the other's lock. A cold move ignores such a
+/// lock: it has held its own since its guest last ran, so the other domU is the one that waits.
 fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnapshot> {
     let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
     if user.domu == *facts.domu || gives_way {
         return None;
     }
-    user.takes_from(facts.disks)
+    user.first_excluded_disk(facts.disks)
 }
 
 fn correct_copied_config() -> Advice {
@@ -474,12 +481,13 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         return Some(Note::new(what, [advice]));
     }
     let theirs = there.disks.iter().as_slice();
-    // Without such a disk, one has only been added here.
+    // If the config there has no disk that this one lacks, a disk was only added here, not
+    // replaced.
     only_in(theirs, facts.disks).next()?;
     let is_shared = |disk: &&DiskSnapshot| matches!(disk.kind(), DiskKind::Shared(_));
     let ours = only_in(facts.disks, theirs).find(is_shared)?;
     let what = msg!("its config on {} does not have {}", there.host, ours.target);
-    Some(Note::new(what, [configs::compare_them()]))
+    Some(Note::new(what, [configs::advice_to_compare_configs()]))
 }
 
 /// Refuses if another host knows that a volume has grown, or has a snapshot. Writes here would
@@ -518,7 +526,7 @@ fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     {
         return Note::new(what, [advice]);
     }
-    // Only a host that has a key knows of silent hosts.
+    // If the hosts were to be asked, and none has answered or stayed silent, there is no key.
     if facts.answers.were_asked
         && facts.answers.silent.is_empty()
         && facts.answers.snapshots.is_empty()
@@ -540,6 +548,7 @@ fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     }
 }
 
+/// The links to the other hosts of the domU's shared resources.
 fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
     let mut all = Vec::new();
     for name in shared_resources_of(facts.disks) {
@@ -562,7 +571,7 @@ fn is_at_work(there: &DomuSnapshot, cause: StartCause, entry: Option<&StateEntry
 }
 
 /// Whether these first answers forbid the start, so there is no need for second ones.
-pub(crate) fn is_settled_by(
+pub(crate) fn first_answers_forbid_start(
     here: &DomuSnapshot,
     others: &[DomuSnapshot],
     cause: StartCause,
@@ -573,9 +582,9 @@ pub(crate) fn is_settled_by(
     })
 }
 
-/// Whether this host keeps its lock and asks again. Of hosts that start the domU together, one
-/// keeps its lock and asks again, and the others give up: that which the domU belongs on, else the
-/// first by name.
+/// Whether this host keeps its lock and asks again. Of the hosts that start the domU together, only
+/// one does, and the others give up. It is the host on which the domU belongs, else the first by
+/// name. In a cold move it is the source.
 pub(crate) fn asks_again(here: &DomuSnapshot, others: &[DomuSnapshot], cause: StartCause) -> bool {
     let rank = |end: &DomuSnapshot| {
         let belongs = end.is_visited() || DomuOnHost::of(end).lists_as_own();

@@ -53,7 +53,7 @@ fn other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> 
             home.host,
             join(missing, ", ")
         );
-        Decision::Wait(Note::new(what, [configs::compare_them()]))
+        Decision::Wait(Note::new(what, [configs::advice_to_compare_configs()]))
     })
 }
 
@@ -71,8 +71,8 @@ fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
             .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
 }
 
-/// Whether the home may start the domU at boot. A new home has only a copy of the config, and its
-/// list has said the rest.
+/// Whether the home may start the domU at boot. A new home has only a copy of the config, whose
+/// place does not tell. Its list has said that it does.
 fn may_start_at_boot(home: &DomuSnapshot) -> bool {
     let is_for_boot = |config: &ConfigSnapshot| config.is_for_boot() || config.is_copy();
     home.config.found().is_some_and(is_for_boot)

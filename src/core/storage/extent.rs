@@ -24,6 +24,7 @@ impl DiskExtent {
         }
     }
 
+    /// An extent that lies on the `lower` ones.
     pub(super) fn on(name: String, lower: Vec<DiskExtent>) -> DiskExtent {
         let mut within = Vec::new();
         for extent in lower {
@@ -41,7 +42,8 @@ impl DiskExtent {
 pub struct DiskUser {
     pub domu: DomuName,
     pub extent: DiskExtent,
-    /// See [`written_on_drbd`].
+    /// This is the first disk on DRBD that the domU writes to, which is taken for its own: see
+    /// [`written_on_drbd`].
     pub is_first: bool,
     /// The disk is a resource that no other domU is known to lie on.
     #[serde(default)]
@@ -64,8 +66,11 @@ pub enum DiskUse {
 }
 
 impl DiskUser {
-    /// The first of another guest's disks that it excludes.
-    pub(crate) fn takes_from<'d>(&self, disks: &'d [DiskSnapshot]) -> Option<&'d DiskSnapshot> {
+    /// The first of another guest's disks that this use keeps it from writing to.
+    pub(crate) fn first_excluded_disk<'d>(
+        &self,
+        disks: &'d [DiskSnapshot],
+    ) -> Option<&'d DiskSnapshot> {
         for (disk, is_first) in written_on_drbd(disks) {
             if let Some(stack) = &disk.stack
                 && self.excludes(&stack.extent, is_first)
@@ -76,10 +81,10 @@ impl DiskUser {
         None
     }
 
-    /// Whether two running domUs write to the same blocks by mistake: the disk is a further one for
-    /// neither of them.
+    /// Whether two running domUs write to the same blocks by mistake. They may have the very same
+    /// disk in common only if it is not the first disk of both.
     pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
-        // Two Primaries for such disks are a problem of their own.
+        // A resource of their own that two domUs both use is reported as another problem.
         let are_own = self.is_own && other.is_own;
         self.domu != other.domu
             && !are_own
@@ -87,8 +92,9 @@ impl DiskUser {
             && other.excludes(&self.extent, false)
     }
 
-    /// Whether this use keeps another guest from writing to `other`. Two guests may have a further
-    /// disk in common on purpose, but only the very same one.
+    /// Whether this use keeps another guest from writing to `other`. `is_first`: that is the other
+    /// guest's first disk. Two guests may have a disk in common on purpose, but only the very same
+    /// one, and only if it is the first of neither.
     pub(crate) fn excludes(&self, other: &DiskExtent, is_first: bool) -> bool {
         let ours = &self.extent;
         if ours.name == other.name {

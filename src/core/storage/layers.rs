@@ -147,7 +147,8 @@ impl Layer {
                 let name = "device-mapper".to_string();
                 Some(Exclusive::Device { name })
             }
-            // A plain volume lies on the disks of its group. All others are made of hidden volumes.
+            // A plain logical volume lies directly on the disks of its group. A snapshot, thin
+            // volume, cache or mirror lies on hidden volumes of the same group.
             LayerKind::Mapped { .. } => {
                 let group = self.volume_group()?;
                 let mut lower = self.lower.iter();
@@ -172,7 +173,8 @@ struct Findings<'a> {
 }
 
 impl<'a> Findings<'a> {
-    /// Returns the identity of the layer. It has no name or number that a host gives by itself.
+    /// Walks down from this layer, records what it finds, and returns the layer's identity. That
+    /// has no name or number that a host chooses by itself, so it is equal on all hosts.
     fn visit(&mut self, layer: &Layer, configured: &'a [Configured]) -> String {
         if let LayerKind::Drbd { minor } = layer.kind
             && let Some((file, number)) = volume_of(minor, configured)
@@ -194,7 +196,8 @@ impl<'a> Findings<'a> {
 impl LayerKind {
     fn name(&self) -> String {
         match self {
-            // kpartx appends the uuid of the device below, or else its number on this host.
+            // Only `partN` is kept. kpartx appends the uuid of the device below, or else its number
+            // on this host.
             LayerKind::Mapped { uuid, .. } if uuid.starts_with("part") => {
                 uuid.split('-').next().unwrap_or_default().to_string()
             }
@@ -207,6 +210,7 @@ impl LayerKind {
     }
 }
 
+/// The resource and the number of the volume that has this DRBD minor.
 fn volume_of(minor: u32, configured: &[Configured]) -> Option<(&Configured, u32)> {
     configured.iter().find_map(|file| {
         let volume = file.volumes.iter().find(|volume| volume.minor == minor)?;

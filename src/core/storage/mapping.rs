@@ -75,6 +75,7 @@ impl MappingFault {
         None
     }
 
+    /// Whether the mapping is known to be wrong, as opposed to unchecked.
     pub(crate) fn is_certain(&self) -> bool {
         !matches!(self, MappingFault::Unread { .. })
     }

@@ -127,6 +127,7 @@ impl DiskSnapshot {
         !is_elsewhere_too && self.is_written()
     }
 
+    /// Whether its path does not exist, and may appear once a shared resource is ready.
     pub(crate) fn is_missing(&self) -> bool {
         !self.may_be_on.is_empty()
     }
@@ -229,8 +230,9 @@ pub(crate) fn written_on_drbd(
     written.enumerate().map(|(at, disk)| (disk, at == 0))
 }
 
-/// The written disks among `disks` that `others` does not write to under any name. One that is not
-/// there may be on DRBD, and only its path is known.
+/// The written disks on DRBD among `disks` that `others` does not write to under any name. A disk
+/// whose path does not exist counts too, because it may be on DRBD. It is compared by its path
+/// alone.
 pub(crate) fn only_in<'a>(
     disks: &'a [DiskSnapshot],
     others: &[DiskSnapshot],
@@ -269,9 +271,9 @@ pub(crate) fn is_shared_only(disks: &[DiskSnapshot]) -> bool {
     has_shared
 }
 
-/// Whether every host of the domU's shared resources has to say that it does not have it, before it
-/// starts. A resource of its own does not replace that: it may run there from an older config
-/// without it.
+/// Whether a start needs every host of the domU's shared resources to say that it does not have the
+/// domU. A further resource of its own does not replace that: the domU may run there from an older
+/// config without that resource.
 pub(crate) fn needs_answers(disks: &[DiskSnapshot]) -> bool {
     let written = disks.iter().filter(|disk| disk.is_written());
     is_shared_only(disks) || !shared_resources_of(written).is_empty()

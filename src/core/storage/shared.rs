@@ -65,8 +65,8 @@ pub(crate) fn how_to_promote(replica: &Replica, file: Option<&Configured>) -> Ad
     )
 }
 
-/// The warning for a resource that only `--force` promotes. That makes the disk UpToDate, so no
-/// later start could warn of its data.
+/// The warning for a resource that only `--force` promotes. It must come with that advice: the
+/// promotion makes the disk UpToDate, so no later start could warn of its data.
 fn old_data_warning(replica: &Replica) -> Option<Message> {
     let has = |state: Disk| replica.volumes.iter().any(|volume| volume.disk == state);
     let has_good_peer = links(replica, None)
@@ -94,7 +94,8 @@ fn old_data_warning(replica: &Replica) -> Option<Message> {
     }
 }
 
-/// What makes a resource ready on which a missing disk may be. Empty if it is ready.
+/// The advice that makes a resource usable here, for a missing disk that may lie on it. Empty if
+/// the resource is Primary already.
 pub(crate) fn how_to_prepare(
     name: &ResourceName,
     replica: Option<&Replica>,
@@ -136,13 +137,16 @@ pub struct SplitSide {
 
 impl SharedSplit {
     /// The split brain of a resource as these hosts show it, if it has one.
-    pub(crate) fn of(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<SharedSplit> {
+    pub(crate) fn of(name: &ResourceName, snapshots: &[&DomuSnapshot]) -> Option<SharedSplit> {
         let mut split = SharedSplit::new(name);
-        for end in ends {
-            if let Some(resource) = end.shared_replica(name).or(end.replica(name)) {
-                let guests = end.guests_while_disconnected.get(name).map(Vec::as_slice);
+        for snapshot in snapshots {
+            if let Some(resource) = snapshot.shared_replica(name).or(snapshot.replica(name)) {
+                let guests = snapshot
+                    .guests_while_disconnected
+                    .get(name)
+                    .map(Vec::as_slice);
                 split.add(
-                    &end.host,
+                    &snapshot.host,
                     &resource.replica,
                     Some(&resource.configured),
                     guests,
@@ -159,7 +163,8 @@ impl SharedSplit {
         }
     }
 
-    /// Adds a host, and those to which it is not connected.
+    /// Adds the side of a host that has reported. Each host with a disk to which it is not
+    /// connected becomes a side too, of which nothing is known until it is added itself.
     pub(crate) fn add(
         &mut self,
         host: &HostName,
@@ -185,6 +190,7 @@ impl SharedSplit {
         }
     }
 
+    /// The side of this host. An empty one is added if there is none.
     fn side(&mut self, host: &HostName) -> &mut SplitSide {
         let known = self.sides.iter().position(|side| side.host.same_host(host));
         let at = known.unwrap_or_else(|| {

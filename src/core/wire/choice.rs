@@ -15,7 +15,8 @@ const KIB: u64 = 1024;
 /// where ssh itself is the limit and needs the processors, stays below.
 const BUSY_LINK: u64 = 2048 * KIB;
 
-/// Like [`BUSY_LINK`], for zstd, in bytes after compression.
+/// With so many bytes on their way after compression, the link has work for longer than zstd takes
+/// for a piece.
 const FULL_LINK: u64 = 1536 * KIB;
 
 /// zstd is used only when so many pieces in a row have found the link busy. By then, LZ4 has had
@@ -25,7 +26,7 @@ const BUSY_PIECES: u32 = 16;
 /// After a wait the link counts as full for so many pieces, and as busy for [`BUSY_PIECES`].
 const FULL_PIECES: u32 = 4;
 
-/// The most pieces that are not tried after some that did not get shorter.
+/// After pieces that compression did not make shorter, at most so many are sent without trying it.
 const MOST_SKIPPED: u32 = 16;
 
 /// How far the source is ahead of the link.
@@ -74,18 +75,20 @@ impl Chooser {
         }
     }
 
-    /// Takes what was chosen for a piece, its length, and that of its frame.
-    pub(crate) fn note(&mut self, packing: Packing, before: usize, after: usize) {
+    /// Records a piece that was sent: its packing, its length, and the length of its frame.
+    pub(crate) fn note(&mut self, packing: Packing, piece_length: usize, frame_length: usize) {
         if packing != Packing::Plain {
-            self.backoff.note(after < before);
+            self.backoff.note(frame_length < piece_length);
         }
         // Without frames there are no receipts.
         if self.mode != Compression::Never {
-            self.unconfirmed.add(before as u64, after as u64);
+            self.unconfirmed
+                .add(piece_length as u64, frame_length as u64);
         }
     }
 
-    /// The packing that the link leaves time for.
+    /// The strongest packing that the link leaves time for. Call it once for each piece, because it
+    /// also counts the pieces.
     fn by_link(&mut self, backlog: Backlog) -> Packing {
         self.unconfirmed.keep_last(backlog.in_flight);
         self.pieces_since_wait = if backlog.has_waited {
@@ -112,6 +115,7 @@ impl Chooser {
 struct Unconfirmed {
     /// The length of each in the stream and on the wire, the oldest first.
     pieces: VecDeque<(u64, u64)>,
+    /// The sums of these two lengths.
     stream: u64,
     wire: u64,
 }
@@ -123,6 +127,7 @@ impl Unconfirmed {
         self.wire += wire;
     }
 
+    /// Drops the oldest pieces, which have their receipts, until at most so many bytes are left.
     fn keep_last(&mut self, bytes_of_stream: u64) {
         while self.stream > bytes_of_stream
             && let Some((stream, wire)) = self.pieces.pop_front()
@@ -141,6 +146,7 @@ struct Backoff {
 }
 
 impl Backoff {
+    /// Whether to try compressing this piece. If not, the piece is counted as skipped.
     fn is_due(&mut self) -> bool {
         let is_due = self.to_skip == 0;
         self.to_skip = self.to_skip.saturating_sub(1);
@@ -160,7 +166,7 @@ impl Backoff {
 /// Whether a sample of the piece is mostly zeros. Empty pages take less time to compress than to
 /// encrypt.
 fn is_mostly_empty(piece: &[u8]) -> bool {
-    // A prime, so that it does not always meet the same field of a table.
+    // The step is a prime, so that the sample does not always meet the same field of a table.
     let sample = piece.iter().step_by(509);
     let size = sample.len();
     sample.filter(|byte| **byte != 0).count() <= size / 16

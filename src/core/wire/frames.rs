@@ -38,7 +38,8 @@ pub enum Packing {
     Plain,
     /// LZ4.
     Fast,
-    /// zstd: a quarter less than LZ4, for half as much work again at both ends together.
+    /// zstd. Its output is a quarter smaller than that of LZ4, and both ends together have half as
+    /// much work again.
     Strong,
 }
 
@@ -81,6 +82,7 @@ impl FrameHeader {
             is_zstd: word(4) & IS_ZSTD != 0,
             checksum: word(8),
         };
+        // Encoding the header again checks its own checksum.
         if header.bytes() != *bytes || header.payload == 0 {
             return Err(BadFrame::Damaged);
         }
@@ -181,7 +183,9 @@ impl FrameEncoder {
     }
 }
 
-/// Needs one buffer of [`LARGEST`] bytes and the tables of zstd, whatever it reads. zstd unpacks
+/// Reads and checks the frames of one stream.
+///
+/// It needs one buffer of [`LARGEST`] bytes and the tables of zstd, whatever it reads. zstd unpacks
 /// straight into the piece, so it allocates no window of the size that a frame asks for.
 pub struct FrameDecoder<R> {
     from: R,
@@ -205,6 +209,7 @@ impl<R: Read> FrameDecoder<R> {
     pub(crate) fn decode(&mut self, mut piece: Piece) -> Result<Option<Piece>, BadFrame> {
         let cut = |_: io::Error| BadFrame::Cut;
         let mut header = [0; HEADER];
+        // The stream may end before the first byte of a header, but nowhere else.
         let (first, rest) = header.split_at_mut(1);
         if self.from.read_exact(first).is_err() {
             return Ok(None);

@@ -13,7 +13,7 @@ pub(crate) mod receipts;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a host can do with a memory stream. Older versions do not say.
+/// What a host can do with a memory stream. Older versions do not send this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WireAbilities {
     /// The host receives frames, and takes [`options::WireOptions`] with a request to send.

@@ -27,8 +27,8 @@ impl WireOptions {
         self.bwlimit.filter(|rate| *rate != Rate::UNLIMITED)
     }
 
-    /// Sets one by its name. The error says what is expected of the value; `None`: there is no such
-    /// name.
+    /// Sets the option with this name. `None` if there is no such option. The error says what kind
+    /// of value is expected.
     pub fn set(&mut self, name: &str, value: &str) -> Option<Result<(), Message>> {
         match name {
             "compress" => Some(value.parse().map(|mode| self.compress = Some(mode))),
@@ -54,7 +54,9 @@ impl WireOptions {
         let mut options = WireOptions::default();
         let mut others = Vec::new();
         for word in arguments {
-            let option = word.strip_prefix("--").and_then(|it| it.split_once('='));
+            let option = word
+                .strip_prefix("--")
+                .and_then(|rest| rest.split_once('='));
             if option.and_then(|(name, value)| options.set(name, value)) != Some(Ok(())) {
                 others.push(word.clone());
             }
@@ -148,6 +150,7 @@ impl FromStr for Rate {
     }
 }
 
+/// How many bytes a unit stands for: `M` and `MiB` are binary, `MB` and `Mbit` decimal.
 fn bytes_in(unit: &str) -> Option<f64> {
     let (prefix, rest) = unit.split_at_checked(1)?;
     let power = match prefix {
@@ -159,7 +162,7 @@ fn bytes_in(unit: &str) -> Option<f64> {
     match rest.to_ascii_lowercase().as_str() {
         "" | "ib" => Some(1024_f64.powi(power)),
         "bit" => Some(1000_f64.powi(power) / 8.0),
-        // `Mb` means bits to some and bytes to others.
+        // Only with a capital B, because `Mb` means bits to some and bytes to others.
         _ if rest == "B" => Some(1000_f64.powi(power)),
         _ => None,
     }

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 const MIB: u64 = 1024 * 1024;
 
-/// How many bytes of the stream may be without a receipt before the source waits. With the pipe to
-/// the target's `xl` that is less than [`limit_of_silence`](crate::system::limit_of_silence) takes
-/// for the size of all buffers.
+/// How many bytes of the stream may be without a receipt before the source waits. Together with the
+/// pipe to the target's `xl`, this is less than the size of all buffers that
+/// [`limit_of_silence`](crate::system::limit_of_silence) assumes.
 pub(crate) const MOST_IN_FLIGHT: u64 = 6 * MIB;
 
-/// Like [`MOST_IN_FLIGHT`], during the first copy of the memory. A run of empty pages takes no time
-/// on the link, which would be idle if the source had to wait before it reaches the pages behind
-/// them.
+/// Like [`MOST_IN_FLIGHT`], during the first copy of the memory. It is larger because a run of
+/// empty pages takes no time on the link. The link would be idle if the source had to wait for
+/// receipts before it reaches the pages behind them.
 const MOST_IN_FIRST_ROUND: u64 = 24 * MIB;
 
 /// How many bytes of the stream may be without a receipt. What is on its way when the domU is
@@ -30,7 +30,7 @@ pub(crate) fn window(round: CopyRound, confirmed: u64) -> u64 {
 /// The most bytes that wait in the queue at either end: one batch of `xl`.
 pub(crate) const MOST_QUEUED: usize = 4 * MIB as usize;
 
-/// Longer than `xl` takes to map a batch.
+/// How long the queue has to keep the link busy: longer than `xl` takes to map a batch.
 const TIME_QUEUED: Duration = Duration::from_millis(20);
 
 /// How many bytes the source may take from `xl` before it can send them: as many as keep the link
@@ -66,8 +66,8 @@ pub(crate) fn is_limited(round: CopyRound) -> bool {
 /// How long unused time on the link is saved up, which makes up for sleeps that end late.
 const BURST: Duration = Duration::from_millis(20);
 
-/// How far ahead the link can be booked by all migrations of a host. A later time is from before a
-/// reboot.
+/// How far ahead the link can be booked by all migrations of a host. A booking that ends later was
+/// made before a reboot, and is ignored.
 const LONGEST_BOOKING: Duration = Duration::from_secs(100);
 
 /// Books the link for so many bytes. `booked` is the time until which all migrations of this host

@@ -3,8 +3,8 @@
 //! ssh's window holds 2 MiB, which can be half a gigabyte of empty pages. Without receipts the
 //! source would suspend the domU while the target is that far behind.
 //!
-//! They travel with the answers of `xl`, which is silent between its banner, one line, and the
-//! message that it is ready.
+//! Receipts travel on the same channel as the answers of the target's `xl`. That prints a banner of
+//! one line, and then nothing until it reports that it is ready. The receipts go in between.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,7 +31,8 @@ impl RecentReceipts {
         self.0.push_back((now, bytes));
     }
 
-    /// How many bytes may be without a receipt.
+    /// How many bytes may be without a receipt: as many as were confirmed in the last
+    /// [`TIME_IN_FLIGHT`].
     pub(crate) fn window(&mut self, now: Duration) -> u64 {
         self.forget_old(now);
         LEAST_IN_FLIGHT.max(self.bytes())
@@ -57,7 +58,9 @@ impl RecentReceipts {
 /// Takes the receipts out of what the target answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReceiptFilter {
+    /// The banner of `xl` has not ended yet.
     Banner,
+    /// The banner has ended, and only receipts have followed it.
     Receipts,
     /// No receipt comes any more.
     Over,

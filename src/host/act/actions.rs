@@ -25,8 +25,8 @@ use std::time::Duration;
 pub(super) type Refusal = (Message, bool);
 
 fn refusal(error: DrbdCommandError) -> Refusal {
-    let may_pass = matches!(error.why, Why::Transient | Why::HeldOpen);
-    (error.into(), may_pass)
+    let may_retry = matches!(error.why, Why::Transient | Why::HeldOpen);
+    (error.into(), may_retry)
 }
 
 /// The migration that an action belongs to, and what is known from before.
@@ -47,9 +47,11 @@ pub(crate) struct Cause {
 pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Message> {
     let domu = &cause.domu;
     match action {
-        Action::WriteStatus(entry) => status_file::update(system, |entries| note(entries, entry))?,
+        Action::WriteStatus(entry) => {
+            status_file::update(system, |entries| put_keeping_time(entries, entry))?
+        }
         Action::ClearStatus => status_file::update(system, |entries| entries.forget(domu))?,
-        Action::ExpectIncoming { open, home } => expect(system, cause, open, home)?,
+        Action::ExpectIncoming { open, home } => expect_incoming(system, cause, open, home)?,
         Action::Arrived => arrived(system, cause)?,
         Action::CancelIncoming => cancel_incoming(system, domu)?,
         Action::AllowTwoPrimaries(resource) => {
@@ -66,7 +68,7 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
             status_file::update(system, |entries| {
                 if let Some(mut entry) = entries.state_entry(domu).cloned() {
                     entry.open.retain(|r| r != resource);
-                    put(entries, entry);
+                    put_or_forget(entries, entry);
                 }
             })?;
         }
@@ -96,7 +98,8 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
         }
         Action::Resume { called, id } => {
             let name = called.of(domu);
-            let is_suspended = || is(system, Toolstack::Xl, *id, DomainState::is_suspended);
+            let is_suspended =
+                || is_in_state(system, Toolstack::Xl, *id, DomainState::is_suspended);
             if is_suspended()? {
                 xen::wake(system, *id, &name)?;
                 if is_suspended()? {
@@ -133,7 +136,7 @@ pub(crate) fn destroy(
 }
 
 /// Whether a domain is in this state.
-fn is(
+fn is_in_state(
     system: &dyn System,
     toolstack: Toolstack,
     id: u32,
@@ -145,7 +148,7 @@ fn is(
 
 fn unpause(system: &dyn System, cause: &Cause, id: u32) -> Result<(), Message> {
     let toolstack = xen::find(system, cause.toolstack)?;
-    let is_paused = || is(system, toolstack, id, |state| state.paused);
+    let is_paused = || is_in_state(system, toolstack, id, |state| state.paused);
     if is_paused()? {
         xen::unpause(system, toolstack, id, cause.domu.as_str())?;
         if is_paused()? {
@@ -156,19 +159,19 @@ fn unpause(system: &dyn System, cause: &Cause, id: u32) -> Result<(), Message> {
 }
 
 /// Writes an entry. It keeps its time if state and host stay the same.
-fn note(status_file: &mut StatusFile, entry: &StateEntry) {
+fn put_keeping_time(status_file: &mut StatusFile, entry: &StateEntry) {
     let mut entry = entry.clone();
-    if let Some(now) = status_file
+    if let Some(present) = status_file
         .state_entry(&entry.domu)
-        .filter(|now| now.state == entry.state && now.host == entry.host)
+        .filter(|present| present.state == entry.state && present.host == entry.host)
     {
-        entry.since = now.since;
+        entry.since = present.since;
     }
     status_file.put(entry);
 }
 
 /// Writes an entry, or removes it if the domU is at home and nothing is left to do.
-fn put(status_file: &mut StatusFile, entry: StateEntry) {
+fn put_or_forget(status_file: &mut StatusFile, entry: StateEntry) {
     if entry.state == MigrationState::Here && entry.open.is_empty() {
         status_file.forget(&entry.domu)
     } else {
@@ -177,7 +180,7 @@ fn put(status_file: &mut StatusFile, entry: StateEntry) {
 }
 
 /// Notes in the state file that the domU is coming from the peer.
-fn expect(
+fn expect_incoming(
     system: &dyn System,
     cause: &Cause,
     open: &[ResourceName],
@@ -206,7 +209,7 @@ fn expect(
             from: forwarded_to,
             ..StateEntry::new(&cause.domu, state, &cause.peer, now)
         };
-        note(status_file, &entry);
+        put_keeping_time(status_file, &entry);
     })
 }
 
@@ -214,36 +217,38 @@ fn expect(
 /// cleaned up its side now.
 fn arrived(system: &dyn System, cause: &Cause) -> Result<(), InspectError> {
     let us = &hostname::host(system)?;
-    // Mostly there is none. One of an earlier departure does not describe this domain.
+    // A record of a cap from an earlier departure does not describe this domain. Usually there is
+    // none.
     let _ = caps::remove(system, &cause.domu);
     let drbd = cause.drbd.clone();
     let drbd = drbd.unwrap_or_else(|| drbd_state(system, us));
     let now = Moment::from(system.now());
-    let listed = migrate_tab::read(system)?.entry(&cause.domu).is_some();
+    let is_in_table = migrate_tab::read(system)?.entry(&cause.domu).is_some();
     status_file::update(system, |status_file| {
         let entry = status_file.state_entry(&cause.domu);
-        let waits =
+        let waits_for_peer =
             |r: &StateEntry| r.state == MigrationState::Here && r.host.same_host(&cause.peer);
-        let is_open = |r: &StateEntry| r.is_unfinished() || waits(r);
-        let Some(mut entry) = entry.filter(|entry| is_open(entry)).cloned() else {
+        let is_pending = |r: &StateEntry| r.is_unfinished() || waits_for_peer(r);
+        let Some(mut entry) = entry.filter(|entry| is_pending(entry)).cloned() else {
             return;
         };
         entry.open.retain(|name| still_changed(system, &drbd, name));
-        // The source says where its home is. An older version does not, then the table here counts.
+        // The source says where the domU's home is. An older version does not, and then the table
+        // here counts.
         let home_is_here = matches!(
             entry.state,
             MigrationState::Returning | MigrationState::Here
         ) || entry
             .home
             .as_ref()
-            .map_or(listed, |home| home.same_host(us));
+            .map_or(is_in_table, |home| home.same_host(us));
         entry.state = if home_is_here {
             MigrationState::Here
         } else {
             MigrationState::Visiting
         };
         (entry.since, entry.from) = (now, None);
-        put(status_file, entry);
+        put_or_forget(status_file, entry);
     })?;
     Ok(())
 }
@@ -280,7 +285,7 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectEr
             }
             _ => return,
         }
-        put(status_file, entry);
+        put_or_forget(status_file, entry);
     })?;
     Ok(())
 }
@@ -310,6 +315,7 @@ fn change_options(
 ) -> Result<(), Message> {
     let mut drbd = cause.and_then(|cause| cause.drbd.clone());
     let replicas = cause.map(|cause| &cause.replicas[..]).unwrap_or_default();
+    // The earlier snapshot serves the first attempt only. A retry reads the options.
     let mut assumed = replicas
         .iter()
         .find(|r| r.replica.resource == *resource && r.replica.is_up() && r.options.is_some())
@@ -319,7 +325,7 @@ fn change_options(
         WantedOptions::DrbdConf => snapshot.changes_to_restore(),
         WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
-    patiently(system, Duration::from_secs(20), || {
+    retry(system, Duration::from_secs(20), || {
         let (drbd, read) = replica(system, drbd.take(), resource, assumed.is_none())?;
         let is_assumed = assumed.is_some();
         let snapshot = assumed.take().cloned().unwrap_or(read);
@@ -345,9 +351,10 @@ fn change_options(
     })
 }
 
+/// Ends the process that receives the domU, if there is one, and waits until it is gone.
 pub(crate) fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let lock = receive_lock_name(domu);
-    patiently(system, Duration::from_secs(20), || {
+    retry(system, Duration::from_secs(20), || {
         let Some(holder) = system.lock_holder(&lock) else {
             return Ok(());
         };
@@ -361,7 +368,7 @@ pub(crate) fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), 
 /// Promotes a resource. DRBD passes the permission for two Primaries on asynchronously, so it can
 /// refuse at first.
 pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
-    patiently(system, Duration::from_secs(10), || {
+    retry(system, Duration::from_secs(10), || {
         drbd::promote(system, resource).map_err(refusal)
     })
 }
@@ -370,14 +377,14 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 /// it is tried for 30 seconds. The first attempt only waits: `block-drbd` may be demoting it
 /// already.
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
-    let mut asked = false;
+    let mut has_waited = false;
     let mut held_open = None;
-    let ended = patiently(system, Duration::from_secs(30), || {
+    let ended = retry(system, Duration::from_secs(30), || {
         let (_, snapshot) = replica(system, None, resource, false)?;
         if snapshot.replica.role == Role::Secondary {
             return Ok(());
         }
-        if std::mem::replace(&mut asked, true) {
+        if std::mem::replace(&mut has_waited, true) {
             let demoted = drbd::demote(system, resource);
             let is_open = |error: &&DrbdCommandError| error.why == Why::HeldOpen;
             held_open = demoted.as_ref().err().filter(is_open).map(|error| {
@@ -426,12 +433,13 @@ pub(super) fn replica(
     }
 }
 
+/// A failure after which [`retry`] makes another attempt.
 fn not_yet<T>(why: impl Into<String>) -> Result<T, Refusal> {
     Err((Message::plain(why), true))
 }
 
-/// Retries every half second while the reason for the failure can pass.
-fn patiently(
+/// Repeats the attempt every half second, until it succeeds, fails for good, or `limit` is over.
+fn retry(
     system: &dyn System,
     limit: Duration,
     mut attempt: impl FnMut() -> Result<(), Refusal>,

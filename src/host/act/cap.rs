@@ -17,11 +17,11 @@ pub(crate) struct Throttle<'a> {
     domu: DomuName,
     id: u32,
     vcpus: u32,
-    /// How long a cap may stall one of them.
+    /// How long a cap may stall a vCPU.
     longest_stall: Duration,
     /// What was done to the cap. `None`: the domain has its own cap.
     record: Option<CapRecord>,
-    /// The cap that was set last. `None`: that command has failed.
+    /// The cap that was set last. `None` if none was set, or the last attempt has failed.
     last_set: Option<u32>,
 }
 
@@ -65,8 +65,10 @@ impl<'a> Throttle<'a> {
         let lowest_cap = record.scheduler.lowest_cap(self.vcpus, self.longest_stall);
         let slowdown = record.slowdown(percent, lowest_cap);
         let cap = slowdown.cap;
+        // The record is saved before the cap is set, so that the cap can be lifted after a crash.
         record.announce(cap);
-        caps::write(self.system, &self.domu, &record).map_err(|why| of_file(&self.domu, &why))?;
+        caps::write(self.system, &self.domu, &record)
+            .map_err(|why| file_error(&self.domu, &why))?;
         let scheduler = self.record.insert(record).scheduler;
         self.last_set = None;
         scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(plain)?;
@@ -74,10 +76,10 @@ impl<'a> Throttle<'a> {
         Ok(slowdown)
     }
 
-    /// Gives the domain its own cap back. The record stays for [`lift_if_left`]: a guest that
+    /// Gives the domain its own cap back. The record stays for [`lift_leftover_cap`]: a guest that
     /// reboots may have taken the cap along.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
-        // Ours must go in any case.
+        // Our cap must be removed in any case, so an error here is only logged.
         if let Err(why) = self.adopt_operators_cap() {
             let (domu, why) = (&self.domu, why.english());
             let text = format!("{domu}: cannot see whether somebody else has set a cap: {why}");
@@ -89,7 +91,7 @@ impl<'a> Throttle<'a> {
         scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
         record.is_lifted = true;
         if let Err(why) = caps::write(self.system, &self.domu, record) {
-            self.system.log(&of_file(&self.domu, &why).english());
+            self.system.log(&file_error(&self.domu, &why).english());
         }
         self.record = None;
         Ok(())
@@ -99,7 +101,7 @@ impl<'a> Throttle<'a> {
     /// is not taken for it. What fails here is left to `xen-migrate`, which reports it.
     pub(crate) fn end(self) {
         if self.record.is_none() {
-            let _ = lift_if_left(self.system, &self.domu);
+            let _ = lift_leftover_cap(self.system, &self.domu);
         }
     }
 
@@ -109,11 +111,12 @@ impl<'a> Throttle<'a> {
             return Ok(());
         };
         let read = || scheduler::cap(self.system, record.scheduler, self.id);
+        // A failed read is tried once more.
         let cap = read().or_else(|_| read()).map_err(plain)?;
         if cap != last_set {
             record.own = cap;
             if let Err(why) = caps::write(self.system, &self.domu, record) {
-                self.system.log(&of_file(&self.domu, &why).english());
+                self.system.log(&file_error(&self.domu, &why).english());
             }
         }
         Ok(())
@@ -124,32 +127,33 @@ impl<'a> Throttle<'a> {
 ///
 /// The domain is found by its name: it keeps the cap when it reboots, under a new id. In between
 /// there is none, so the record stays until the guest is seen again.
-pub(crate) fn lift_if_left(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
-    let Some(record) = caps::read(system, domu).map_err(|why| of_file(domu, &why))? else {
+pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
+    let Some(record) = caps::read(system, domu).map_err(|why| file_error(domu, &why))? else {
         return Ok(false);
     };
-    let (mut was_left, mut is_seen) = (false, false);
+    let (mut was_left, mut is_guest_seen) = (false, false);
     for domain in xen::domains(system, Toolstack::Xl).map_err(plain)? {
-        let is_ours = domain.name == domu.as_str() || domain.name == domu.migrated_away();
-        if !is_ours || domain.state.dying {
+        let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away();
+        if !is_of_domu || domain.state.dying {
             continue;
         }
-        // A paused one may be being built after a reboot, and gets its cap last
-        // (`libxl__build_post`).
-        is_seen |= domain.state.executes() || domain.state.is_suspended();
+        // A paused domain may still be under construction after a reboot, and gets its cap last
+        // (`libxl__build_post`). So it counts as seen only if it has the id in the record, or has
+        // our cap already.
+        is_guest_seen |= domain.state.executes() || domain.state.is_suspended();
         let is_paused = domain.state.paused && domain.state.shutdown.is_none();
-        is_seen |= is_paused && record.id == domain.id;
+        is_guest_seen |= is_paused && record.id == domain.id;
         // It may have been moved to a CPU pool with another scheduler.
         if let Some((scheduler, cap)) = scheduler::find(system, domain.id).map_err(plain)?
             && record.is_left(domain.id, cap)
         {
             scheduler::set_cap(system, scheduler, domain.id, record.own).map_err(plain)?;
             was_left = true;
-            is_seen |= is_paused;
+            is_guest_seen |= is_paused;
         }
     }
-    if is_seen {
-        caps::remove(system, domu).map_err(|why| of_file(domu, &why))?;
+    if is_guest_seen {
+        caps::remove(system, domu).map_err(|why| file_error(domu, &why))?;
     }
     Ok(was_left)
 }
@@ -158,7 +162,7 @@ fn plain(why: xen::XenError) -> Message {
     Message::plain(why.to_string())
 }
 
-fn of_file(domu: &DomuName, why: &io::Error) -> Message {
+fn file_error(domu: &DomuName, why: &io::Error) -> Message {
     msg!(
         "{}: {}",
         caps::path(domu).display().to_string(),

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const CONNECT_ATTEMPTS: u32 = 5;
 
-/// Disconnects from the third hosts that are away, for the time of a migration.
+/// Disconnects from the third hosts that are absent, for the time of a migration.
 pub(super) fn disconnect_absent_thirds(
     system: &dyn System,
     cause: &Cause,
@@ -52,8 +52,8 @@ pub(super) fn disconnect_all_absent_thirds(
     ))
 }
 
-/// Reconnects to the third hosts. No migration begins beside a third host that a person has
-/// disconnected.
+/// Reconnects to the third hosts that a migration has disconnected. Those are all that are
+/// StandAlone, because no migration begins while a person has disconnected one.
 pub(super) fn reconnect_thirds(
     system: &dyn System,
     cause: &Cause,
@@ -127,7 +127,7 @@ fn connect(
 }
 
 /// Connects to `host` and discards the data here, after checking once more that nothing was
-/// written. A promotion after that takes the option back.
+/// written. A promotion after that check makes DRBD drop `--discard-my-data`.
 pub(super) fn take_data_of(
     system: &dyn System,
     cause: &Cause,
@@ -147,8 +147,9 @@ pub(super) fn take_data_of(
     Ok(connection.connect_and_discard(system, version, permit)?)
 }
 
-/// Decides a connect at the last moment, whoever has asked for it: an older peer checks nothing.
-/// The other host is asked only if its state can matter.
+/// Decides whether the connect may be made. That is done here at the last moment, whoever has asked
+/// for it, because an older peer checks nothing. The other host is asked only if its state can
+/// matter.
 pub(super) fn permit(
     system: &dyn System,
     cause: &Cause,
@@ -158,7 +159,8 @@ pub(super) fn permit(
 ) -> Result<ConnectPermit, Message> {
     let (us, name) = (hostname::host(system)?, &resource.replica.resource);
     let mut ours = LinkEnd::from_snapshot(&us, resource, Some(peer));
-    // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says by now.
+    // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says. So the options in
+    // force are read too.
     if peer.is_named() {
         let (drbd, mut in_force) =
             actions::replica(system, cause.drbd.clone(), name, true).map_err(|(why, _)| why)?;
@@ -217,7 +219,7 @@ pub(crate) fn reconnect(
     let permit = may_connect(&ours, &theirs, Intent::Join).map_err(|refusal| refusal.what())?;
     let connection = connection(&snapshot, peer);
     connection.disconnect(system)?;
-    // Nothing else would end this disconnect, so a passing error must not leave it.
+    // Nothing else would connect it again, so the connect is tried several times.
     for _ in 1..CONNECT_ATTEMPTS {
         if connection.connect(system, permit.clone()).is_ok() {
             return Ok(());
@@ -246,7 +248,8 @@ fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnect
     PeerConnection { file, peer }
 }
 
-/// Whether drbd.conf has only one peer for the resource, which saves a query of DRBD.
+/// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
+/// and DRBD need not be asked.
 fn has_one_peer(cause: &Cause, resource: &ResourceName) -> bool {
     let file = cause.drbd.as_ref().and_then(|drbd| drbd.file(resource));
     file.is_some_and(|file| file.peers.len() < 2)

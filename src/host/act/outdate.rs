@@ -15,7 +15,8 @@ use std::time::Duration;
 /// peer.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// Marks the data as outdated, if it may be, and returns its state afterwards.
+/// Marks the data as outdated once DRBD here has lost its connection to `asker`, and returns its
+/// state afterwards. Only data that is [`DataState::Good`] is marked.
 pub(crate) fn outdate(
     system: &dyn System,
     resource: &ResourceName,
@@ -24,22 +25,24 @@ pub(crate) fn outdate(
     let us = hostname::host(system)?;
     let until = system.clock() + PATIENCE;
     loop {
-        let snapshot = drbd_state(system, &us);
-        let file = snapshot.file(resource);
+        let drbd_here = drbd_state(system, &us);
+        let file = drbd_here.file(resource);
         let file = file.ok_or_else(|| msg!("no resource {} in drbd.conf here", resource))?;
+        // Only a host of the resource may ask. If a peer has no name, it may be any host.
         if !file.peers.iter().any(|peer| peer.hosts.is_empty()) && !file.has_host(asker) {
             return Err(msg!("{} has no disk of DRBD {}", asker, resource));
         }
-        let replica = snapshot.shown(resource);
+        let replica = drbd_here.shown(resource);
         let replica = replica.ok_or_else(|| msg!("DRBD {} is down", resource))?;
         let state = data_state(replica, Some(file), asker);
         if state != DataState::Good {
             return Ok(state);
         }
         if !is_connected_to_partner(replica, file, asker) {
-            drbd::outdate(system, snapshot.major_version, file)?;
+            drbd::outdate(system, drbd_here.major_version, file)?;
             system.log(&format!("{resource}: outdated, {asker} goes on alone"));
         }
+        // The next pass reads the result, or waits for DRBD to notice the lost connection.
         let pause = Duration::from_secs(1);
         if system.clock() + pause > until || system.sleep(pause) == SleepEnd::Stopped {
             return Ok(state);

@@ -52,15 +52,16 @@ pub(crate) fn end_guest(
     on_signal: OnSignal,
 ) -> Result<bool, Message> {
     let (system, domu, toolstack) = (context.system, &here.domu, here.toolstack);
-    // With a cap that a migration has left, it might take for ever.
-    if let Err(why) = cap::lift_if_left(system, domu) {
+    // With a cap that a migration has left, the shutdown might take for ever.
+    if let Err(why) = cap::lift_leftover_cap(system, domu) {
         system.log(&format!("{domu} may still be slowed: {}", why.english()));
     }
     let until = system.clock() + timeout;
     let mut asked_id = None;
     let mut powered_off_at = None;
     loop {
-        // Asked first: when a reboot is over, its domain is in the list.
+        // This is read before the domains are listed. If a reboot ends in between, its new domain
+        // is in the list, so the guest is never taken for gone.
         let is_rebooting = xen::is_restarting(system, domu.as_str());
         let domains = xen::domains(system, toolstack)?;
         match domains.iter().find(|domain| domain.name == domu.as_str()) {

@@ -34,9 +34,11 @@ impl DrbdState {
         Some(format!("DRBD {name} has become StandAlone"))
     }
 
-    /// A resource whose connection to the dead host has failed in the handshake, so that host was
-    /// up. A Secondary is also StandAlone for a moment when it goes up or down, and a migration
-    /// makes an absent host StandAlone while it lasts.
+    /// A resource that is Primary here and StandAlone towards the dead host. Its handshake has
+    /// failed, so that host was up.
+    ///
+    /// Two other causes of StandAlone are ruled out. A Secondary is StandAlone for a moment when it
+    /// goes up or down, and a migration disconnects an absent host while it lasts.
     fn failed_handshake<'a>(
         &self,
         system: &dyn System,
@@ -46,7 +48,7 @@ impl DrbdState {
         let name = dead.disks.keys().find(|name| {
             self.shown(name)
                 .is_some_and(|replica| replica.role == Role::Primary)
-                && self.absent_disks(name).iter().any(is_cut)
+                && self.absent_links(name).iter().any(is_cut)
         })?;
         let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
         let is_migrating =
@@ -100,7 +102,7 @@ impl DrbdState {
     }
 
     /// The links to hosts that have a disk of the resource and are not connected.
-    pub(crate) fn absent_disks(&self, name: &ResourceName) -> Vec<DrbdLink<'_>> {
+    pub(crate) fn absent_links(&self, name: &ResourceName) -> Vec<DrbdLink<'_>> {
         let Some(replica) = self.shown(name) else {
             return Vec::new();
         };
@@ -129,7 +131,7 @@ impl DrbdState {
     ) -> BTreeMap<ResourceName, BitmapUuids> {
         let wanted: Vec<_> = names
             .iter()
-            .filter_map(|name| self.lost_peer(name, host))
+            .filter_map(|name| self.lost_connection(name, host))
             .collect();
         let answers = get_gi::uuids_of_each(system, &wanted);
         let mut found = BTreeMap::new();
@@ -144,7 +146,7 @@ impl DrbdState {
 
     /// What the metadata has about each host with a disk that DRBD tries in vain to reach.
     pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
-        self.absent_disks(name)
+        self.absent_links(name)
             .iter()
             .filter_map(|link| self.absent_peer(system, name, link.host()?))
             .collect()
@@ -158,12 +160,16 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<AbsentPeer> {
-        let (file, peer) = self.lost_peer(name, host)?;
+        let (file, peer) = self.lost_connection(name, host)?;
         absent_peer_from(system, name, host, get_gi::uuids(system, file, peer))
     }
 
     /// A resource and its connection to a host, if that is absent and the metadata can be read.
-    fn lost_peer(&self, name: &ResourceName, host: &HostName) -> Option<(&Configured, &Peer)> {
+    fn lost_connection(
+        &self,
+        name: &ResourceName,
+        host: &HostName,
+    ) -> Option<(&Configured, &Peer)> {
         if !matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
@@ -176,7 +182,7 @@ impl DrbdState {
         {
             return None;
         }
-        let absent = self.absent_disks(name);
+        let absent = self.absent_links(name);
         let link = absent
             .iter()
             .find(|link| link.leads_only_to(host) && link.is_lost())?;
@@ -184,7 +190,8 @@ impl DrbdState {
     }
 
     /// Whether the disk has gone on without each absent host, although DRBD calls it only
-    /// Consistent, as after a boot without a peer. In a split brain, both sides have.
+    /// Consistent, as after a boot without a peer. This does not prove that it is the newest: in a
+    /// split brain it is true of both sides.
     pub(crate) fn is_ahead(&self, system: &dyn System, name: &ResourceName) -> bool {
         let mut volumes = self
             .shown(name)
@@ -197,7 +204,7 @@ impl DrbdState {
         {
             return false;
         }
-        let absent = self.absent_disks(name).len();
+        let absent = self.absent_links(name).len();
         absent > 0 && self.hosts_behind(system, name).len() == absent
     }
 
@@ -208,7 +215,7 @@ impl DrbdState {
             return false;
         }
         let peers = self.dead_peers(system, &self.called_dead(system), &[name]);
-        self.absent_disks(name).iter().all(|link| {
+        self.absent_links(name).iter().all(|link| {
             peers
                 .iter()
                 .any(|dead| link.leads_only_to(&dead.host) && dead.check().is_ok())
@@ -217,7 +224,7 @@ impl DrbdState {
 
     /// The absent hosts that the disk has gone on without.
     pub(crate) fn hosts_behind(&self, system: &dyn System, name: &ResourceName) -> Vec<HostName> {
-        let absent = self.absent_disks(name);
+        let absent = self.absent_links(name);
         absent
             .iter()
             .filter_map(DrbdLink::host)

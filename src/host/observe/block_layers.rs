@@ -34,7 +34,7 @@ pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
 
 /// Like `below`, but without touching a file system that may never answer: one on the network, or
 /// one on these suspended DRBD devices. There the path is taken as it is written.
-pub(super) fn without_waiting(
+pub(super) fn below_without_waiting(
     system: &dyn System,
     path: &str,
     suspended: &[u32],
@@ -49,8 +49,8 @@ pub(super) fn without_waiting(
     below(system, path)
 }
 
-/// Another volume of the same group. The files beside an image tell nothing: they may lie in the
-/// bare mount point.
+/// The path of another volume in the volume group of `path`. `None` for an image: the files beside
+/// it tell nothing, because they may lie in a mount point on which nothing is mounted.
 pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
     let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
     let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;
@@ -75,7 +75,7 @@ pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
 }
 
 /// The volume group in the name of a mapping. In `/dev/mapper`, one hyphen ends the name of the
-/// group, and two stand for a hyphen in it.
+/// group, and two stand for a hyphen in it. The result has `/` for each such hyphen.
 fn mapped_group(name: &str) -> Option<String> {
     let name = name.replace("--", "/");
     Some(name.split_once('-')?.0.to_string())
@@ -91,7 +91,7 @@ pub(super) fn is_built_on(system: &dyn System, minor: u32) -> bool {
     !holders(system, minor).is_empty() || mounts(system).iter().any(is_on_it)
 }
 
-/// The uuid and the name of each one that is active on this DRBD device.
+/// The uuid and the name of each logical volume that is active on this DRBD device.
 pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String, String)> {
     let mut volumes = Vec::new();
     for holder in holders(system, minor) {
@@ -108,13 +108,16 @@ fn holders(system: &dyn System, minor: u32) -> Vec<String> {
     system.list(Path::new(&folder)).unwrap_or_default()
 }
 
-/// Whether `lower` has the volume group of the disk `path`, or for an image a cluster file system.
-/// `lower` is the disk below DRBD, which can be read in any role.
+/// Whether the disk `path` may lie on `lower`: that has its volume group, or for an image any
+/// cluster file system. `lower` is the disk below DRBD, which can be read in any role.
 pub(super) fn may_hold(system: &dyn System, lower: &str, path: &str) -> bool {
     if !lower.starts_with('/') {
         return false;
     }
-    let Some((folder, name)) = path.strip_prefix("/dev/").and_then(|it| it.split_once('/')) else {
+    let Some((folder, name)) = path
+        .strip_prefix("/dev/")
+        .and_then(|rest| rest.split_once('/'))
+    else {
         let mut signatures = CLUSTER_FILE_SYSTEMS.into_iter();
         return signatures.any(|signature| has_signature(system, lower, signature));
     };
@@ -163,7 +166,7 @@ fn device_name(system: &dyn System, path: &str) -> Option<String> {
         let mut names = system.list(Path::new(BLOCK)).ok()?.into_iter();
         return names.find(|name| attribute(system, name, "dm/name").as_deref() == Some(mapped));
     }
-    // sysfs writes `cciss/c0d0` so.
+    // sysfs writes `cciss/c0d0` as `cciss!c0d0`.
     let name = name.replace('/', "!");
     attribute(system, &name, "size").map(|_| name)
 }
@@ -250,6 +253,7 @@ fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
 /// the table does not tell which mount hides another.
 fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
     let mut mount = mounts.iter().find(|mount| mount.at == "/")?;
+    // Each step goes one mount deeper, so there are at most as many steps as mounts.
     for _ in mounts {
         let children = mounts.iter().filter(|child| {
             child.parent == mount.id && child.id != mount.id && path.starts_with(&child.at)
@@ -398,7 +402,7 @@ mod tests {
         let root = host();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         // Only reading the file system could tell that these do not exist.
-        let found = |path, suspended| without_waiting(&system, path, suspended).ok();
+        let found = |path, suspended| below_without_waiting(&system, path, suspended).ok();
         assert!(found("/nas/none.img", &[]).unwrap().is_on_network());
         assert!(found("/srv/none.img", &[0]).unwrap().has_drbd());
         assert_eq!(found("/srv/none.img", &[1]), None);

@@ -24,14 +24,14 @@ use std::path::Path;
 type CpuPools = OnceCell<Option<Vec<String>>>;
 
 impl HostState {
-    /// What this host has for the domUs of its inventory.
+    /// What this host can offer the domUs of its inventory, and what each would need to start here.
     pub(crate) fn capacity(&self, system: &dyn System, inventory: &Inventory) -> StartCapacity {
         let mut domus: BTreeSet<&DomuName> = inventory
             .configs
             .iter()
             .map(|config| &config.domu)
             .collect();
-        // The inventory leaves out a config with an error.
+        // The inventory leaves out a config with an error, so the domUs of the lists are added.
         for list in inventory.lists.values() {
             domus.extend(list.all_kept().map(|(domu, _)| domu));
         }
@@ -90,7 +90,7 @@ impl HostState {
             obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
         }
         let mut disks = boot.disks.iter();
-        let local_disk = disks.find(|it| it.is_local() && !it.is_missing());
+        let local_disk = disks.find(|disk| disk.is_local() && !disk.is_missing());
         let may_fail_over = || {
             self.placement(system, domu, Some(&config.path))
                 .may_fail_over_onto_local_disks()

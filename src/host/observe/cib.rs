@@ -18,7 +18,8 @@ pub(super) struct PacemakerResource {
     pub id: String,
     /// The resource agent, such as `ocf:xen-drbd:domu`.
     pub agent: String,
-    /// The name of the domU, or of its config file.
+    /// The words by which the domU can be recognised: its name, or that of its config file. If the
+    /// resource has neither, its id.
     pub words: Vec<String>,
 }
 
@@ -67,6 +68,7 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
     let template = primitive
         .attribute("template")
         .and_then(|_| templates.find(has_id));
+    // What the primitive does not set itself comes from its template.
     let nodes: Vec<Node<'_, '_>> = [Some(primitive), template].into_iter().flatten().collect();
     let attribute = |name: &str| {
         let value = nodes.iter().find_map(|node| node.attribute(name));

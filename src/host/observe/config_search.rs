@@ -86,7 +86,7 @@ impl HostState {
         }
     }
 
-    /// The file with the name of a domU, if it was not read before.
+    /// The config file that is named like the domU, if the toolstack has yet to parse it.
     pub(super) fn likely_config(&self, system: &dyn System, domu: &DomuName) -> Option<ConfigText> {
         if self.toolstack == Toolstack::Xm || self.all_configs.get().is_some() {
             return None;
@@ -102,13 +102,14 @@ impl HostState {
     fn config_read_before(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
         let configs = self.all_configs.get()?;
         let path = &configs.iter().find(|config| &config.domu == domu)?.path;
-        // This file takes precedence over some others, but `all_configs` reads it only if the table
-        // or the state file has the domU.
+        // `/etc/xen/DOMU` takes precedence over some other files, but `all_configs` reads it only
+        // if the table or the state file has the domU. So if it exists, the caller has to search.
         let without_ending = format!("/etc/xen/{domu}");
         if *path != without_ending && system.read(Path::new(&without_ending)).is_ok() {
             return None;
         }
-        // `all_configs` leaves out a file with an error.
+        // The same goes for another file for the boot, which `all_configs` leaves out if it has an
+        // error.
         if self.has_other_file_for_boot(system, domu, path) {
             return None;
         }
@@ -132,7 +133,7 @@ impl HostState {
         domu: &DomuName,
     ) -> Result<Option<FoundConfig>, String> {
         let file = ConfigText::open(system, path)?;
-        // A process of the toolstack for each file would take longer.
+        // Only a file that mentions the domU is parsed, because that runs the toolstack.
         let may_define =
             stem(path) == domu.as_str() || plain_text::read(&file.bytes).contains(domu.as_str());
         if !may_define {
@@ -153,7 +154,10 @@ impl HostState {
             boot: Some(self.boot_snapshot(system, &config)),
             settings: Some(config.settings),
         };
-        Ok(Some((observed, self.standby_disks(system, &config.disks))))
+        Ok(Some((
+            observed,
+            self.disks_of_config(system, &config.disks),
+        )))
     }
 
     /// Every domU that a config file defines, without the files that the toolstack does not accept.
@@ -208,12 +212,16 @@ impl HostState {
                 read_only,
                 shared: shared_resources_of(&disks).into_iter().cloned().collect(),
                 missing_disk: None,
-                one_host_disk: disks.iter().find(|disk| self.is_pinned(disk)).cloned(),
+                one_host_disk: disks
+                    .iter()
+                    .find(|disk| self.is_tied_to_one_primary(disk))
+                    .cloned(),
                 also: Vec::new(),
             });
         }
+        // Where an absent disk may appear depends on all configs, so that is filled in last.
         for (at, mut disk) in absent {
-            disk.may_be_on = self.places_for(system, &disk, &found);
+            disk.may_be_on = self.resources_for_absent_disk(system, &disk, &found);
             let config = &mut found[at];
             config.shared = unique(config.shared.iter().chain(&disk.may_be_on).cloned());
             if disk.is_missing() {

@@ -31,7 +31,7 @@ pub(crate) struct Foreign {
     /// The domUs that Pacemaker runs, with any agent.
     resources: Vec<PacemakerResource>,
     /// Notes that concern all domUs.
-    all: Vec<Note>,
+    general_notes: Vec<Note>,
 }
 
 impl Foreign {
@@ -49,22 +49,26 @@ impl Foreign {
             Ok(resources) => foreign.resources = resources,
             Err((path, why)) => {
                 let what = unreadable_cib(path, why);
-                foreign.all.push(fix(what, "crm_resource --list"));
+                foreign.general_notes.push(fix(what, "crm_resource --list"));
             }
         }
         if starts_at_boot(system, &["libvirt-guests"]) == Some(true) {
-            // Without `--now`, which would stop the domUs.
+            // The advice has no `--now`, which would stop the domUs.
             let what = msg!("libvirt-guests starts domUs without checking DRBD");
             let disable = "systemctl disable libvirt-guests";
-            foreign.all.push(fix(what, disable));
+            foreign.general_notes.push(fix(what, disable));
         }
         if starts_at_boot(system, &BRINGS_UP_DRBD) == Some(false) {
             let what = msg!("DRBD is not started at boot, so no domU on it is");
-            foreign.all.push(fix(what, "systemctl enable drbd"));
+            foreign
+                .general_notes
+                .push(fix(what, "systemctl enable drbd"));
         }
         if let Some(pid) = waiting_drbdadm(system) {
             let what = msg!("DRBD is waiting for its peer, no domU starts before that");
-            foreign.all.push(fix(what, &format!("kill {pid}")));
+            foreign
+                .general_notes
+                .push(fix(what, &format!("kill {pid}")));
         }
         foreign
     }
@@ -73,15 +77,15 @@ impl Foreign {
     pub(crate) fn of(&self, system: &dyn System, file: &str, domu: Option<&str>) -> Vec<Note> {
         let path = format!("{}/{file}", autostart_files::FOLDER);
         let bytes = system.read(Path::new(&path)).ok();
-        let is = |word: &str| {
+        let names_it = |word: &str| {
             word == file
                 || stem(word) == stem(file)
                 || Some(stem(word)) == domu
                 || Some(word) == domu
         };
         let mut notes = Vec::new();
-        for (auto, there) in self.xendomains.configs.iter().zip(&self.auto_texts) {
-            if is(file_name(auto)) || bytes.as_ref().is_some_and(|bytes| bytes == there) {
+        for (auto, auto_text) in self.xendomains.configs.iter().zip(&self.auto_texts) {
+            if names_it(file_name(auto)) || bytes.as_ref().is_some_and(|bytes| bytes == auto_text) {
                 let what = msg!("xendomains starts it as well, without checking DRBD");
                 let boot = bytes.is_some().then_some(path.as_str());
                 let advice = self.xendomains.fix(system, auto, boot).advice();
@@ -94,7 +98,7 @@ impl Foreign {
             notes.push(fix(what, &format!("mv -i {} /root/", quoted(path))));
         }
         for PacemakerResource { id, agent, words } in &self.resources {
-            if words.iter().any(|word| is(word)) {
+            if words.iter().any(|word| names_it(word)) {
                 let what = msg!(
                     "Pacemaker starts and stops it as well, as {} ({})",
                     id,
@@ -111,7 +115,7 @@ impl Foreign {
 
     /// The notes that concern all domUs.
     pub(crate) fn of_all(&self) -> &[Note] {
-        &self.all
+        &self.general_notes
     }
 }
 
@@ -159,6 +163,7 @@ impl ClusterDomus {
         }
     }
 
+    /// Whether Pacemaker or libvirt runs the domU. True for every domU if the CIB cannot be read.
     pub(crate) fn has(&self, domu: &DomuName) -> bool {
         self.refusal(domu).is_some()
     }
@@ -183,6 +188,7 @@ impl ClusterDomus {
                 msg!("Move it with virsh migrate, or run it from an xl config from now on.");
             return Some((msg!("libvirt runs {}.", domu), Advice::Do(advice)));
         }
+        // Any other domU is refused only if the CIB cannot be read.
         let why = self.cib_error.clone()?;
         let advice = msg!("Start Pacemaker, or move that file away if there is no cluster.");
         Some((why, Advice::Do(advice)))
@@ -230,8 +236,8 @@ pub(crate) fn refuse_where_clustered(system: &dyn System, domu: &DomuName) -> Re
 /// systemd.
 pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<bool> {
     let enabled = system.list(Path::new(ENABLED)).ok()?;
-    let is = |name: &String| services.iter().any(|service| name.starts_with(service));
-    Some(enabled.iter().any(is))
+    let is_wanted = |name: &String| services.iter().any(|service| name.starts_with(service));
+    Some(enabled.iter().any(is_wanted))
 }
 
 /// Whether the evacuation is enabled, as a unit or else as an init script.

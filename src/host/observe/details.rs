@@ -49,6 +49,7 @@ pub(super) fn has_qemu(system: &dyn System) -> bool {
     QEMU.iter().any(|path| exists(system, path) == Some(true))
 }
 
+/// A short hash of the model and the features of the first processor.
 fn cpu_digest(system: &dyn System) -> Option<String> {
     const KEYS: [&str; 6] = [
         "vendor_id",
@@ -150,6 +151,7 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
                 disk.exists = true;
                 disk.is_swap = block_layers::is_swap(system, path);
             }
+            // A disk that is known to be missing is reported, with `exists` false.
             Err(_) if exists(system, path) == Some(false) => {}
             Err(_) => continue,
         }
@@ -218,7 +220,9 @@ fn output(system: &dyn System, call: &Call) -> Option<String> {
     Some(output.stdout)
 }
 
-/// The inquiries for some migrations, so that each host is asked once.
+/// The inquiries for some migrations, so that each host is asked once. The key is the name that a
+/// host has for itself. Beside its inquiry is the peer of the migration: the name under which that
+/// host is reached, or for this host the one on whose behalf it answers.
 #[derive(Default)]
 pub(crate) struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
 
@@ -252,7 +256,7 @@ impl Inquiries {
                 continue;
             } else if host == *us {
                 answer(system, &inquiry, &peer)
-            } else if let Some(connected) = connected.filter(|it| it.host == peer) {
+            } else if let Some(connected) = connected.filter(|remote| remote.host == peer) {
                 connected.details(&inquiry)
             } else {
                 RemoteHost::new(system, us, &peer).details(&inquiry)

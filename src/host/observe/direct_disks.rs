@@ -23,8 +23,8 @@ impl HostState {
             .drbd
             .file(name)
             .filter(|file| file.options.two_primaries)?;
-        // Asking the kernel first spares a domU with a resource of its own the reading of all
-        // configs.
+        // The kernel is asked first, so that a domU with a resource of its own does not have to
+        // wait until all configs are read.
         let mut volumes = file.volumes.iter();
         if !volumes.any(|volume| block_layers::is_built_on(system, volume.minor))
             || !self.resources_with_guests_on_top(system).contains(name)
@@ -45,7 +45,8 @@ impl HostState {
             identity: extent.name.clone(),
             extent,
             sectors: None,
-            // That script promotes and demotes, and refuses a second Primary.
+            // `block-drbd` promotes and demotes, and refuses a second Primary. So only one host at
+            // a time can use the disk.
             exclusive: Some(Exclusive::Device {
                 name: "block-drbd".to_string(),
             }),
@@ -58,7 +59,7 @@ impl HostState {
         self.with_guests_on_top.get_or_init(|| {
             let configured = &self.drbd.files.resources;
             let mut names = BTreeSet::new();
-            for top in self.tops_of_all_disks(system) {
+            for top in self.layers_of_all_disks(system) {
                 if top.resource(configured).is_none()
                     && let Some(stack) = top.stack(configured)
                 {

@@ -18,19 +18,20 @@ use std::collections::HashSet;
 const XENSTORE: &str = "Xenstore";
 
 impl HostState {
-    /// Fills in what a start on a shared resource asks for. The users only matter to a host that is
-    /// Primary too, or may be.
+    /// Fills in what a start on a shared resource asks for. The users of disks are only gathered if
+    /// a resource is Primary here, and is or may be Primary on another host too.
     pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         snapshot.differing_replicas = self.differing_replicas();
-        let is_dual = |replica: &Replica| {
+        let may_have_two_primaries = |replica: &Replica| {
             let is_disconnected =
                 !replica.is_connected() && self.allows_two_primaries(&replica.resource);
             replica.role == Role::Primary && (replica.peer_is_primary() || is_disconnected)
         };
-        if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(is_dual) {
+        if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(may_have_two_primaries) {
             return;
         }
         snapshot.disk_users = self.present_and_coming_users(system);
+        // A guest whose disks the toolstack has not shown may be using any of them.
         let read = self.domains_with_disks(system);
         let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
         let mut guests = self
@@ -44,18 +45,18 @@ impl HostState {
 
     /// The other domUs here that would keep this one from starting, which a cold move must know
     /// beforehand.
-    pub(super) fn rivals(&self, system: &dyn System, snapshots: &DomuSnapshot) -> Vec<DiskUser> {
-        let disks = snapshots
+    pub(super) fn rivals(&self, system: &dyn System, snapshot: &DomuSnapshot) -> Vec<DiskUser> {
+        let disks = snapshot
             .boot()
-            .map_or(snapshots.disks.iter().as_slice(), |it| &it.disks);
+            .map_or(snapshot.disks.iter().as_slice(), |boot| &boot.disks);
         // Without a config, any volume may be one of its disks.
         let is_unknown = disks.is_empty() && self.has_shared_guests(system);
-        if snapshots.shared_replicas.is_empty() && !is_unknown {
+        if snapshot.shared_replicas.is_empty() && !is_unknown {
             return Vec::new();
         }
         let mut users = self.disk_users(system).to_vec();
         users.retain(|user| {
-            user.domu != snapshots.domu && (is_unknown || user.takes_from(disks).is_some())
+            user.domu != snapshot.domu && (is_unknown || user.first_excluded_disk(disks).is_some())
         });
         users
     }
@@ -139,7 +140,7 @@ impl HostState {
     pub(crate) fn unnamed_volumes(&self, system: &dyn System, name: &ResourceName) -> Vec<String> {
         let configured = &self.drbd.files.resources;
         let mut named = HashSet::new();
-        for top in self.tops_of_all_disks(system) {
+        for top in self.layers_of_all_disks(system) {
             let extent = top.extent(configured);
             named.insert(extent.name);
             named.extend(extent.within);

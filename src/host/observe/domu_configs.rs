@@ -50,8 +50,8 @@ impl ConfigText {
     }
 }
 
-/// What the files define that were read so far, by their digests. A file is read again only if it
-/// has changed, or was not understood.
+/// Parses config files, and keeps the results by the digest of each file. A file is parsed again
+/// only if it has changed, or was not understood. Clones share the results.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConfigReader(Rc<RefCell<HashMap<String, Result<DomuConfig, ConfigError>>>>);
 
@@ -108,7 +108,7 @@ impl ConfigReader {
         parsed
     }
 
-    /// Takes over what another process has read.
+    /// Adds the results of another process.
     pub(crate) fn adopt(&self, parsed: ParsedConfigs) {
         for (digest, config) in parsed {
             self.0.borrow_mut().insert(digest, Ok(config));

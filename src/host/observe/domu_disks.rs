@@ -24,18 +24,18 @@ impl HostState {
         disks: &[DomainDisk],
         read_errors: &mut Vec<String>,
     ) -> Vec<DiskSnapshot> {
-        let mut not_seen = |disk: &DomainDisk, why: String| {
+        let mut note_error = |disk: &DomainDisk, why: String| {
             read_errors.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
         };
         let observed = |disk: &DomainDisk| {
             let used = disk.drbd_use().unwrap_or_else(|why| {
-                not_seen(disk, why);
+                note_error(disk, why);
                 DrbdUse::Plain(disk.target.clone())
             });
             let resource = self.resource(&used).unwrap_or_else(|why| {
                 // If drbd.conf could not be read, `read_errors` says that already.
                 if self.drbd.read_errors.is_empty() {
-                    not_seen(disk, why);
+                    note_error(disk, why);
                 }
                 None
             });
@@ -43,7 +43,7 @@ impl HostState {
             if observed.kind() == DiskKind::Outside
                 && let Some(why) = self.why_not_outside(system, disk)
             {
-                not_seen(disk, why);
+                note_error(disk, why);
             }
             observed
         };
@@ -52,7 +52,7 @@ impl HostState {
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
     /// started: see [`HostState::planned_disk`].
-    pub(crate) fn standby_disks(
+    pub(crate) fn disks_of_config(
         &self,
         system: &dyn System,
         disks: &[DomainDisk],
@@ -62,7 +62,7 @@ impl HostState {
         disks
     }
 
-    /// Like `standby_disks`, where a disk that is not there counts as one outside DRBD.
+    /// Like `disks_of_config`, but a disk that is not there counts as one outside DRBD.
     pub(crate) fn present_disks(
         &self,
         system: &dyn System,
@@ -81,7 +81,8 @@ impl HostState {
     pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSnapshot]) {
         for disk in disks {
             if self.is_absent(system, disk) {
-                disk.may_be_on = self.places_for(system, disk, self.all_configs(system));
+                disk.may_be_on =
+                    self.resources_for_absent_disk(system, disk, self.all_configs(system));
             }
         }
     }
@@ -97,9 +98,9 @@ impl HostState {
                 .is_err_and(|why| why.kind() == ErrorKind::NotFound)
     }
 
-    /// The shared resources on which an absent disk may appear. It would lie where its neighbours
-    /// do.
-    pub(super) fn places_for(
+    /// The shared resources on which an absent disk may appear: those below another volume of its
+    /// group, or without such a volume any that can be shared.
+    pub(super) fn resources_for_absent_disk(
         &self,
         system: &dyn System,
         disk: &DiskSnapshot,
@@ -110,7 +111,7 @@ impl HostState {
         }
         let neighbour = block_layers::neighbour(system, &disk.target);
         let Some(Ok(top)) = neighbour.map(|path| self.below(system, &path)) else {
-            return self.shareable(system, &disk.target, configs);
+            return self.shareable_resources(system, &disk.target, configs);
         };
         let stack = top.stack(&self.drbd.files.resources);
         let mut names = stack.map(|stack| stack.resources).unwrap_or_default();
@@ -135,7 +136,7 @@ impl HostState {
             }
         }
         BootSnapshot {
-            disks: self.standby_disks(system, &config.disks),
+            disks: self.disks_of_config(system, &config.disks),
             other_replicas: Vec::new(),
             bridges: config.bridges.clone(),
             needs: config.needs.clone(),
@@ -164,6 +165,7 @@ impl HostState {
             return Err(domu_config::is_directory(resource));
         }
         let objection = self.drbd.major_version.and_then(|g| used.objection(g));
+        // The objection is to the `block-drbd` of drbd-utils, and does not hold with ours.
         if let Some(why) = objection
             && hotplug_script::is_ours(system) != Some(true)
         {
@@ -184,6 +186,7 @@ impl HostState {
         })
     }
 
+    /// The layers below a path, without touching a file system that may hang.
     pub(crate) fn below(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
         let replicas = self.drbd.replicas.iter();
         let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
@@ -192,11 +195,11 @@ impl HostState {
             .flat_map(|file| &file.volumes)
             .map(|volume| volume.minor)
             .collect();
-        block_layers::without_waiting(system, path, &minors)
+        block_layers::below_without_waiting(system, path, &minors)
     }
 
     /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
-    pub(super) fn tops_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
+    pub(super) fn layers_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
         let configs = self.parsed_configs(system);
         let of_configs = configs.iter().flat_map(|(_, config)| &config.disks);
         let of_domains = self.longs(system).iter().flat_map(|long| &long.disks);
@@ -246,6 +249,7 @@ impl HostState {
             resource = top.resource(configured).cloned();
             stack = top.stack(configured);
         }
+        // A device of a shared resource is not the domU's own resource.
         if let Some(name) = &resource
             && let Some(part) = self.part_of_shared(system, disk, name)
         {

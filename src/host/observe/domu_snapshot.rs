@@ -42,8 +42,8 @@ fn has_third_host(resource: &ResourceSnapshot) -> bool {
 }
 
 impl HostState {
-    /// The full snapshot of one domU. `known` has the resources that it has by what another host
-    /// says.
+    /// The full snapshot of one domU. `known` has the resources that another host says the domU
+    /// has.
     pub(crate) fn snapshot(
         &self,
         system: &dyn System,
@@ -52,9 +52,10 @@ impl HostState {
         purpose: Purpose,
     ) -> Result<DomuSnapshot, InspectError> {
         let mut snapshot = self.snapshot_to_permit(system, domu, known);
-        let is_there = !snapshot.copies.is_empty();
-        self.read_together(system, domu, is_there, purpose)?;
+        let has_domain = !snapshot.copies.is_empty();
+        self.read_together(system, domu, has_domain, purpose)?;
         if purpose == Purpose::Sending {
+            // The holder of the lock is this process itself.
             snapshot.busy = None;
         }
         if purpose != Purpose::Arrival {
@@ -71,19 +72,24 @@ impl HostState {
         if purpose != Purpose::Arrival {
             let (config, disks) = self.config(system, domu);
             snapshot.config = Asked::Yes(config);
-            if !is_there {
+            if !has_domain {
                 snapshot.disks = Asked::Yes(disks);
             }
         }
+        // The resources: those of its disks, those whose options a migration has changed, and the
+        // `known` ones.
         let open = snapshot.state_entry.iter().flat_map(|entry| &entry.open);
         let of_disks = snapshot
             .disks
             .iter()
             .filter_map(|disk| disk.resource.as_ref());
         let names = unique(of_disks.chain(open).chain(known)).into_iter();
-        let replicas =
-            names.filter_map(|name| self.drbd.replica_by(system, name, self.options.get()));
+        let replicas = names.filter_map(|name| {
+            self.drbd
+                .replica_with_options_from(system, name, self.options.get())
+        });
         snapshot.replicas = replicas.collect();
+        // The config may name resources that the running domain does not use.
         if let Asked::Yes(Some(config)) = &mut snapshot.config
             && let Some(boot) = &mut config.boot
         {
@@ -114,7 +120,9 @@ impl HostState {
             .map(|resource| resource.replica.resource.clone())
             .collect();
         if purpose != Purpose::Arrival && !with_thirds.is_empty() {
-            snapshot.dead_hosts = self.drbd.still_dead(system, |it| with_thirds.contains(it));
+            snapshot.dead_hosts = self
+                .drbd
+                .still_dead(system, |name| with_thirds.contains(name));
             for name in &with_thirds {
                 let hosts = self.drbd.hosts_behind(system, name).into_iter();
                 snapshot
@@ -122,7 +130,7 @@ impl HostState {
                     .extend(hosts.map(|host| (name.clone(), host)));
             }
         }
-        // For many domUs they are read together, by a caller that needs them.
+        // For many domUs, a caller that needs the data generations reads them all together.
         if purpose != Purpose::Arrival && !self.is_for_many {
             self.drbd
                 .add_generations(system, generations::replicas_of(&mut snapshot));
@@ -140,7 +148,7 @@ impl HostState {
         }
         // If the domU migrated, another domU here would lose these resources. Without a domain here
         // there is nothing to migrate.
-        if is_there && purpose != Purpose::Arrival || self.is_for_many {
+        if has_domain && purpose != Purpose::Arrival || self.is_for_many {
             snapshot.shared = Asked::Yes(self.shared(system, domu, &snapshot.replicas));
         }
         let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
@@ -178,7 +186,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        is_there: bool,
+        has_domain: bool,
         purpose: Purpose,
     ) -> Result<(), InspectError> {
         let ts = self.toolstack;
@@ -186,7 +194,7 @@ impl HostState {
         let wants_info = !has_arrived
             && self.info.get().is_none()
             && (purpose == Purpose::General || xen::version(system).is_none());
-        let wants_longs = is_there && !has_arrived && self.longs.get().is_none();
+        let wants_longs = has_domain && !has_arrived && self.longs.get().is_none();
         let version = self.drbd.major_version;
         let wants_options = self.options.get().is_none()
             && matches!(version, Some(DrbdVersion::V84 | DrbdVersion::V9));
@@ -203,12 +211,13 @@ impl HostState {
         ];
         let calls: Vec<Call> = wanted.into_iter().flatten().collect();
         let mut answers = system.run_all(&calls, calls.len()).into_iter();
+        // The answers come in the order of `wanted`, and only for the calls that were made.
         let mut next = |is_wanted: bool| answers.by_ref().take(usize::from(is_wanted)).next();
         if let Some(info) = next(wants_info) {
             let _ = self.info.set(xen::parse_info(ts, info)?);
         }
         if let Some(longs) = next(wants_longs) {
-            let longs = xen::long_all(ts, longs);
+            let longs = xen::parse_all_longs(ts, longs);
             let _ = self.longs.set(longs.unwrap_or_default());
         }
         if let Some(options) = next(wants_options) {
@@ -274,7 +283,7 @@ impl HostState {
             bridges_used: Asked::No,
             interfaces: self.interfaces.clone(),
             no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
-            shutting_down: shutdown_mark::goes_down(system).is_some(),
+            shutting_down: shutdown_mark::why_shutting_down(system).is_some(),
             may_go_down: shutdown_mark::may_go_down(system),
             was_just_emptied: shutdown_mark::was_just_emptied(system),
             listed: self.table.entry(domu).map(|e| e.hosts.clone()),
@@ -352,8 +361,9 @@ impl HostState {
             }
             copy.unwatched = ts == Toolstack::Xl && xen::is_unwatched(system, &copy.domain);
             copy.slowed = caps::is_set(system, &snapshot.domu, copy.domain.id);
-            // It is only to tell an HVM guest, which need not connect its block devices, and a
-            // resource that the domU does not use.
+            // After an arrival, the details below only serve to explain a block device that is not
+            // connected (state 4) or a resource that is not Primary. An HVM guest need not connect
+            // its block devices, and the domU may not use that resource.
             let mut blocks = copy.blocks.iter().flatten();
             if purpose == Purpose::Arrival && is_primary && blocks.all(|block| block.state == 4) {
                 continue;
@@ -369,7 +379,7 @@ impl HostState {
                     }
                     snapshot.bridges_used = Asked::Yes(long.bridges);
                     snapshot.needs = long.needs;
-                    // If its kernel was removed here, too, another host is no worse.
+                    // A boot file that is missing here too is not required of another host.
                     let exists = |path: &String| system.access(Path::new(path)).is_ok();
                     snapshot.needs.boot_files.retain(exists);
                 }
@@ -418,9 +428,12 @@ impl HostState {
             };
             self.longs(system).iter().filter_map(read).collect()
         });
-        all.iter().filter_map(|of| {
-            let domain = self.domains.iter().find(|domain| domain.id == of.id)?;
-            Some((domain, of.disks.as_slice()))
+        all.iter().filter_map(|of_domain| {
+            let domain = self
+                .domains
+                .iter()
+                .find(|domain| domain.id == of_domain.id)?;
+            Some((domain, of_domain.disks.as_slice()))
         })
     }
 
@@ -435,9 +448,10 @@ impl HostState {
         }
     }
 
+    /// What the toolstack has stored of all domains (`xl list -l`). Empty if that cannot be read.
     pub(super) fn longs(&self, system: &dyn System) -> &[xen::Long] {
         let call = xen::argv::list_long(self.toolstack, None);
-        let read = || xen::long_all(self.toolstack, system.run(&call)).unwrap_or_default();
+        let read = || xen::parse_all_longs(self.toolstack, system.run(&call)).unwrap_or_default();
         self.longs.get_or_init(read)
     }
 }

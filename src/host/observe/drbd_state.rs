@@ -47,10 +47,10 @@ pub(super) fn parse_drbd_files(
         Configuration::default()
     });
     if major_version == Some(DrbdVersion::V9) {
-        let not_promoted = drbd::minors_in_84_mode(system);
+        let without_auto_promote = drbd::minors_in_84_mode(system);
         for resource in &mut files.resources {
             let mut volumes = resource.volumes.iter();
-            resource.auto_promote &= !volumes.any(|v| not_promoted.contains(&v.minor));
+            resource.auto_promote &= !volumes.any(|v| without_auto_promote.contains(&v.minor));
         }
     }
     DrbdState {
@@ -84,6 +84,7 @@ impl DrbdState {
         files.with_replicas(system)
     }
 
+    /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
     pub(crate) fn with_replicas(mut self, system: &dyn System) -> DrbdState {
         match self.replicas_now(system) {
             Ok(replicas) => self.replicas = replicas,
@@ -109,11 +110,11 @@ impl DrbdState {
         system: &dyn System,
         name: &ResourceName,
     ) -> Option<ResourceSnapshot> {
-        self.replica_by(system, name, None)
+        self.replica_with_options_from(system, name, None)
     }
 
     /// Like `replica`. `shown`: the options of all resources, where they were read together.
-    pub(super) fn replica_by(
+    pub(super) fn replica_with_options_from(
         &self,
         system: &dyn System,
         name: &ResourceName,
@@ -135,7 +136,7 @@ impl DrbdState {
         })
     }
 
-    /// A resource as it was seen, without the options in force: that takes no program.
+    /// A resource as it was read, without the options in force. No program is run for it.
     pub(crate) fn replica_without_options(&self, name: &ResourceName) -> Option<ResourceSnapshot> {
         let shown = self.shown(name).cloned();
         Some(ResourceSnapshot {
@@ -147,8 +148,8 @@ impl DrbdState {
         })
     }
 
-    /// Why drbd.conf could not be read, if that may be so. Then the resource behind a disk is
-    /// unknown.
+    /// The read errors, if they may be the reason why drbd.conf shows no resource. Then the
+    /// resource behind a disk is unknown.
     pub(crate) fn files_read_error(&self) -> Option<String> {
         let is_unseen = self.files.resources.is_empty() && !self.read_errors.is_empty();
         is_unseen.then(|| self.read_errors.join("; "))

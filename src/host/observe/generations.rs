@@ -31,8 +31,8 @@ impl DrbdState {
     }
 }
 
-/// Finds the data among `noted` that the replica has again. No program is run without a note for
-/// it.
+/// The note among `noted` whose abandoned data the replica has as its current data. No program is
+/// run unless there is a note for its resource.
 pub(crate) fn old_data<'a>(
     system: &dyn System,
     replica: &Replica,
@@ -56,14 +56,11 @@ pub(crate) fn old_data<'a>(
 
 /// The old data on any disk of a domU that has no domain here, by the notes of this host. What
 /// cannot be read is left for a start to report.
-pub(super) fn old_data_of_domu(
-    system: &dyn System,
-    snapshots: &DomuSnapshot,
-) -> Vec<AbandonedData> {
-    let noted = snapshots.abandoned_data();
+pub(super) fn old_data_of_domu(system: &dyn System, snapshot: &DomuSnapshot) -> Vec<AbandonedData> {
+    let noted = snapshot.abandoned_data();
     let mut found = Vec::new();
-    for it in snapshots.all_replicas() {
-        let old = old_data(system, &it.replica, &it.configured, noted);
+    for resource in snapshot.all_replicas() {
+        let old = old_data(system, &resource.replica, &resource.configured, noted);
         found.extend(old.unwrap_or_default().cloned());
     }
     found

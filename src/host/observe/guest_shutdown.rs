@@ -13,7 +13,7 @@ const SERVICE: &str = "xendomains";
 const DEBIAN_HELPER: &str = "xen-init-list";
 
 /// Why nothing shuts the domUs down. `None`: something does, or this host does not show how.
-pub(super) fn why_none(system: &dyn System) -> Option<NoShutdown> {
+pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdown> {
     // Pacemaker stops its own domUs.
     if starts_at_boot(system, &["pacemaker"]) == Some(true) {
         return None;

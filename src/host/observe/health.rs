@@ -40,10 +40,11 @@ pub(super) fn inspect(
     names.extend(scope.domus.iter().flat_map(|(_, known)| known));
     names.sort_unstable();
     names.dedup();
-    let of_an_end = |name: &ResourceName| ends.iter().find_map(|end| end.replica(name)).cloned();
+    let in_a_snapshot =
+        |name: &ResourceName| ends.iter().find_map(|end| end.replica(name)).cloned();
     let resources = names
         .iter()
-        .filter_map(|name| of_an_end(name).or_else(|| drbd.replica(system, name)))
+        .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica(system, name)))
         .collect();
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
@@ -90,8 +91,8 @@ pub(super) fn inspect(
     })
 }
 
-/// Why this host could not send a domU back to `asker`. Without a migration key xend can, and `xl`
-/// over root's own ssh.
+/// Why this host could not send a domU back to `asker`. Without a migration key it still can with
+/// xend, or with `xl` if root's own ssh gets there.
 fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) -> Option<PeerError> {
     let us = &host_state.host;
     if !ssh::has_key(system, us)
@@ -134,14 +135,18 @@ fn shows_no_space(df: &str) -> bool {
     const MOST_KEPT_KIB: u64 = 17 * 1024;
     let columns = df.lines().nth(1).unwrap_or_default().split_whitespace();
     let numbers: Vec<u64> = columns.skip(1).map_while(|n| n.parse().ok()).collect();
+    // The columns are size, used and available. With anything available, it is not full.
     let [size, used, 0] = numbers[..] else {
         return false;
     };
     size > 0 && size.saturating_sub(used) <= MOST_KEPT_KIB.min(size / 100 * 3)
 }
 
+/// The bridges whose uplink is absent or down.
 fn idle_bridges(bridges: &Bridges) -> Vec<String> {
-    let idle = bridges.iter().filter(|(_, it)| it.uplink.is_missing());
+    let idle = bridges
+        .iter()
+        .filter(|(_, bridge)| bridge.uplink.is_missing());
     idle.map(|(name, _)| name.clone()).collect()
 }
 

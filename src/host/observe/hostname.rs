@@ -29,7 +29,7 @@ pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
     found.unwrap_or_else(|| host.to_string())
 }
 
-/// The full name, as far as `/etc/hosts` has it: that takes no process.
+/// The full name, if `/etc/hosts` has it. That saves running `hostname -f`.
 fn in_hosts(system: &dyn System, host: &HostName) -> Option<String> {
     let hosts = system.read(Path::new("/etc/hosts")).ok()?;
     name_in(&String::from_utf8_lossy(&hosts), host)

@@ -58,7 +58,7 @@ impl InspectError {
         InspectError::Faulty(Note::new(msg!("{}: {}", path, why), [see]))
     }
 
-    /// The text without "No changes made".
+    /// The text for a command that has changed something already: without "No changes made".
     pub(crate) fn after_a_change(&self) -> Message {
         match self {
             InspectError::Faulty(note) => note.to_message(),
@@ -166,7 +166,7 @@ pub(super) struct DisksOfDomain {
 pub(crate) struct KnownHost {
     pub host: HostName,
     pub toolstack: Toolstack,
-    /// With drbd.conf, which a command reads only once.
+    /// drbd.conf as it was read before. `None`: the next inspection reads it.
     pub drbd: Option<DrbdState>,
     info: Rc<OnceCell<xen::Info>>,
     configs: ConfigReader,
@@ -191,7 +191,8 @@ pub(crate) fn host_state_without_drbd(
     wanted: Option<Toolstack>,
 ) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
-    let (toolstack, domains) = xen::first_answer(wanted, |it| xen::domains(system, it))?;
+    let (toolstack, domains) =
+        xen::first_answer(wanted, |toolstack| xen::domains(system, toolstack))?;
     KnownHost::new(&host, toolstack).with(system, domains, DrbdState::unread())
 }
 
@@ -214,7 +215,8 @@ impl KnownHost {
             let (domains, drbd) = self.domains_and_drbd(system)?;
             return self.with(system, domains, drbd);
         };
-        // What may have changed, beside each other.
+        // drbd.conf is known. The domains and DRBD's options may have changed, and are read side by
+        // side.
         let calls = [xen::argv::list(ts), drbd::argv::show_all()];
         let mut answers = system.run_all(&calls, calls.len());
         let options = drbd::shown(answers.remove(1));
@@ -238,7 +240,7 @@ impl KnownHost {
     /// Lists the domains and reads drbd.conf, with both programs running at the same time.
     fn domains_and_drbd(&self, system: &dyn System) -> Result<(Vec<Domain>, DrbdState), XenError> {
         let ts = self.toolstack;
-        // Mostly it is tried and not there.
+        // `xm` is usually only tried and not there, so drbd.conf is read once it has answered.
         if ts == Toolstack::Xm {
             let domains = xen::domains(system, ts)?;
             return Ok((domains, drbd_files(system, &self.host)));
@@ -292,6 +294,7 @@ impl HostState {
             .get_or_init(|| bridges::inspect(system, &self.interfaces))
     }
 
+    /// What the next inspection can reuse. It reads drbd.conf again.
     pub(crate) fn known(&self) -> KnownHost {
         KnownHost {
             host: self.host.clone(),
@@ -326,10 +329,16 @@ impl HostState {
         Ok(info.free_memory_mib.unwrap_or(0) + self.balloon(system, info))
     }
 
+    /// How much memory Domain-0 can give up, in MiB.
     pub(super) fn balloon(&self, system: &dyn System, info: &xen::Info) -> u64 {
         *self.balloon.get_or_init(|| {
             let dom0 = self.domains.iter().find(|domain| domain.id == 0);
-            xen::spare_memory(system, self.toolstack, info, dom0.map_or(0, |it| it.memory))
+            xen::spare_memory(
+                system,
+                self.toolstack,
+                info,
+                dom0.map_or(0, |dom0| dom0.memory),
+            )
         })
     }
 

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 /// The hotplug script of drbd-utils before 9.31.
 pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
-/// The inventory of this host. `asker`: the peer that has asked for it. `is_wanted`: the resources
-/// whose metadata is read.
+/// The inventory of this host, limited to the domUs of `scope`. `asker` is the peer that has asked
+/// for it. DRBD's metadata is read only for the resources that `is_wanted` accepts.
 pub(crate) fn survey(
     context: Context<'_>,
     host_state: HostState,
@@ -30,9 +30,10 @@ pub(crate) fn survey(
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
     let users = users_of_disks(&host_state, &configs, scope);
-    let asked = |domu: &DomuName| scope.has(domu) || users.contains(domu);
-    let is_ours = |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| asked(&domu));
-    configs.retain(|c| asked(&c.domu));
+    let is_asked_for = |domu: &DomuName| scope.has(domu) || users.contains(domu);
+    let is_domain_in_scope =
+        |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| is_asked_for(&domu));
+    configs.retain(|c| is_asked_for(&c.domu));
     let health = if scope.health {
         Some(health::inspect(
             context,
@@ -44,27 +45,27 @@ pub(crate) fn survey(
     } else {
         None
     };
-    let mine = |name: &ResourceName| {
+    let is_resource_in_scope = |name: &ResourceName| {
         scope.domus.is_empty()
             || configs
                 .iter()
                 .flat_map(Config::all_resources)
-                .any(|it| it == name)
+                .any(|resource| resource == name)
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
     let peers = peers(&host_state);
     let stalled = resyncs::stalled(system, &host_state.drbd.replicas);
-    let has_metadata = |name: &ResourceName| mine(name) && is_wanted(name);
-    let dead_hosts = host_state.drbd.still_dead(system, has_metadata);
+    let needs_metadata = |name: &ResourceName| is_resource_in_scope(name) && is_wanted(name);
+    let dead_hosts = host_state.drbd.still_dead(system, needs_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
-    taken_over.retain(|domu, _| asked(domu));
+    taken_over.retain(|domu, _| is_asked_for(domu));
     let resources = host_state
         .drbd
         .replicas
         .iter()
         .map(|replica| &replica.resource);
     let ahead = resources
-        .filter(|name| has_metadata(name) && host_state.drbd.is_newest(system, name))
+        .filter(|name| needs_metadata(name) && host_state.drbd.is_newest(system, name))
         .cloned()
         .collect();
     let is_shared = |name: &ResourceName| configs.iter().any(|config| config.shared.contains(name));
@@ -72,7 +73,7 @@ pub(crate) fn survey(
     let bridges = host_state.bridges(system).clone();
     let mut lists = host_state.received_lists(system).clone();
     for list in lists.values_mut() {
-        list.domus.retain(|domu, _| asked(domu));
+        list.domus.retain(|domu, _| is_asked_for(domu));
         // Only the host that keeps a list needs the versions of its configs.
         for listed in list.domus.values_mut() {
             listed.config = None;
@@ -86,13 +87,15 @@ pub(crate) fn survey(
         ..
     } = host_state;
     let (working, receiving) = locked_domus(system, &status_file, &configs);
-    domains.retain(|d| d.id != 0 && is_ours(&d.name));
-    drbd.replicas.retain(|r| mine(&r.resource));
-    drbd.files.resources.retain(|file| mine(&file.resource));
+    domains.retain(|d| d.id != 0 && is_domain_in_scope(&d.name));
+    drbd.replicas.retain(|r| is_resource_in_scope(&r.resource));
+    drbd.files
+        .resources
+        .retain(|file| is_resource_in_scope(&file.resource));
     status_file
         .state_entries
-        .retain(|state_entry| asked(&state_entry.domu));
-    table.entries.retain(|entry| asked(&entry.domu));
+        .retain(|state_entry| is_asked_for(&state_entry.domu));
+    table.entries.retain(|entry| is_asked_for(&entry.domu));
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     let awaited: HashSet<&str> = boot_state
         .waiting()
@@ -108,7 +111,7 @@ pub(crate) fn survey(
         hosts: entry.hosts,
     };
     let mut marks = domu_notes::marks(system);
-    marks.retain(|domu, _| asked(domu));
+    marks.retain(|domu, _| is_asked_for(domu));
     Ok(Inventory {
         marks,
         stalled,
@@ -157,7 +160,7 @@ fn users_of_disks(host_state: &HostState, configs: &[Config], scope: &Scope) -> 
     }
     let (asked, others): (Vec<&Config>, Vec<&Config>) =
         configs.iter().partition(|config| scope.has(&config.domu));
-    let disks: HashSet<&ResourceName> = asked.iter().flat_map(|it| &it.resources).collect();
+    let disks: HashSet<&ResourceName> = asked.iter().flat_map(|config| &config.resources).collect();
     others
         .into_iter()
         .filter(|config| config.resources.iter().any(|name| disks.contains(name)))
@@ -220,15 +223,16 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     hosts
 }
 
-/// The resources, each with a host of drbd.conf, for which the kernel does not show whether that
-/// host uses the resource: it is down, or has no connection to that host, or DRBD 8 shows one peer
-/// without a name that is not Secondary.
+/// The pairs of a resource and a host of drbd.conf for which the kernel does not show whether that
+/// host uses the resource. That is so if the resource is down or has no connection to that host, or
+/// if DRBD 8 shows one peer without a name that is not Secondary. The host is `None` if drbd.conf
+/// does not name it.
 fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName, Option<String>)> {
     let replicas: HashMap<_, _> = replicas
         .iter()
         .map(|replica| (&replica.resource, replica))
         .collect();
-    let of = |file: &Configured| -> Vec<(ResourceName, Option<String>)> {
+    let pairs_of = |file: &Configured| -> Vec<(ResourceName, Option<String>)> {
         let is_clear = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
         let replica = replicas.get(&file.resource);
         let peers = match replica.filter(|r| r.peers.iter().all(is_clear)) {
@@ -244,5 +248,5 @@ fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName
         });
         hosts.map(|host| (file.resource.clone(), host)).collect()
     };
-    configured.iter().flat_map(of).collect()
+    configured.iter().flat_map(pairs_of).collect()
 }

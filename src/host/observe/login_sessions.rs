@@ -30,7 +30,7 @@ pub(crate) fn domus(
 ) -> Vec<DomuName> {
     let mut found = Vec::new();
     for domain in &host_state.domains {
-        // It takes a program to find qemu, so the monitor is inspected first.
+        // Finding qemu runs a program, so the monitor is checked first.
         if let Ok(domu) = domain.name.parse()
             && is_wanted(&domu)
             && !monitors(system, domain).is_empty()

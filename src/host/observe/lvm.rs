@@ -50,7 +50,8 @@ impl<'a> MappingCheck<'a> {
         let text = output(self.system, &Call::new("dmsetup", ["table", name]))?;
         let table = table(&text).ok_or("dmsetup: its output is not understood")?;
         let mut filter = only_on(lower);
-        // Not every physical volume has a copy of the metadata.
+        // Not every physical volume has a copy of the metadata. If these have none, all devices are
+        // scanned.
         if !has_group_of(self.volumes(filter.clone())?, uuid) {
             filter = None;
         }
@@ -87,9 +88,13 @@ fn only_on(devices: &[Layer]) -> Option<String> {
     Some(format!(r#"devices{{filter=[{accepted}"r|.*|"]}}"#))
 }
 
+/// Whether one of the volumes is in the same volume group as the mapping `uuid`. Such a uuid begins
+/// with `LVM-` and the 32 characters of the group's uuid.
 fn has_group_of(volumes: &VolumesByUuid, uuid: &str) -> bool {
     let group = .."LVM-".len() + 32;
-    volumes.keys().any(|it| it.get(group) == uuid.get(group))
+    volumes
+        .keys()
+        .any(|other| other.get(group) == uuid.get(group))
 }
 
 fn output(system: &dyn System, call: &Call) -> Result<String, String> {

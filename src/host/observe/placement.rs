@@ -58,7 +58,7 @@ impl HostState {
 
     fn ignores_disks(&self, options: &[String]) -> bool {
         let checked = migrate_options::check(self.toolstack, options);
-        checked.is_ok_and(|it| it.ignored.contains(&Check::Disks))
+        checked.is_ok_and(|checked| checked.ignored.contains(&Check::Disks))
     }
 
     /// This host's own list, as it was last derived.
@@ -71,7 +71,8 @@ impl HostState {
         InOtherLists::of(self.received_lists(system), domu) == InOtherLists::AtOtherHome
     }
 
-    /// The lists of other hosts. A host that was renamed or retired has none.
+    /// The lists of other hosts, without those of hosts that drbd.conf does not have, as after a
+    /// rename or a retirement.
     pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
         self.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
@@ -116,8 +117,8 @@ impl HostState {
         hosts
     }
 
-    /// Whether the domU is being moved. Its takeover stays meanwhile: the move may fail, and
-    /// otherwise passes it on.
+    /// Whether the domU is being moved. Its takeover must stay meanwhile: a move that fails still
+    /// needs it, and one that succeeds passes it on.
     pub(crate) fn is_moving(&self, system: &dyn System, domu: &DomuName) -> bool {
         self.status_file
             .state_entry(domu)

@@ -33,10 +33,10 @@ impl HostState {
         file.is_some_and(|file| file.options.two_primaries)
     }
 
-    /// The resources that allow two Primaries, but for those that one of these domUs has all to
-    /// itself. A config for the whole device does not show that, if the device has what the disk
-    /// `path` lies on.
-    pub(super) fn shareable(
+    /// The resources on which the disk `path` could lie: those that allow two Primaries, and that
+    /// no domU of `configs` has to itself. A domU has a resource to itself if it writes to its only
+    /// volume, unless that volume holds the volume group or a cluster file system for `path`.
+    pub(super) fn shareable_resources(
         &self,
         system: &dyn System,
         path: &str,
@@ -63,7 +63,7 @@ impl HostState {
 
     /// Whether only one host at a time can use the disk, and the other Primary of its resource may
     /// be that host.
-    pub(super) fn is_pinned(&self, disk: &DiskSnapshot) -> bool {
+    pub(super) fn is_tied_to_one_primary(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHost(stack, _) = disk.kind() else {
             return false;
         };
@@ -73,7 +73,8 @@ impl HostState {
 
     /// Whether some domU has a volume or an image on this resource.
     pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
-        // One Primary can have guests on it too, and the advice for a split brain must spare them.
+        // A resource with only one Primary can have guests on top too. So a disconnected Primary is
+        // always checked, because the advice for a split brain must spare them.
         let is_disconnected =
             |replica: &Replica| replica.role == Role::Primary && !replica.is_connected();
         let is_disconnected = self.drbd.shown(name).is_some_and(is_disconnected);
@@ -86,7 +87,7 @@ impl HostState {
         self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
-    /// What makes the resources ready on which a missing disk of this domU may be.
+    /// The advice that makes those resources usable on which a missing disk of this domU may lie.
     pub(crate) fn how_to_prepare_for(&self, system: &dyn System, domu: &DomuName) -> Vec<Advice> {
         let config = self
             .all_configs(system)
@@ -125,6 +126,7 @@ impl HostState {
             .collect()
     }
 
+    /// The resources that allow two Primaries, and whose data here differs from that of a peer.
     pub(super) fn differing_replicas(&self) -> Vec<ResourceSnapshot> {
         let mut found = Vec::new();
         for replica in &self.drbd.replicas {
@@ -163,7 +165,7 @@ impl HostState {
     fn guests_on(&self, system: &dyn System, name: &ResourceName) -> Vec<DomuName> {
         let is_on_it = |disk: &DiskSnapshot| {
             let mut below = disk.stack.iter().flat_map(|stack| &stack.resources);
-            disk.resource.is_none() && disk.writable && below.any(|it| it == name)
+            disk.resource.is_none() && disk.writable && below.any(|resource| resource == name)
         };
         let mut guests = BTreeSet::new();
         for (domain, disks) in self.domains_with_disks(system) {
@@ -181,6 +183,8 @@ pub(super) fn writer(domain: &Domain) -> Option<DomuName> {
     domu_of(&domain.name).filter(|domu| domu.as_str() == domain.name)
 }
 
+/// The resources on which these disks lie, or may appear. A disk that is a resource of its own is
+/// left out.
 pub(super) fn resources_below<'d>(
     disks: impl IntoIterator<Item = &'d DiskSnapshot>,
 ) -> Vec<&'d ResourceName> {

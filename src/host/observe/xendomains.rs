@@ -58,7 +58,7 @@ impl Xendomains {
             .filter(|setting| !setting.value.is_empty());
         let mut observed = XendomainsSnapshot {
             saving_set_in: save.map(|setting| setting.file.to_string()),
-            no_shutdown: guest_shutdown::why_none(system),
+            no_shutdown: guest_shutdown::why_no_shutdown(system),
             ..XendomainsSnapshot::default()
         };
         for path in &self.configs {
@@ -83,9 +83,14 @@ impl Xendomains {
     /// drbd-auto.
     pub(super) fn fix(&self, system: &dyn System, path: &str, boot: Option<&str>) -> AutoFix {
         let auto = ConfigFile::at(system, path);
-        let is_its_folder = |folder: &str| resolved(system, Path::new(folder)) == auto.folder;
-        if is_its_folder(BOOT_FOLDER) || is_its_folder("/etc/xen") {
-            let file = self.auto.as_ref().map_or(SETTINGS_FILES[0], |it| it.file);
+        let is_auto_folder = |folder: &str| resolved(system, Path::new(folder)) == auto.folder;
+        // If xendomains reads one of the regular folders, the config must stay and the setting
+        // change.
+        if is_auto_folder(BOOT_FOLDER) || is_auto_folder("/etc/xen") {
+            let file = self
+                .auto
+                .as_ref()
+                .map_or(SETTINGS_FILES[0], |setting| setting.file);
             return AutoFix::ClearSetting(file.to_string());
         }
         let boot = boot.map(|path| ConfigFile::at(system, path));
@@ -122,7 +127,7 @@ impl<'a> ConfigFile<'a> {
 /// drbd-auto. It deletes and replaces only links.
 fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> String {
     let (path, target) = (quoted(auto.path), quoted(&auto.target));
-    // It may get there by way of `auto`.
+    // A link in drbd-auto may reach the config by way of `auto`, and would break without it.
     let link_to_same = boot.filter(|boot| boot.is_link() && boot.target == auto.target);
     if let Some(link) = link_to_same {
         let link = quoted(link.path);
@@ -135,7 +140,8 @@ fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> 
     match boot {
         Some(_) if auto.is_link() => format!("rm {path}"),
         Some(_) => format!("mv -i {path} /root/"),
-        // A relative link would not survive a move. Its name tells the order of the boot.
+        // A relative link would not survive a move, so a new one is made. It keeps the name, which
+        // decides the order of the boot.
         None if auto.is_link() => {
             let link = quoted(&format!("{BOOT_FOLDER}/{}", file_name(auto.path)));
             format!("ln -s {target} {link} && rm {path}")
@@ -154,12 +160,16 @@ fn setting(system: &dyn System, name: &str) -> Option<Setting> {
         }
     }
     // The script reads only one of the files, so an empty value in the other proves nothing.
-    found.into_iter().min_by_key(|it| it.value.is_empty())
+    found
+        .into_iter()
+        .min_by_key(|setting| setting.value.is_empty())
 }
 
 /// The paths in the folder that a setting names.
 fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<String> {
-    let folder = setting.map_or(usual, |it| &it.value).trim_end_matches('/');
+    let folder = setting
+        .map_or(usual, |setting| &setting.value)
+        .trim_end_matches('/');
     if folder.is_empty() {
         return Vec::new();
     }

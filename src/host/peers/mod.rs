@@ -13,7 +13,7 @@ use crate::core::inventory::{Inventory, Reachability, Scope};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::peer::ssh::{self, Trouble};
-use crate::peer::{Meant, PeerError, PeerFault, RemoteHost, retry};
+use crate::peer::{DomuAndResources, PeerError, PeerFault, RemoteHost, retry};
 use crate::system::System;
 
 /// How many hosts are asked at the same time.
@@ -74,7 +74,8 @@ impl Peers {
     }
 
     pub(crate) fn state(&self, host: &HostName) -> &PeerState {
-        self.find(host).map_or(&PeerState::NotAsked, |it| &it.state)
+        self.find(host)
+            .map_or(&PeerState::NotAsked, |peer| &peer.state)
     }
 
     /// Whether the host has shown a sign of life, under any of its names.
@@ -111,7 +112,7 @@ impl Peers {
         &mut self,
         system: &dyn System,
         hosts: &[HostName],
-        domus: &[Meant],
+        domus: &[DomuAndResources],
     ) -> Vec<DomuSnapshot> {
         let questions: Vec<_> = hosts
             .iter()
@@ -119,22 +120,26 @@ impl Peers {
             .collect();
         self.ask(system, &questions);
         let snapshots = hosts.iter().flat_map(|host| self.snapshots(host));
-        // The table may have this host under another name.
+        // The table may have this host under another name. Its own answer is left out.
         snapshots
             .filter(|snapshot| snapshot.host != self.us)
             .cloned()
             .collect()
     }
 
-    /// Asks each host about the domUs that are listed with it. See [`Peers::snapshot`].
+    /// Asks each host about the domUs that are listed with it. [`Peers::snapshot`] then has the
+    /// answers.
     pub(crate) fn ask_each(
         &mut self,
         system: &dyn System,
-        wanted: impl IntoIterator<Item = (HostName, Meant)>,
+        wanted: impl IntoIterator<Item = (HostName, DomuAndResources)>,
     ) {
-        let mut questions: Vec<(HostName, Vec<Meant>)> = Vec::new();
+        let mut questions: Vec<(HostName, Vec<DomuAndResources>)> = Vec::new();
         for (host, meant) in wanted {
-            match questions.iter_mut().find(|(it, _)| it.same_host(&host)) {
+            match questions
+                .iter_mut()
+                .find(|(asked, _)| asked.same_host(&host))
+            {
                 Some((_, domus)) => domus.push(meant),
                 None if host.same_host(&self.us) => {}
                 None => questions.push((host, vec![meant])),
@@ -144,7 +149,7 @@ impl Peers {
     }
 
     /// Asks each host about its domUs, all at the same time, and keeps the answers.
-    fn ask(&mut self, system: &dyn System, questions: &[(HostName, Vec<Meant>)]) {
+    fn ask(&mut self, system: &dyn System, questions: &[(HostName, Vec<DomuAndResources>)]) {
         if !self.has_key {
             for (host, _) in questions {
                 self.assume(host, PeerState::NoKey);
@@ -227,7 +232,7 @@ impl Peers {
         }
         for host in hosts {
             let mut about_it = results.iter().filter(|(about, _)| about == host);
-            let state = if about_it.any(|(_, it)| matches!(it, Reachability::Alive(_))) {
+            let state = if about_it.any(|(_, result)| matches!(result, Reachability::Alive(_))) {
                 PeerState::Reached
             } else {
                 PeerState::Unreached
@@ -236,6 +241,7 @@ impl Peers {
         }
     }
 
+    /// Keeps the state of a host. A sign of life also ends the stored declaration that it is dead.
     fn learn(&mut self, system: &dyn System, host: &HostName, state: PeerState) {
         if let Some(sign) = state.sign_of_life() {
             signs_of_life::note(system, host, sign);
@@ -249,6 +255,7 @@ impl Peers {
         asked.or_else(|| self.hosts.iter().find(|peer| peer.is_called(host)))
     }
 
+    /// The record of the host that is asked under this name. It is added if there is none.
     fn entry(&mut self, host: &HostName) -> &mut KnownPeer {
         let known = self
             .hosts
@@ -297,7 +304,7 @@ impl PeerState {
     fn sign_of_life(&self) -> Option<&'static str> {
         match self {
             PeerState::Answered => Some("it answers"),
-            // This host has no ssh, so nothing was called.
+            // There is no ssh client here, so the failure says nothing about the other host.
             PeerState::Failed(error)
                 if error.fault == PeerFault::Unreachable(Trouble::NoClient) =>
             {

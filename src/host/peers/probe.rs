@@ -37,6 +37,7 @@ pub(crate) fn reachability(
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
             None => by_ssh(system, &peer.host, peer.pinged(answer), knocks),
         };
+        // If DRBD cannot be read, it may be connected to the host, so silence proves nothing.
         let result = if result == Reachability::Silent && !drbd.read_errors.is_empty() {
             Reachability::Unknown(drbd.read_errors.join("; "))
         } else {
@@ -106,6 +107,7 @@ fn by_ssh(
             PeerFault::Unreachable(Trouble::NoNetwork | Trouble::NoClient) => {
                 Reachability::Unknown(error.reason())
             }
+            // Any other error means that something has responded.
             _ => Reachability::Alive(error.reason()),
         },
     }

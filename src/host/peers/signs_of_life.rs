@@ -7,7 +7,8 @@ use crate::host::store::{dead_hosts, last_probes};
 use crate::peer::RemoteHost;
 use crate::system::System;
 
-/// Saves that a host no longer counts as dead here. `sign` is for the log.
+/// Saves that a host no longer counts as dead here, and tells a running `failover ALL` that it has
+/// responded. `sign` says how it did, for the log.
 pub(crate) fn note(system: &dyn System, host: &HostName, sign: &str) {
     last_probes::note_response(system, host);
     if let Err(why) = dead_hosts::remove(system, host, sign) {
@@ -15,8 +16,9 @@ pub(crate) fn note(system: &dyn System, host: &HostName, sign: &str) {
     }
 }
 
-/// Ends the declarations about the hosts that DRBD has met, and returns the others.
-pub(crate) fn note_from_drbd(system: &dyn System, drbd: &DrbdState) -> Vec<DeadHost> {
+/// Removes the declarations about the hosts that DRBD has met since. Returns the declarations that
+/// still hold.
+pub(crate) fn end_declarations_by_drbd(system: &dyn System, drbd: &DrbdState) -> Vec<DeadHost> {
     let mut silent = Vec::new();
     for dead in dead_hosts::read(system) {
         match drbd.sign_of_life(system, &dead) {
@@ -27,8 +29,8 @@ pub(crate) fn note_from_drbd(system: &dyn System, drbd: &DrbdState) -> Vec<DeadH
     silent
 }
 
-/// Tells `holder` that a host which counts as dead there has responded, because starts here rely on
-/// that declaration too. Returns whether it has ended.
+/// Tells the host `holder`, on which `alive` is declared dead, that `alive` has responded. Starts
+/// here rely on that declaration too. Returns whether `holder` has ended it.
 pub(crate) fn pass_on(
     system: &dyn System,
     us: &HostName,

@@ -1,4 +1,4 @@
-//! Finds out where the domUs that were taken over run now.
+//! Finds out where the domUs that were taken over run now, and moves their takeovers there.
 
 use super::record;
 use crate::core::fleet::{Domu, DrbdLink};
@@ -10,9 +10,12 @@ use crate::host::observe::inspect::{self, HostState, Purpose};
 use crate::host::peers::Peers;
 use crate::host::store::domu_notes;
 
-/// Follows the domUs that this host keeps and does not have: they may have been started elsewhere
-/// by hand, or while this host was down. `started`: those that another host kept until they started
-/// here.
+/// Looks for the domUs that this host has taken over but has no domain of, and saves where they
+/// run, here and on the other hosts. They may have been started elsewhere by hand, or while this
+/// host was down.
+///
+/// `started` adds the domUs that have just been started here, although another host had their
+/// takeover. `before` is this host as it was before those starts.
 pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, started: &[DomuName]) {
     let system = context.system;
     let mut domus: Vec<DomuName> = domu_notes::takeovers(system).into_keys().collect();
@@ -26,12 +29,24 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
     };
     let host_state = host_state.for_many(system);
     let inspect = |domu| host_state.snapshot(system, domu, &[], Purpose::General);
-    let ours: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
-    let wanted: Vec<_> = ours.iter().map(|it| (it.domu.clone(), vec![])).collect();
+    let snapshots_here: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
+    let wanted: Vec<_> = snapshots_here
+        .iter()
+        .map(|snapshot| (snapshot.domu.clone(), vec![]))
+        .collect();
     let mut peers = Peers::new(system, &host_state.host);
-    let theirs = peers.ask_all(system, &connected_hosts(&host_state, &ours), &wanted);
-    for here in &ours {
-        let domu = Domu::of_several(here, theirs.iter().filter(|it| it.domu == here.domu));
+    let snapshots_there = peers.ask_all(
+        system,
+        &connected_hosts(&host_state, &snapshots_here),
+        &wanted,
+    );
+    for here in &snapshots_here {
+        let domu = Domu::of_several(
+            here,
+            snapshots_there
+                .iter()
+                .filter(|snapshot| snapshot.domu == here.domu),
+        );
         if domu.is_busy() || domu.is_in_migration() {
             continue;
         }
@@ -39,8 +54,10 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
             let host = runner.host;
             record(context, &domu, PlacementEvent::RunsOn { host, lost: &[] });
         } else if !peers.has_key() && host_state.has_left(system, &here.domu) {
-            let users = domu.here().own_links().filter(|link| link.is_primary());
-            for host in users.filter_map(DrbdLink::host) {
+            // Without a migration key no host can be asked, so the domU counts as running where
+            // DRBD shows a Primary.
+            let primaries = domu.here().own_links().filter(|link| link.is_primary());
+            for host in primaries.filter_map(DrbdLink::host) {
                 let event = PlacementEvent::RunsOnUnasked {
                     host,
                     has_entry: false,
@@ -51,15 +68,15 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
     }
 }
 
-/// The hosts that have all disks of one of these domUs. No time is lost on one that DRBD does not
-/// reach.
-fn connected_hosts(host_state: &HostState, ours: &[DomuSnapshot]) -> Vec<HostName> {
+/// The hosts that have all disks of one of these domUs. A host that DRBD does not reach is left
+/// out, because asking it would only waste time.
+fn connected_hosts(host_state: &HostState, snapshots_here: &[DomuSnapshot]) -> Vec<HostName> {
     let mut hosts = Vec::new();
-    for here in ours {
+    for here in snapshots_here {
         let names = here
             .all_replicas()
             .map(|resource| &resource.replica.resource);
-        let absent = names.flat_map(|name| host_state.drbd.absent_disks(name));
+        let absent = names.flat_map(|name| host_state.drbd.absent_links(name));
         let absent: Vec<HostName> = absent.flat_map(|link| link.hosts).collect();
         for host in &here.hosts_with_all_disks() {
             if !has_host(&absent, host) {

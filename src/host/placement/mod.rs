@@ -55,7 +55,7 @@ impl From<Box<Unsaved>> for Failure {
     }
 }
 
-/// The order of the operator who runs this command on `us`.
+/// Who orders a `stop` or a `start` on the host `us`, when and why, for the domU's mark.
 pub(crate) fn order(context: Context<'_>, us: &HostName) -> Order {
     Order {
         by: history::who(context).unwrap_or_else(|| us.to_string()),
@@ -64,13 +64,13 @@ pub(crate) fn order(context: Context<'_>, us: &HostName) -> Order {
     }
 }
 
-/// Makes the writes of a change. Returns those that have failed; an error is a required one, after
-/// which no other was tried.
+/// Makes the writes of a change, on this host and on others. Returns the optional writes that have
+/// failed. If a required write fails, that is the error, and the later ones are not tried.
 pub(crate) fn save(
     system: &dyn System,
     change: &PlacementChange,
 ) -> Result<Vec<Unsaved>, Box<Unsaved>> {
-    let mut all = Vec::new();
+    let mut failed_writes = Vec::new();
     for host_write in &change.writes {
         let saved = if host_write.host == change.us {
             save_here(system, &change.domu, &host_write.write).map_err(SaveError::Here)
@@ -86,12 +86,12 @@ pub(crate) fn save(
         if host_write.is_required {
             return Err(Box::new(unsaved));
         }
-        all.push(unsaved);
+        failed_writes.push(unsaved);
     }
-    Ok(all)
+    Ok(failed_writes)
 }
 
-/// Saves what an event changes, for a command that goes on whatever fails.
+/// Saves what an event changes. A write that fails is only a warning, and the command goes on.
 pub(crate) fn record(context: Context<'_>, domu: &Domu<'_>, event: PlacementEvent<'_>) {
     save_or_warn(context, &changes(domu, event));
 }
@@ -100,7 +100,9 @@ pub(crate) fn save_or_warn(context: Context<'_>, change: &PlacementChange) {
     for unsaved in save(context.system, change).unwrap_or_else(|first| vec![*first]) {
         let why = unsaved.error.message();
         match unsaved.write {
-            PlacementWrite::TakeOver(_) => warn_of_boot(context, &change.domu, &unsaved.host, why),
+            PlacementWrite::TakeOver(_) => {
+                warn_of_unsaved_takeover(context, &change.domu, &unsaved.host, why)
+            }
             _ => context.warn(msg!("Warning: {}", why)),
         }
     }
@@ -133,6 +135,7 @@ pub(crate) fn save_here(
     }
 }
 
+/// Removes the entry from the state file, unless it has changed.
 fn end_visit(system: &dyn System, entry: &StateEntry) -> Result<(), Message> {
     Ok(status_file::update(system, |file| {
         // A migration may have begun since the decision.
@@ -160,7 +163,12 @@ fn save_on_peer(
 }
 
 /// Warns that a host runs a domU in place of its home, and has not saved that.
-pub(crate) fn warn_of_boot(context: Context<'_>, domu: &DomuName, host: &HostName, why: Message) {
+pub(crate) fn warn_of_unsaved_takeover(
+    context: Context<'_>,
+    domu: &DomuName,
+    host: &HostName,
+    why: Message,
+) {
     context.warn(msg!(
         "Warning: {} will not start at boot on {}: {}",
         domu,
@@ -174,7 +182,8 @@ pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
     domu_notes::marks(system)
 }
 
-/// Whether this host has taken the domU over, even if it seems to have left. No program is run.
+/// Whether this host has taken the domU over, even if it seems to have left. This only reads a
+/// file, so it is cheap.
 pub(crate) fn has_takeover(system: &dyn System, domu: &DomuName) -> bool {
     domu_notes::takeover(system, domu).is_some()
 }

@@ -1,7 +1,8 @@
-//! What `migrate2` has read for `block-drbd` while a domU still ran on its source.
+//! drbd.conf as `migrate2` has read it for `block-drbd`, while the domU still ran on its source.
+//! `block-drbd` runs while the guest is paused, so this shortens the pause.
 //!
-//! It is drbd.conf, never the state of a resource. It counts only while the `migrate2` that wrote
-//! it is receiving the domU.
+//! The file never has the state of a resource. It is valid only while the `migrate2` that wrote it
+//! is receiving the domU.
 
 use crate::core::drbd::{Configured, DrbdVersion};
 use crate::core::lock_holder::HolderState;
@@ -35,6 +36,7 @@ fn path(domu: &DomuName) -> String {
     format!("/run/xen-migrate/arrival-{domu}.json")
 }
 
+/// Identifies the process that receives the domU. `None` if there is none, or it is not awake.
 fn receiver(system: &dyn System, domu: &DomuName) -> Option<String> {
     let holder = system.lock_holder(&receive_lock_name(domu))?;
     (holder.state == HolderState::Awake).then(|| holder.to_string())
@@ -57,6 +59,8 @@ pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: Prepared) {
     }
 }
 
+/// Reads the file. `None` unless the process that receives the domU at this moment has written it,
+/// and has the same version as this one.
 pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<Prepared> {
     let text = system.read(Path::new(&path(domu))).ok()?;
     let file: ArrivalFile = serde_json::from_slice(&text).ok()?;

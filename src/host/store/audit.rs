@@ -29,6 +29,7 @@ pub(super) struct FileAudit<'a> {
     failed: Vec<FailedFile>,
 }
 
+/// Reads the files of all modules, and returns those that are damaged or unreadable.
 pub(crate) fn all(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
     autostart_files::audit(&mut audit);
@@ -84,7 +85,7 @@ impl<'a> FileAudit<'a> {
         });
     }
 
-    /// Reads a file in which each line stands for itself.
+    /// Reads a file with one record on each line, and reports the first invalid line.
     pub(super) fn lines(&mut self, file: OwnFile, path: &str, is_valid: impl Fn(&str) -> bool) {
         self.text(file, path, |text| {
             let mut lines = text.lines();
@@ -93,7 +94,8 @@ impl<'a> FileAudit<'a> {
         });
     }
 
-    /// Reads each file of a folder whose name is that of a domU or a host, with this ending.
+    /// Reads each file of a folder whose name is that of a domU or a host (`N`), with this ending.
+    /// Each must have a `T` in JSON.
     pub(super) fn json_in<N: FromStr, T: DeserializeOwned>(
         &mut self,
         file: fn(N) -> OwnFile,

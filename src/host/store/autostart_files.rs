@@ -95,26 +95,27 @@ pub(crate) fn configs(
     let paths = files.iter().map(|file| format!("{FOLDER}/{file}"));
     let mut found = all_planned(system, host_state, paths.collect());
     // If two files define the same domU, the first one is used, and the second one is an error.
-    let mut first: HashMap<DomuName, String> = HashMap::new();
+    let mut path_by_domu: HashMap<DomuName, String> = HashMap::new();
     for planned in &mut found {
         let Ok(this) = planned else { continue };
-        if let Some(path) = first.get(&this.domu) {
+        if let Some(path) = path_by_domu.get(&this.domu) {
             let why = format!("{} is defined by {path} already", this.domu);
             *planned = Err(ConfigError::Refused(vec![why]));
         } else {
-            first.insert(this.domu.clone(), this.path.clone());
+            path_by_domu.insert(this.domu.clone(), this.path.clone());
         }
     }
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
-    for path in other_boot_configs(system, host_state, &first) {
+    for path in other_boot_configs(system, host_state, &path_by_domu) {
         let planned = planned(system, host_state, &path);
         configs.push((path, planned));
     }
     Ok(configs)
 }
 
-/// The configs outside the folder that start at boot, in the order of their homes: those of domUs
-/// that were taken over, are visiting, or have their new home here.
+/// The paths of the configs outside the folder that start at boot: those of domUs that were taken
+/// over, are visiting, or have their new home here. They are in the order in which their homes
+/// would start them.
 fn other_boot_configs(
     system: &dyn System,
     host_state: &HostState,
@@ -220,7 +221,7 @@ fn all_planned(
     files.into_iter().map(checked).collect()
 }
 
-/// The error for a config that could not be checked, and may be right.
+/// The error for a config that could not be checked. Unlike a refused one, it may be correct.
 fn unknown(why: impl Into<String>) -> ConfigError {
     ConfigError::ReadError(XenError::Unclear(why.into()))
 }
@@ -306,8 +307,8 @@ pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
         Err(why) if why.kind() == ErrorKind::NotFound => return Ok(BootState::default()),
         Err(why) => return Err(format!("{BOOT_STATE_FILE}: {why}")),
     };
-    // `from_str` is used everywhere for JSON: `from_slice` would add a second copy of each parser
-    // to the executable.
+    // The audit parses this file with `from_str` too. `from_slice` would add a second copy of the
+    // parser to the executable.
     serde_json::from_str(&String::from_utf8_lossy(&bytes))
         .map_err(|why| format!("{BOOT_STATE_FILE} is damaged ({why}); earlier decisions are lost"))
 }
@@ -319,20 +320,22 @@ pub(crate) fn save(system: &dyn System, boot_state: &BootState) -> Result<(), Me
         .map_err(|why| msg!("{}: {}", BOOT_STATE_FILE, why))
 }
 
-/// Removes a decision that no longer holds. A round that is running writes the boot state itself.
+/// Removes the domU's decision from the boot state, if `is_outdated` says so. Nothing is done while
+/// a round is running, because that writes the boot state itself.
 pub(crate) fn forget_if(
     system: &dyn System,
     domu: &DomuName,
     is_outdated: fn(&BootState, &DomuName) -> bool,
 ) {
-    let outdated = || {
+    let read_if_outdated = || {
         try_boot_state(system)
             .ok()
-            .filter(|it| is_outdated(it, domu))
+            .filter(|state| is_outdated(state, domu))
     };
-    if outdated().is_some()
+    // The first reading avoids a needless lock. Only the second one, under the lock, is changed.
+    if read_if_outdated().is_some()
         && let Ok(_round) = system.lock(ROUND, "xen-migrate")
-        && let Some(mut boot_state) = outdated()
+        && let Some(mut boot_state) = read_if_outdated()
     {
         boot_state.forget(domu);
         if let Err(why) = save(system, &boot_state) {

@@ -1,5 +1,6 @@
-//! The record of a cap that a migration sets. It is written first, so that whatever happens, the
-//! domU's own cap can be restored. Like the domain, it does not outlive a boot of the host.
+//! The record of a cap that a migration sets. It is written before the cap is set, so that the
+//! domU's own cap can be restored whatever happens. Like the domain, it does not outlive a boot of
+//! the host.
 
 use crate::core::damage::OwnFile;
 use crate::core::names::DomuName;
@@ -24,7 +25,8 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> io::Result<Option<Ca
     }
 }
 
-/// Whether the domain has a cap of a migration, or may have one.
+/// Whether the domain still has a cap that a migration has set. If there is a record and the
+/// scheduler cannot be asked, it counts as having one.
 pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
     let Ok(Some(record)) = read(system, domu) else {
         return false;

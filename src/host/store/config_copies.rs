@@ -1,8 +1,9 @@
 //! The configs that peers have sent. Without one, this host could not start a peer's domU.
 //!
-//! The copies have a directory of their own, which is searched last, so a file of the operator
-//! takes precedence. Beside such a file, a config that arrives is no copy: it waits under another
-//! name for `check --replace-config`.
+//! A config that arrives is normally saved as a *copy*. The copies have a directory of their own,
+//! which is searched last, so a file of the operator takes precedence. If the operator has such a
+//! file, the config is saved as an *offer* instead. No domU starts from an offer: it waits for
+//! `check --replace-config`.
 
 use crate::core::domu_config::COPIES;
 use crate::core::lifecycle::notes::ReceivedConfig;
@@ -30,7 +31,7 @@ fn hidden_path(domu: &DomuName) -> String {
     format!("{}.hidden", copy_path(domu))
 }
 
-/// Writes the config that a peer has sent as a copy.
+/// Writes the config that a peer has sent as a copy, and removes an offer.
 pub(crate) fn save_copy(
     system: &dyn System,
     peer: &HostName,
@@ -47,7 +48,7 @@ pub(crate) fn save_copy(
     )
 }
 
-/// Writes the config that a peer has sent beside a file of the operator.
+/// Writes the config that a peer has sent as an offer, and removes a copy.
 pub(crate) fn save_offer(
     system: &dyn System,
     peer: &HostName,
@@ -82,6 +83,7 @@ pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), M
     domu_notes::set_received_config(system, domu, None)
 }
 
+/// Writes the config, removes the file `outdated`, and notes who has sent the config and when.
 fn save(
     system: &dyn System,
     peer: &HostName,
@@ -99,7 +101,8 @@ fn save(
     domu_notes::set_received_config(system, domu, Some(received))
 }
 
-/// Renames the copy. It is not removed: the home may have lost its config by accident.
+/// Renames the copy, so that no domU starts from it. It is not removed, because the home may have
+/// lost its config by accident.
 pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let path = copy_path(domu);
     match system.read(Path::new(&path)) {
@@ -111,8 +114,8 @@ pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> 
     domu_notes::set_received_config(system, domu, None)
 }
 
-/// The file with the last config that a peer has sent. It is a copy if the operator's file came
-/// later.
+/// The file with the last config that a peer has sent. That is the offer, or else the copy: the
+/// operator may have written a config after the copy had arrived.
 pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<String> {
     let mut paths = [offer_path(domu), copy_path(domu)].into_iter();
     paths.find(|path| system.access(Path::new(path)).is_ok())

@@ -19,16 +19,19 @@ pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
     serde_json::from_str(&String::from_utf8_lossy(&bytes)).unwrap_or_default()
 }
 
-/// Adds a declaration to the earlier ones about that host.
+/// Saves a declaration. If there is one about that host already, its disks and domUs are kept too.
 pub(crate) fn add(system: &dyn System, new: DeadHost) -> Result<(), Message> {
-    update(system, |all| {
-        match all.iter_mut().find(|known| known.host.same_host(&new.host)) {
+    update(system, |declarations| {
+        match declarations
+            .iter_mut()
+            .find(|known| known.host.same_host(&new.host))
+        {
             Some(known) => {
                 (known.since, known.by, known.reason) = (new.since, new.by, new.reason);
                 known.disks.extend(new.disks);
                 known.domus = unique([&known.domus[..], &new.domus].concat());
             }
-            None => all.push(new),
+            None => declarations.push(new),
         }
     })
 }
@@ -38,7 +41,9 @@ pub(crate) fn remove(system: &dyn System, host: &HostName, why: &str) -> Result<
     if !read(system).iter().any(|dead| dead.host.same_host(host)) {
         return Ok(false);
     }
-    update(system, |all| all.retain(|dead| !dead.host.same_host(host)))?;
+    update(system, |declarations| {
+        declarations.retain(|dead| !dead.host.same_host(host))
+    })?;
     system.log(&format!("{host} no longer counts as dead: {why}"));
     Ok(true)
 }
@@ -46,12 +51,15 @@ pub(crate) fn remove(system: &dyn System, host: &HostName, why: &str) -> Result<
 fn update(system: &dyn System, change: impl FnOnce(&mut Vec<DeadHost>)) -> Result<(), Message> {
     let limit = Duration::from_secs(10);
     let _lock = brief_lock(system, "dead-hosts", "writing dead hosts", limit)?;
-    let mut all = read(system);
-    change(&mut all);
-    let written = if all.is_empty() {
+    let mut declarations = read(system);
+    change(&mut declarations);
+    let written = if declarations.is_empty() {
         system.remove(Path::new(PATH))
     } else {
-        system.replace(Path::new(PATH), serde_json::to_string(&all)?.as_bytes())
+        system.replace(
+            Path::new(PATH),
+            serde_json::to_string(&declarations)?.as_bytes(),
+        )
     };
     written.map_err(|why| msg!("{}: {}", PATH, why))
 }

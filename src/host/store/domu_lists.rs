@@ -28,8 +28,8 @@ const RECEIVED: &str = "/var/lib/xen-migrate/lists";
 /// The file that says when `check --sync-only` ran last.
 const TIMER: &str = "/run/xen-migrate/sync-timer";
 
-/// The file that says why its last run has failed. It is in `/run`, because `/var` may be the
-/// reason.
+/// The file that says why the timer's last sync has failed. It is in `/run`, because a full or
+/// read-only `/var` may be the reason.
 const FAILURE: &str = "/run/xen-migrate/sync-failure";
 
 /// Within so many seconds of its last run, the timer counts as running.
@@ -74,6 +74,7 @@ pub(crate) fn update_own(
     save_own(system, &list)
 }
 
+/// Saves that the timer has just run.
 pub(crate) fn note_timer(system: &dyn System) -> Result<(), Message> {
     write(system, TIMER, &Moment::from(system.now()))
 }
@@ -146,7 +147,10 @@ pub(crate) fn save_received(
 
 /// Removes the list of a host that has gone back to a release without lists.
 pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(), Message> {
-    for known in all_received(system).keys().filter(|it| it.same_host(host)) {
+    for known in all_received(system)
+        .keys()
+        .filter(|name| name.same_host(host))
+    {
         let _lock = lock_received(system)?;
         system.remove(Path::new(&list_path(known)))?;
         system.remove(Path::new(&configs_path(known)))?;
@@ -154,9 +158,10 @@ pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(
     Ok(())
 }
 
-/// Removes a domU from the received lists, with the texts of its config. The standbys do the same,
-/// so they no longer have what this host has sent them.
+/// Marks a domU as removed in the received lists, and removes the texts of its config.
 pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
+    // The standbys forget the domU too, and so change their copy of this host's list. The record of
+    // what was delivered to them is then wrong, and is dropped.
     if own(system).list.kept(domu).is_some() {
         update_own(system, |own| own.deliveries.clear())?;
     }

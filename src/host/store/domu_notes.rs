@@ -67,7 +67,7 @@ pub(in crate::host) fn take_over(
     domu: &DomuName,
     takeover: &Takeover,
 ) -> Result<(), Message> {
-    // `update` would leave a damaged file as it is, and report nothing.
+    // Fails if the file is damaged. `update` would leave it as it is, and report nothing.
     read(system, domu)?;
     update(system, domu, |notes| {
         notes.takeover = Some(takeover.clone())
@@ -82,7 +82,8 @@ pub(in crate::host) fn end_takeover(system: &dyn System, domu: &DomuName) -> Res
     })
 }
 
-/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD.
+/// Notes that a domU that was taken over runs on the disks that this host has outside DRBD. Without
+/// a takeover nothing is noted.
 pub(in crate::host) fn accept_local_disks(
     system: &dyn System,
     domu: &DomuName,
@@ -126,7 +127,7 @@ pub(in crate::host) fn forget_old_data(
     }
 }
 
-/// Forgets all notes of a domU but these, which a snapshot had.
+/// Replaces all notes of a domU by `kept`, which the caller has picked from a snapshot.
 pub(crate) fn keep_only(
     system: &dyn System,
     domu: &DomuName,
@@ -135,7 +136,8 @@ pub(crate) fn keep_only(
     update(system, domu, |notes| *notes = kept)
 }
 
-/// Keeps what another host has reported of old data. That host may not answer at the next start.
+/// Like `abandon`, for what another host has reported of old data. It is saved here, because that
+/// host may not answer at the next start. An error is only logged.
 pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
     if let Err(why) = abandon(system, domu, old.clone()) {
         system.log(&why.english());
@@ -166,8 +168,10 @@ pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message
     }
 }
 
-/// Changes the notes under a lock. A file that cannot be read may keep the domU off, so only a mark
-/// replaces it.
+/// Changes the notes under a lock.
+///
+/// A file that cannot be read may have a mark that keeps the domU off. So it is replaced only by a
+/// change that sets a mark. Any other change is dropped, without an error.
 fn update(
     system: &dyn System,
     domu: &DomuName,
@@ -177,7 +181,9 @@ fn update(
     let before = read(system, domu).ok();
     let mut notes = before.clone().unwrap_or_default();
     change(&mut notes);
-    if before.as_ref() == Some(&notes) || before.is_none() && notes.mark.is_none() {
+    let is_unchanged = before.as_ref() == Some(&notes);
+    let keeps_unreadable_file = before.is_none() && notes.mark.is_none();
+    if is_unchanged || keeps_unreadable_file {
         return Ok(());
     }
     if notes == DomuNotes::default() {

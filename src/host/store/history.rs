@@ -21,7 +21,8 @@ use std::time::Duration;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
 
-/// An operation that has begun.
+/// An operation that has begun. `end` writes it to the history; if it is dropped, nothing is
+/// written.
 #[must_use]
 pub(crate) struct Recording<'a> {
     system: &'a dyn System,
@@ -70,7 +71,7 @@ impl<'a> Recording<'a> {
         self
     }
 
-    /// Sets the beginning, for an operation that another process has begun.
+    /// Moves the beginning back to `time`, for an operation that another process has begun.
     pub(crate) fn since(mut self, time: Moment) -> Self {
         self.record.seconds = self.record.time.0.saturating_sub(time.0);
         self.record.time = self.record.time.min(time);
@@ -137,7 +138,8 @@ pub(crate) fn read(system: &dyn System) -> io::Result<String> {
     }
 }
 
-/// How fast this host will send domUs with these options, or else with its settings.
+/// How fast this host will send domUs, judged by its history and the bandwidth limit. The limit is
+/// that of the `typed` options, or else that of the settings.
 pub(crate) fn speeds(system: &dyn System, typed: WireOptions) -> Speeds {
     let (records, _) = history::parse(&read(system).unwrap_or_default());
     let wire = typed.or(settings::peek(system, SettingsFile::Migrate).wire);

@@ -26,7 +26,8 @@ pub(crate) struct LastMigration {
     pub ended: Moment,
 }
 
-/// Writes the duration. An error is only logged, the migration has succeeded all the same.
+/// Saves a migration to `host` as the last one. An error is only logged, because the migration has
+/// succeeded all the same.
 pub(crate) fn note(
     system: &dyn System,
     domu: &DomuName,
@@ -35,14 +36,14 @@ pub(crate) fn note(
     pause: Option<Duration>,
 ) {
     let seconds = system.clock().saturating_sub(began).as_secs();
-    let took = LastMigration {
+    let migration = LastMigration {
         domu: domu.clone(),
         host: host.clone(),
         seconds,
         pause_ms: pause.map(millis),
         ended: Moment::from(system.now()),
     };
-    let text = serde_json::to_string(&took).unwrap_or_default();
+    let text = serde_json::to_string(&migration).unwrap_or_default();
     if let Err(why) = system.replace(Path::new(PATH), text.as_bytes()) {
         system.log(&format!("{PATH}: {why}"));
     }

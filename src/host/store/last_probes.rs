@@ -14,15 +14,18 @@ use std::time::{Duration, SystemTime};
 const PATH: &str = "/run/xen-migrate/last-probes.json";
 
 pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
-    read(system).into_iter().find(|it| it.host.same_host(host))
+    read(system)
+        .into_iter()
+        .find(|probe| probe.host.same_host(host))
 }
 
-/// Begins to keep what is seen of these hosts.
+/// Starts an empty record for each of these hosts, in place of any earlier one. Probes and signs of
+/// life are noted only for hosts that have a record.
 pub(crate) fn begin(system: &dyn System, hosts: &[HostName], own_resources: &[ResourceName]) {
-    update(system, |all| {
-        all.retain(|probe| !has_host(hosts, &probe.host));
+    update(system, |probes| {
+        probes.retain(|probe| !has_host(hosts, &probe.host));
         for host in hosts {
-            all.push(LastProbe {
+            probes.push(LastProbe {
                 host: host.clone(),
                 ended: None,
                 has_responded: false,
@@ -33,13 +36,18 @@ pub(crate) fn begin(system: &dyn System, hosts: &[HostName], own_resources: &[Re
 }
 
 pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
-    update(system, |all| all.retain(|it| !has_host(hosts, &it.host)));
+    update(system, |probes| {
+        probes.retain(|probe| !has_host(hosts, &probe.host))
+    });
 }
 
 /// Notes that another probe has found these hosts silent.
 pub(crate) fn renew(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
-    update(system, |all| {
-        for probe in all.iter_mut().filter(|it| has_host(hosts, &it.host)) {
+    update(system, |probes| {
+        for probe in probes
+            .iter_mut()
+            .filter(|probe| has_host(hosts, &probe.host))
+        {
             probe.ended = Some(ended);
         }
     });
@@ -50,8 +58,8 @@ pub(crate) fn note_response(system: &dyn System, host: &HostName) {
     if find(system, host).is_none_or(|probe| probe.has_responded) {
         return;
     }
-    update(system, |all| {
-        for probe in all.iter_mut().filter(|it| it.host.same_host(host)) {
+    update(system, |probes| {
+        for probe in probes.iter_mut().filter(|probe| probe.host.same_host(host)) {
             probe.has_responded = true;
         }
     });
@@ -65,7 +73,7 @@ fn read(system: &dyn System) -> Vec<LastProbe> {
 fn update(system: &dyn System, change: impl FnOnce(&mut Vec<LastProbe>)) {
     if let Err(why) = try_update(system, change) {
         system.log(&why.english());
-        // The old file may lack a sign of life.
+        // The failed change may have been a sign of life, so nobody must rely on the old file.
         let _ = system.remove(Path::new(PATH));
     }
 }
@@ -76,12 +84,12 @@ fn try_update(
 ) -> Result<(), Message> {
     let limit = Duration::from_secs(10);
     let _lock = brief_lock(system, "last-probes", "writing the last probes", limit)?;
-    let mut all = read(system);
-    change(&mut all);
-    let written = if all.is_empty() {
+    let mut probes = read(system);
+    change(&mut probes);
+    let written = if probes.is_empty() {
         system.remove(Path::new(PATH))
     } else {
-        system.replace(Path::new(PATH), serde_json::to_string(&all)?.as_bytes())
+        system.replace(Path::new(PATH), serde_json::to_string(&probes)?.as_bytes())
     };
     written.map_err(|why| msg!("{}: {}", PATH, why))
 }

@@ -17,8 +17,8 @@ use std::time::{Duration, SystemTime};
 /// The file of the maintenance. It contains `2026-12-21T18:00:00Z new fan`, or nothing.
 const PATH: &str = "/var/lib/xen-migrate/maintenance";
 
-/// The maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new fan)`. If the
-/// file cannot be read, the host counts as in maintenance.
+/// Describes the maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new
+/// fan)`. If the file cannot be read, the host counts as in maintenance.
 pub(crate) fn mark(system: &dyn System) -> Option<String> {
     let text = match system.read(Path::new(PATH)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return None,
@@ -38,7 +38,7 @@ pub(crate) fn outlasts(system: &dyn System, time: Duration) -> bool {
     end_in(&String::from_utf8_lossy(&text)).is_some_and(|until| until > system.now() + time)
 }
 
-/// The time in the file's text.
+/// The end of the maintenance, which is the first word of the file's text.
 fn end_in(text: &str) -> Option<SystemTime> {
     humantime::parse_rfc3339(text.split_whitespace().next()?).ok()
 }
@@ -51,9 +51,10 @@ pub(crate) fn end(system: &dyn System) -> io::Result<()> {
     system.replace(Path::new(PATH), b"")
 }
 
-/// Why no domU may migrate here now, and `xen-drbd-auto` starts none.
+/// Why no domU may migrate here, and `xen-drbd-auto` starts none: this host shuts down or is in
+/// maintenance. `None` if it takes domUs.
 pub(crate) fn closed(system: &dyn System) -> Option<Message> {
-    let down = shutdown_mark::goes_down(system).map(|who| shutdown_mark::refusal(&who));
+    let down = shutdown_mark::why_shutting_down(system).map(|who| shutdown_mark::refusal(&who));
     down.or_else(|| mark(system).map(|mark| msg!("the host is {}", mark)))
 }
 

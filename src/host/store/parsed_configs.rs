@@ -1,4 +1,5 @@
-//! Keeps what the toolstack has read in the configs, because it takes a program for each file.
+//! Caches the configs as the toolstack has parsed them. Parsing one means running a program, which
+//! is slow.
 
 use crate::core::domu_config::DomuConfig;
 use crate::system::System;

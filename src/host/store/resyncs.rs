@@ -16,6 +16,7 @@ pub(crate) fn stalled(system: &dyn System, replicas: &[Replica]) -> BTreeMap<Res
     stalled_resyncs(&resync_progress(replicas, &read(system), now), now)
 }
 
+/// Saves how far each resync has come, for a later `stalled`.
 pub(crate) fn note_progress(system: &dyn System, replicas: &[Replica]) {
     let before = read(system);
     let progress = resync_progress(replicas, &before, Moment::from(system.now()));

@@ -1,4 +1,5 @@
-//! What the bitmap UUIDs that resyncs have rewritten stand for. See [`crate::core::absence`].
+//! A resync can rewrite the bitmap UUIDs for an absent peer. This file remembers which earlier
+//! UUIDs the new ones stand for. See [`crate::core::absence`].
 
 use crate::core::absence::RewrittenUuids;
 use crate::core::damage::OwnFile;
@@ -32,6 +33,7 @@ pub(crate) fn save(system: &dyn System, new: RewrittenUuids) {
 
 fn replace(system: &dyn System, new: RewrittenUuids) -> Result<(), Message> {
     let limit = Duration::from_secs(10);
+    // This file has no lock of its own, and shares that of the dead hosts.
     let _lock = brief_lock(system, "dead-hosts", "writing dead hosts", limit)?;
     let mut all = read(system);
     all.retain(|old| old.resource != new.resource || !old.host.same_host(&new.host));

@@ -32,7 +32,8 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
             (file.parse("").0, vec![warning])
         }
     };
-    // The host that has asked has a file of the same name.
+    // The warnings are printed on the host that has asked, which has a file of the same name. So
+    // they first say whose file is meant.
     if !warnings.is_empty()
         && context.asked_by.is_some()
         && let Ok(us) = hostname::host(context.system)
@@ -45,7 +46,7 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     settings
 }
 
-/// The settings without a word about their errors, for a command that does not use them itself.
+/// Like `read`, but prints no warnings. It is for a command that does not use the settings itself.
 pub(crate) fn peek(system: &dyn System, file: SettingsFile) -> HostSettings {
     file.parse(&text(system, file).unwrap_or_default()).0
 }

@@ -1,11 +1,13 @@
 //! The list of domUs that `migrate --shutdown` has migrated away. `reverse --evacuated` brings back
 //! these, and none that a person has migrated.
 //!
-//! The state file has the host of each domU; this file only has the reason. Before the first
-//! migration, the names and the time are written; at the end, the time since which each domU is
-//! away. A domU that has left at another time has left for another reason. While the host stays up,
-//! `migrate` removes its domU from the list before it begins, because a killed process could not
-//! write a time.
+//! The state file says where each domU is, and since when. This file only says that a shutdown was
+//! the reason, and the two are matched by time. Before the first migration, the names and the time
+//! of the beginning are written. At the end, each domU gets the time since which it is away. If the
+//! state file later has another time, the domU has left again for another reason.
+//!
+//! A shutdown that is killed writes no such times, and then any later migration would count as its
+//! own. So while the host stays up, `migrate` removes its domU from the list before it begins.
 //!
 //! What an earlier shutdown has migrated away and is still away stays on the list, with its time.
 
@@ -17,7 +19,7 @@ use crate::core::status_file::{MigrationState, Moment, StateEntry, StatusFile};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::shutdown_mark::goes_down;
+use crate::host::store::shutdown_mark::why_shutting_down;
 use crate::msg;
 use crate::system::{System, To};
 use std::io;
@@ -29,9 +31,10 @@ const PATH: &str = "/var/lib/xen-migrate/sent-at-shutdown";
 /// The domUs that a shutdown has sent away.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sent {
-    /// The domUs, each with the time since which it is away. `None`: it is of the last shutdown,
-    /// which was killed, or its migration was interrupted.
+    /// The domUs, each with the time since which it is away. The time is `None` for a domU of the
+    /// last shutdown while that runs, if it was killed, or if the domU's migration was interrupted.
     domus: Vec<(DomuName, Option<Moment>)>,
+    /// When the last shutdown began.
     begun: Option<Moment>,
     /// When the evacuation ended. `None` if it was killed, or if some migrations ended after it.
     ended: Option<Moment>,
@@ -86,14 +89,14 @@ impl Sent {
         }
     }
 
-    /// Notes that these domUs migrate back now. If that fails, the state file gets a new time, and
-    /// the domU must stay on the list.
+    /// Notes that these domUs are about to migrate back. If that fails, the state file gets a new
+    /// time for the domU, and it must still count as sent away by the shutdown.
     pub(crate) fn come_back(
         &mut self,
         system: &dyn System,
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        // Without an end, a later time counts as well.
+        // `add` lists them without a time. With no end either, `has` accepts any later time.
         self.ended = None;
         self.add(system, domus)?;
         self.write(system)
@@ -119,7 +122,8 @@ impl Sent {
         self.write(system)
     }
 
-    /// Why a domU that is on the list does not come back, if a person would expect it to.
+    /// The explanation for a domU that is on the list but does not come back, because it was away
+    /// before the shutdown began. `None` for any other domU.
     pub(crate) fn doubt(&self, entry: &StateEntry) -> Option<String> {
         let is_listed = self.domus.contains(&(entry.domu.clone(), None));
         let begun = self
@@ -135,12 +139,16 @@ impl Sent {
 
     /// Whether a domU is away because of a shutdown.
     pub(crate) fn has(&self, entry: &StateEntry) -> bool {
-        let went_now = self.begun.is_some_and(|begun| begun <= entry.since)
+        let left_during_shutdown = self.begun.is_some_and(|begun| begun <= entry.since)
             && self.ended.is_none_or(|ended| entry.since <= ended);
-        let went = |since: &Option<Moment>| since.map_or(went_now, |since| since == entry.since);
+        // A time on the list must be that of the state file. A domU without one must have left
+        // while the last shutdown ran.
+        let time_fits = |since: &Option<Moment>| {
+            since.map_or(left_during_shutdown, |since| since == entry.since)
+        };
         let mut domus = self.domus.iter();
         entry.state == MigrationState::Away
-            && domus.any(|(domu, since)| *domu == entry.domu && went(since))
+            && domus.any(|(domu, since)| *domu == entry.domu && time_fits(since))
     }
 
     fn parse(text: &str) -> Sent {
@@ -209,9 +217,9 @@ pub(crate) fn keep(system: &dyn System, stays: impl Fn(&DomuName) -> bool) -> Re
 }
 
 /// Removes a domU from the list before it migrates, unless this host shuts down.
-pub(crate) fn went_for_another_reason(context: Context<'_>, domu: &DomuName) {
+pub(crate) fn unlist_before_migration(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
-    if goes_down(system).is_none()
+    if why_shutting_down(system).is_none()
         && let Err(stop) = keep(system, |other| other != domu)
     {
         context

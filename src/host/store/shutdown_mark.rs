@@ -39,8 +39,9 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// programs and an ssh, perhaps on a busy host.
 const CONFIRMATION: Duration = Duration::from_secs(45);
 
-/// Why this host counts as shutting down. It also does if the mark cannot be read.
-pub(crate) fn goes_down(system: &dyn System) -> Option<String> {
+/// Why this host counts as shutting down; `None` if it stays up. It counts so while a shutdown
+/// holds the lock, if the mark is set, and if the mark cannot be read.
+pub(crate) fn why_shutting_down(system: &dyn System) -> Option<String> {
     if let Some(who) = system.lock_holder(BATCH_LOCK).filter(Holder::shuts_down) {
         return Some(who.to_string());
     }
@@ -61,7 +62,8 @@ pub(crate) fn goes_down(system: &dyn System) -> Option<String> {
 /// quorum.
 pub(crate) fn may_go_down(system: &dyn System) -> bool {
     let emptied = system.read(Path::new(EMPTIED));
-    goes_down(system).is_some() || !emptied.is_err_and(|why| why.kind() == io::ErrorKind::NotFound)
+    why_shutting_down(system).is_some()
+        || !emptied.is_err_and(|why| why.kind() == io::ErrorKind::NotFound)
 }
 
 pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
@@ -82,6 +84,7 @@ pub(crate) fn clear_emptied(system: &dyn System) {
     let _ = system.remove(Path::new(EMPTIED));
 }
 
+/// The reason for refusing a domU. `who` names the process that shuts down, or describes the mark.
 pub(crate) fn refusal(who: &str) -> Message {
     msg!("the host is shutting down ({})", who)
 }
@@ -104,9 +107,9 @@ pub(crate) fn mark(system: &dyn System, console: &dyn Console) {
     }
 }
 
-/// Clears the mark, because this host stays up. Not while another process migrates several domUs:
-/// that can be the shutdown itself.
-pub(crate) fn stays_up(system: &dyn System, console: &dyn Console) {
+/// Clears the mark, because this host stays up. It does nothing while another process migrates
+/// several domUs, since that can be the shutdown itself.
+pub(crate) fn clear_shutdown_mark(system: &dyn System, console: &dyn Console) {
     let Ok(_held) = system.lock(BATCH_LOCK, "xen-migrate reverse --return") else {
         return;
     };
@@ -124,8 +127,8 @@ pub(crate) fn stays_up(system: &dyn System, console: &dyn Console) {
 pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Option<Duration>) {
     let system = context.system;
     let until = until.unwrap_or_else(|| system.clock() + PATIENCE);
-    // When a process worked on one of them last.
-    let mut busy = system.clock();
+    // When a process was last seen working on one of the arriving domUs.
+    let mut last_busy = system.clock();
     let mut reported = false;
     loop {
         let Ok(status_file) = status_file::read(system, us) else {
@@ -141,9 +144,9 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
             .iter()
             .any(|entry| at_work(context, entry).is_some())
         {
-            busy = now;
+            last_busy = now;
         }
-        if entries.is_empty() || now - busy >= CONFIRMATION || now >= until {
+        if entries.is_empty() || now - last_busy >= CONFIRMATION || now >= until {
             return;
         }
         if !std::mem::replace(&mut reported, true) {
@@ -157,7 +160,8 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
     }
 }
 
-/// The process that works on a domU of this host, and the source if it is being received.
+/// The process on this host that works on the domU, if there is one. If it receives the domU, the
+/// source of the migration is returned with it.
 pub(crate) fn at_work(
     context: Context<'_>,
     entry: &StateEntry,

@@ -35,29 +35,31 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
 /// duplicate in `/var` counts. If both are missing, the state file is empty.
 pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, InspectError> {
-    let mut strange = Vec::new();
+    let mut foreign = Vec::new();
     for path in paths(system) {
         let Some(status_file) = read_file(system, path)? else {
             continue;
         };
         if status_file.other_writer(us).is_some() {
-            strange.push((path, status_file));
+            foreign.push((path, status_file));
             continue;
         }
-        // A person has written such an entry, and following it would never end.
+        // An entry that names this host as the other one can only be a person's mistake. It is an
+        // error, because a search for the domU would follow it for ever.
         let mut entries = status_file.state_entries.iter();
         return match entries.find(|entry| entry.host.same_host(us)) {
             None => Ok(status_file),
             Some(entry) => Err(names_this_host(path, &entry.domu)),
         };
     }
-    let Some((path, last)) = strange.last() else {
+    let Some((path, last)) = foreign.last() else {
         return Ok(StatusFile::default());
     };
-    // The host was renamed or cloned while no domU was migrated. Without an entry it does not
-    // matter which: these files say no more than missing ones. A foreign file in `/etc/xen` alone
-    // may have overwritten entries of this host.
-    let is_empty = last.state_entries.is_empty() && strange.iter().all(|(_, file)| file == last);
+    // Every file that exists was written under another host name. That is an error, with one
+    // exception: the duplicate is foreign too, the files agree, and they have no entries. Then this
+    // host was renamed or cloned while no domU was migrated, and the files say no more than missing
+    // ones. A foreign file in `/etc/xen` alone may have overwritten entries of this host.
+    let is_empty = last.state_entries.is_empty() && foreign.iter().all(|(_, file)| file == last);
     let Some(of) = last.of.as_ref().filter(|_| !is_empty || *path != COPY) else {
         return Ok(StatusFile::default());
     };
@@ -102,15 +104,15 @@ pub(crate) fn rename_host(
     rename: HostRename<'_>,
 ) -> Result<bool, InspectError> {
     let mut is_changed = false;
-    locked(system, |us| {
+    write_under_lock(system, |us| {
         let before = match under_old_name(system, rename, us)? {
             Some(status_file) => status_file,
             None => read(system, us)?,
         };
-        let mut now = before.clone();
-        rename.in_entries(&mut now);
-        is_changed = now != before || before.other_writer(us).is_some();
-        Ok(is_changed.then_some(now))
+        let mut after = before.clone();
+        rename.rename_in_entries(&mut after);
+        is_changed = after != before || before.other_writer(us).is_some();
+        Ok(is_changed.then_some(after))
     })?;
     Ok(is_changed)
 }
@@ -131,14 +133,15 @@ fn under_old_name(
     Ok(files.into_iter().find(|file| rename.is_own(file)))
 }
 
-/// Whether the duplicate in `/var` is the same. It differs if it could not be written, or if a
-/// person has edited one of the files.
+/// Whether the duplicate in `/var` has the same entries. It differs if it could not be written, or
+/// if a person has edited one of the files.
 pub(crate) fn is_copied(system: &dyn System) -> bool {
     let state_entries = |path| {
         let file = read_file(system, path).ok();
         file.map(|file| file.map(|file| file.state_entries))
     };
     match state_entries(PATH) {
+        // There is no state file, and so nothing to duplicate.
         Some(None) => true,
         first => first == state_entries(COPY),
     }
@@ -170,25 +173,26 @@ pub(crate) fn update(
     system: &dyn System,
     change: impl FnOnce(&mut StatusFile),
 ) -> Result<(), InspectError> {
-    locked(system, |us| {
+    write_under_lock(system, |us| {
         let before = read(system, us)?;
-        let mut now = before.clone();
-        change(&mut now);
-        Ok((now != before).then_some(now))
+        let mut after = before.clone();
+        change(&mut after);
+        Ok((after != before).then_some(after))
     })
 }
 
 /// Writes the duplicate in `/var` if there is none. It names this host, so that a state file which
 /// is copied to `/etc/xen` from another host is recognised.
 pub(crate) fn begin(system: &dyn System) -> Result<(), InspectError> {
-    locked(system, |us| match read_file(system, COPY)? {
+    write_under_lock(system, |us| match read_file(system, COPY)? {
         Some(_) => Ok(None),
         None => read(system, us).map(Some),
     })
 }
 
-/// Writes what `change` returns, under the lock.
-fn locked(
+/// Takes the lock, and writes the state file that `change` returns; nothing if that is `None`.
+/// `change` gets the name of this host.
+fn write_under_lock(
     system: &dyn System,
     change: impl FnOnce(&HostName) -> Result<Option<StatusFile>, InspectError>,
 ) -> Result<(), InspectError> {
@@ -208,9 +212,11 @@ fn locked(
     write(system, &status_file.to_text()).map_err(|why| InspectError::Unwritable(why.to_string()))
 }
 
+/// Writes the state file and its duplicate. If `/etc` cannot be written while this host shuts down,
+/// it writes [`IN_MEMORY`] instead, so that the domUs can still migrate away.
 fn write(system: &dyn System, text: &str) -> io::Result<()> {
     if let Err(why) = system.replace(Path::new(PATH), text.as_bytes()) {
-        if shutdown_mark::goes_down(system).is_none() {
+        if shutdown_mark::why_shutting_down(system).is_none() {
             return Err(why);
         }
         system.log(&format!("{PATH}: could not be written: {why}"));

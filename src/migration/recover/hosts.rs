@@ -14,8 +14,8 @@ use crate::migration::replicas;
 use crate::migration::session::{self, Session};
 use crate::msg;
 
-/// The snapshots of the hosts that have its disks and answer. None is asked if it is clear which
-/// one matters: there is only one, or a migration is unfinished.
+/// The snapshots of the other hosts that have the domU's disks and answer. None is asked if it is
+/// clear which one matters: there is only one, or a migration is unfinished.
 pub(super) fn inspect_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     if here
         .state_entry

@@ -43,6 +43,7 @@ pub(super) fn end_migration(
         return Ok(None);
     };
     session.connect_peer(peer);
+    // A host that answers is not lost, whatever was declared.
     if matches!(session.inspect_peer(), Some(Ok(_))) {
         return Ok(None);
     }
@@ -63,7 +64,8 @@ pub(super) fn end_migration(
     Ok(Some(loss))
 }
 
-/// Whether the peer was declared dead, here or on a third host.
+/// Whether the peer was declared dead, here or on a third host. This also ends the declarations
+/// here about hosts that DRBD has met since.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
     let (system, on) = (context.system, DomuOnHost::of(here));
     if on
@@ -73,7 +75,7 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
         return false;
     }
     let mut declarations =
-        signs_of_life::note_from_drbd(system, &inspect::drbd_state(system, &here.host));
+        signs_of_life::end_declarations_by_drbd(system, &inspect::drbd_state(system, &here.host));
     if !on.is_called_dead(peer, &declarations) {
         for third in hosts::inspect_third_hosts(context, here, peer) {
             declarations.extend(third.dead_hosts);

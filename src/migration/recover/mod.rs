@@ -1,7 +1,7 @@
 //! `xen-migrate recover [DOMU]`: finishes or rolls back an interrupted migration.
 //!
-//! Whichever host it is typed on, the source of the migration decides, if it knows of it. So it
-//! cannot be decided differently on both hosts at once.
+//! On whichever host it is typed, the decision is left to the source of the migration, if that has
+//! the migration in its state file. So the two hosts cannot decide differently at the same time.
 
 mod hosts;
 mod lost_peer;
@@ -55,7 +55,7 @@ pub(crate) fn run(
         let host_state = session::host_state(context)?;
         placement::follow_taken_over(context, &host_state, &[]);
         match domu {
-            None => all(context, &host_state),
+            None => recover_all(context, &host_state),
             Some(domu) if host_state.knows(context.system, domu) => {
                 wait_for_xl(context, domu);
                 one(context, domu)
@@ -65,7 +65,8 @@ pub(crate) fn run(
     })
 }
 
-/// Recovers a domU for another host, which may name any.
+/// Recovers a domU at the request of another host. That may name any domU, so one that this host
+/// does not know is refused.
 pub(crate) fn known(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let host_state = session::host_state(context)?;
     if !host_state.knows(context.system, domu) {
@@ -76,7 +77,7 @@ pub(crate) fn known(context: Context<'_>, domu: &DomuName) -> CommandResult {
 }
 
 /// Recovers every domU that has an unfinished migration, or another problem that `recover` solves.
-fn all(context: Context<'_>, host_state: &HostState) -> CommandResult {
+fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     let unfinished = host_state
         .status_file
         .state_entries
@@ -199,8 +200,9 @@ pub(crate) fn on_host(
     run_on(context, host, Advice::recover(domu), request)
 }
 
-/// Ends an interrupted migration, unasked. DRBD may have been disconnected on purpose, so without
-/// such a migration it stays as it is.
+/// Ends an interrupted migration on behalf of another command. The operator has not asked for a
+/// recovery and may have disconnected DRBD on purpose, so only what a migration has left is
+/// repaired.
 pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResult {
     recover(context, domu, Extent::Migration)
 }
@@ -213,7 +215,7 @@ fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResu
     let mut lifted = pause::lift_left_cap(context, domu);
     let recovered = session
         .inspect_here()
-        .and_then(|here| with_replicas(session, here, extent));
+        .and_then(|here| recover_with_replicas(session, here, extent));
     // A guest that reboots takes its cap along, and may have had no domain a moment ago.
     if lifted.is_ok()
         && matches!(caps::read(context.system, domu), Ok(Some(_)))
@@ -226,12 +228,16 @@ fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResu
 }
 
 /// Recovers the domU, and then makes its connected replicas agree.
-fn with_replicas(session: Session<'_>, here: DomuSnapshot, extent: Extent) -> CommandResult {
+fn recover_with_replicas(
+    session: Session<'_>,
+    here: DomuSnapshot,
+    extent: Extent,
+) -> CommandResult {
     if !here.has_three_disks() {
-        return in_session(session, here, extent);
+        return recover_in_session(session, here, extent);
     }
     let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
-    let exit = in_session(session, here, extent)?;
+    let exit = recover_in_session(session, here, extent)?;
     let what = match extent {
         Extent::Migration => Repair::Generations,
         Extent::Everything => Repair::Everything,
@@ -240,7 +246,11 @@ fn with_replicas(session: Session<'_>, here: DomuSnapshot, extent: Extent) -> Co
 }
 
 /// Recovers a domU whose lock is held: finds the host to work with, and settles the migration.
-fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> CommandResult {
+fn recover_in_session(
+    mut session: Session<'_>,
+    here: DomuSnapshot,
+    extent: Extent,
+) -> CommandResult {
     let (context, domu) = (session.context, &here.domu);
     let now = Moment::from(context.system.now());
     let entry = here.state_entry.as_ref();
@@ -273,7 +283,7 @@ fn in_session(mut session: Session<'_>, here: DomuSnapshot, extent: Extent) -> C
         None => session.connect_peer(&peer),
     }
     let is_source = entry.is_some_and(|entry| entry.state == MigrationState::Leaving);
-    if !is_source && let Some(exit) = ask_peer(&mut session, &here, &peer, extent)? {
+    if !is_source && let Some(exit) = recover_unless_source(&mut session, &here, &peer, extent)? {
         return Ok(exit);
     }
     let migration = match entry {
@@ -291,12 +301,13 @@ fn after_retirement(mut session: Session<'_>, extent: Extent) -> CommandResult {
     if here.state_entry.is_some() {
         return Ok(Exit::Done);
     }
-    in_session(session, here, extent)
+    recover_in_session(session, here, extent)
 }
 
-/// Inspects the peer, and leaves the recovery to it if it is the source. `None`: this host has to
-/// settle something.
-fn ask_peer(
+/// The recovery on a host that is not the source. It inspects the peer, and leaves the recovery to
+/// it if that is the source. It also handles the cases in which no migration has to be settled.
+/// `None`: the caller has to settle one on this host.
+fn recover_unless_source(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     peer: &HostName,
@@ -340,13 +351,17 @@ fn ask_peer(
         if is_source(there, here) || there.is_slowed() && has_come_from_here {
             return ask_source(session, peer).map(Some);
         }
+        // This host only forwarded the domU, for a home that is retired, and the peer no longer has
+        // it as a visitor. The entry here is obsolete. It is removed, and the recovery begins
+        // again.
         if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
             let clear = Step::here(Action::ClearStatus);
             session.execute(peer, &[clear]).map_err(failed)?;
             let here = session.inspect_here()?;
-            return ask_peer(session, &here, peer, extent);
+            return recover_unless_source(session, &here, peer, extent);
         }
-        // After an unfinished migration, the options have to be restored first.
+        // Disconnected replicas are reconnected, at most once, and then the recovery begins again.
+        // That is not done after an unfinished migration, whose options have to be restored first.
         if extent == Extent::Everything
             && !here
                 .state_entry
@@ -357,7 +372,7 @@ fn ask_peer(
             && reconnect::attempt(session)?
         {
             let here = session.inspect_here()?;
-            return ask_peer(session, &here, peer, extent);
+            return recover_unless_source(session, &here, peer, extent);
         }
         if reverse::has_ended_away(here, there) {
             context.err(reverse::not_running(here, there).text());
@@ -378,7 +393,8 @@ fn ask_peer(
     }
 }
 
-/// Whether the peer has the unfinished migration of the domU to this host, or its options, or it
+/// Whether the peer has to run the recovery. That is so in three cases: the domU is leaving it for
+/// this host; this host expects the domU, and the peer still has options to restore; or the peer
 /// waits for this host since a failover.
 fn is_source(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     let entry = here.state_entry.as_ref();
@@ -402,7 +418,7 @@ fn waits_for(there: &DomuSnapshot, host: &HostName) -> bool {
 
 /// Whether the domU is where the state file here says, and nothing is left of a migration.
 fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
-    let is_true = here
+    let entry_is_true = here
         .state_entry
         .as_ref()
         .is_none_or(|entry| match entry.state {
@@ -417,14 +433,15 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
     let expects = |entry: &StateEntry| entry.state.in_flight() && entry.host.same_host(&here.host);
     // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
-    let is_alone = |there: &DomuSnapshot| {
+    let peer_is_clean = |there: &DomuSnapshot| {
         let is_on_both = here.copies.iter().any(is_plain) && there.copies.iter().any(is_plain);
-        let has_left_copy = here.running().is_some() && !there.copies.iter().all(is_plain);
-        !is_on_both && !has_left_copy && !there.state_entry.as_ref().is_some_and(expects)
+        let has_leftover_there = here.running().is_some() && !there.copies.iter().all(is_plain);
+        !is_on_both && !has_leftover_there && !there.state_entry.as_ref().is_some_and(expects)
     };
-    is_true && here.copies.iter().all(is_plain) && there.is_none_or(is_alone)
+    entry_is_true && here.copies.iter().all(is_plain) && there.is_none_or(peer_is_clean)
 }
 
+/// The message for a domU that is stopped and has nothing to recover.
 fn only_stopped(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -511,6 +528,7 @@ fn settle(
         context.step(msg!("{}: {}", domu, unfinished(entry)));
     }
     let mut outcome = session.settle(&migration, false)?;
+    // The two hosts do not show where the domU is, so it is searched for on the others.
     if matches!(outcome.0.ending, Outcome::Undecided(_))
         && session.peer.is_some()
         && let Ok(last) = search::find(context, here, std::slice::from_ref(&migration.to), None)
@@ -525,6 +543,8 @@ fn settle(
             context.err(search::unreachable(context, us, error).text());
         }
     }
+    // Once the options are restored, DRBD can be reconnected: first the third replicas, then any
+    // other. Each attempt changes the facts, so the migration is settled again after it.
     let has_thirds = here
         .replicas
         .iter()
@@ -532,25 +552,29 @@ fn settle(
     if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
         outcome = session.settle(&migration, false)?;
     }
-    // A replacement of the peer knows nothing of the migration, so nothing is pending for it.
+    // A host that has replaced the peer knows nothing of the migration. So nothing is pending for
+    // it, even if DRBD is disconnected, and that case is looked for here.
     let is_disconnected = extent == Extent::Everything
         && session.last_there.as_ref().is_some_and(|there| {
             there.state_entry.is_none() && !split_brain::disconnected(here, Some(there)).is_empty()
         });
-    let is_left = is_disconnected || !outcome.0.pending.is_empty();
-    if is_left && is_cleaned_up(&outcome) && reconnect::attempt(&mut session)? {
+    let needs_reconnect = is_disconnected || !outcome.0.pending.is_empty();
+    if needs_reconnect && is_cleaned_up(&outcome) && reconnect::attempt(&mut session)? {
         outcome = session.settle(&migration, false)?;
     }
     if let Some(exit) = on_neither_host::close(&mut session, &migration, &mut outcome)? {
         return Ok(exit);
     }
     let has_stayed = matches!(outcome.0.ending, Outcome::Stayed(None));
+    // The domU runs here, although the state file had it on another host.
     if has_stayed && here.went_on_to().is_some() {
         let text = msg!("{} is running on {}; state file corrected.", domu, us);
         outcome.0.ending = Outcome::Stayed(Some(text));
     }
     let mut exit = session.report(&migration, &outcome, None);
     let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
+    // If the domU was started on the target while this host was dead, the target still waits for
+    // this host. It is told that the migration is over.
     if here.state_entry.as_ref().is_some_and(is_source)
         && matches!(outcome.0.ending, Outcome::Arrived(_))
         && !outcome.0.waits
@@ -580,12 +604,13 @@ fn settle(
         let disconnected = split_brain::disconnected(&here, there.as_ref());
         exit = exit.max(report_disconnected(context, us, &disconnected));
     }
-    // Only the peer's part is left, or only the peer knows, and it could not be reached.
+    // The exit code is "unreachable" if nothing was changed and the peer's silence is the reason:
+    // only its part of the cleanup is left, or only it knows where the domU is.
     let is_elsewhere = here.copies.is_empty() && !here.state_entry.as_ref().is_some_and(is_source);
-    let is_blind = session.is_unreachable_and_unchanged();
+    let is_peer_unreachable = session.is_unreachable_and_unchanged();
     Ok(match exit {
-        Exit::Failed if is_blind => Exit::Unreachable,
-        Exit::Undecided if is_blind && is_elsewhere => Exit::Unreachable,
+        Exit::Failed if is_peer_unreachable => Exit::Unreachable,
+        Exit::Undecided if is_peer_unreachable && is_elsewhere => Exit::Unreachable,
         exit => exit,
     })
 }

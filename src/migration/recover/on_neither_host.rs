@@ -25,7 +25,7 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
     };
     let here = thirds::without_lost(&here, &there.host);
     let there = thirds::without_lost(&there, &here.host);
-    let without = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
+    let is_without_domu = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
         // While two Primaries are allowed, the domU could be started on two hosts.
         let is_changed = snapshot.replicas.iter().any(ResourceSnapshot::is_changed);
         snapshot.shows_no_trace()
@@ -38,13 +38,16 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
                 .went_on_to()
                 .is_none_or(|to| to.same_host(&other.host))
     };
-    Ok((without(&here, &there) && without(&there, &here)).then_some([here, there]))
+    Ok((is_without_domu(&here, &there) && is_without_domu(&there, &here)).then_some([here, there]))
 }
 
-/// If the domU is on neither host, and still is not after the time that a reboot may take, takes
-/// the migration out of both state files. From then on the domU is stopped on the source, at home
-/// or visiting, and can be started there like any other; or at its home, if that has asked. `None`:
-/// it is on one of the hosts, or that is unknown; `outcome` is up to date.
+/// Takes the migration out of both state files if the domU is on neither host, and still is not
+/// after the time that a reboot may take. From then on the domU counts as stopped on the source, at
+/// home or visiting, and can be started there like any other. If its home has asked for the
+/// recovery, it counts as stopped there instead.
+///
+/// Returns `None` if the domU is on one of the hosts, or that is unknown. If it has turned up
+/// during the wait, `outcome` is settled anew.
 pub(crate) fn close(
     session: &mut Session<'_>,
     migration: &Migration,
@@ -76,20 +79,21 @@ pub(crate) fn close(
         .state_entry
         .as_ref()
         .is_some_and(|entry| entry.state.comes());
-    // A home that asks may be booting, and then starts it. No daemon need be running on this host.
-    let homes = migration.home.as_ref().zip(context.asked_by);
-    let is_left_to_home = homes.is_some_and(|(home, asker)| home.same_host(asker));
+    // If the domU's home has asked, the domU is left to it. The home may be booting, and then
+    // starts the domU, whereas this host may have no daemon that would.
+    let home_and_asker = migration.home.as_ref().zip(context.asked_by);
+    let is_left_to_home = home_and_asker.is_some_and(|(home, asker)| home.same_host(asker));
     let stayed = migration
         .entry_when_stayed(&domu)
         .filter(|_| !comes && !is_left_to_home);
     let entry = stayed.map_or(Action::ClearStatus, Action::WriteStatus);
     let visits = |entry: &StateEntry| entry.state.in_flight() || entry.visits_from(&here.host);
-    let is_told = there.state_entry.as_ref().is_some_and(visits);
-    let cancel = is_told.then(|| Step::there(Action::CancelIncoming));
+    let must_tell_peer = there.state_entry.as_ref().is_some_and(visits);
+    let cancel = must_tell_peer.then(|| Step::there(Action::CancelIncoming));
     let steps: Vec<Step> = cancel.into_iter().chain([Step::here(entry)]).collect();
     session.execute(&migration.to, &steps).map_err(failed)?;
     // The target may have lost its power while it had the domU, and be booting now. It starts no
-    // domU that seems to have been shut down here.
+    // domU that seems to have been shut down here, so this host forgets that the domU ran here.
     let was_interrupted = here.in_flight() || there.in_flight();
     if was_interrupted
         && context
@@ -98,10 +102,10 @@ pub(crate) fn close(
     {
         autostart_files::forget_if(context.system, &domu, BootState::has_run_here);
     }
-    let is_whole = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
+    let is_up_to_date_everywhere = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
     let disks = if here
         .all_replicas()
-        .all(|resource| is_whole(&resource.replica))
+        .all(|resource| is_up_to_date_everywhere(&resource.replica))
     {
         msg!("Its disks are UpToDate on both hosts.")
     } else {

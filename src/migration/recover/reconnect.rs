@@ -1,8 +1,9 @@
-//! Brings replicas together again if one of them provably has no changes.
+//! Brings replicas together again if one of them provably has no changes. That one is the *taker*,
+//! and the one whose data stays is the *keeper*.
 //!
 //! They are first connected as they are. Only if both have connected, and DRBD has disconnected
-//! them again, is the unchanged one told to discard its data: DRBD 9 keeps that order until the
-//! next handshake.
+//! them again, is the taker told to discard its data. It is not told earlier because DRBD 9 keeps
+//! that order until the next handshake, whenever that comes.
 
 use crate::core::action::{Action, Step};
 use crate::core::exit::CommandResult;
@@ -24,7 +25,8 @@ pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
     if disconnected.is_empty() {
         return Ok(false);
     }
-    // A keeper that called a taker which does not answer would no longer show the split brain.
+    // The takers connect first, and a keeper follows only if its taker has done so. A keeper that
+    // called a taker which does not answer would no longer show the split brain.
     disconnected.retain(|reconnect| {
         let connect = Action::ConnectTo(reconnect.resource.clone(), reconnect.keeper.clone());
         act(session, &reconnect.taker, connect)
@@ -36,11 +38,13 @@ pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
     if !split.is_empty() {
         ends = inspect_after_handshake(session)?;
     }
-    for it in disconnected
+    for reconnected in disconnected
         .iter()
         .filter(|reconnect| has_worked(reconnect, &ends))
     {
-        session.context.out(describe(it, split.contains(it)));
+        session
+            .context
+            .out(describe(reconnected, split.contains(reconnected)));
     }
     Ok(true)
 }

@@ -57,7 +57,8 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
             Action::Connect(resource.clone()),
         ];
         let third = RemoteHost::new(context.system, &session.us, &host);
-        // It may have an older release, which connects whatever comes of it.
+        // Whether the third host may connect is checked here. It may have an older release, which
+        // connects whatever comes of it.
         let snapshot = third.inspect(&session.domu, std::slice::from_ref(resource));
         let ends = [&here, &there];
         let is_wanted = |snapshot: &DomuSnapshot| {
@@ -79,8 +80,9 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
     Ok(has_connected)
 }
 
-/// Whether a third replica has left both hosts, and not because it has the options of the
-/// migration. Then the operator has disconnected it, and it takes a `recover` of its own.
+/// Whether the operator may have disconnected a third replica on purpose, as a backup: it is
+/// StandAlone towards both hosts, and the options of the migration are not the reason. Such a
+/// replica is connected only by a `recover` of its own.
 fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
     let Some(resource) = third.replica(name) else {
         return false;
@@ -94,12 +96,19 @@ fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot
         && ends.iter().all(has_diverged_from)
 }
 
+/// Whether `may_connect` lets the third replica connect to both hosts of the migration. `ends[0]`
+/// is this host.
 fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
     ends.iter().all(|end| {
-        let mut ours = LinkEnd::of(end, name, &third.host);
+        let mut link_end = LinkEnd::of(end, name, &third.host);
         if let Some(here) = ends[0].replica(name) {
-            ours = ours.with_policies_of(here);
+            link_end = link_end.with_policies_of(here);
         }
-        may_connect(&ours, &LinkEnd::of(third, name, &end.host), Intent::Join).is_ok()
+        may_connect(
+            &link_end,
+            &LinkEnd::of(third, name, &end.host),
+            Intent::Join,
+        )
+        .is_ok()
     })
 }

@@ -1,8 +1,8 @@
-//! Keeps the migrations of this host that have the same bandwidth limit within it together.
+//! Makes the migrations of this host that have the same bandwidth limit share that limit.
 //!
 //! They share one file, which holds the time until which the link is booked. A migration that waits
-//! for its target books nothing, so the others get its share. Another limit has another file, or
-//! the lowest would hold for all.
+//! for its target books nothing, so the others get its share. Each limit has its own file, because
+//! otherwise the lowest limit would hold for all.
 
 use crate::core::wire::options::Rate;
 use crate::core::wire::pace;
@@ -27,6 +27,7 @@ pub(super) struct Bandwidth {
     /// The file with the bookings. `None`: it cannot be opened, and this migration keeps the limit
     /// on its own.
     shared: Option<File>,
+    /// The time of [`host_clock`] until which the link is booked, as far as this migration knows.
     booked: Duration,
 }
 

@@ -1,5 +1,7 @@
-//! Takes what the reading thread sees of the rounds to the caller of
-//! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back for it.
+//! Reports the rounds of the memory stream to the follower, which is the caller of
+//! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back until the
+//! follower lets it go on. The [`Reporter`] is in the thread that reads from xl, and the
+//! [`Listener`] in the follower's thread.
 
 use crate::core::migration::stream::{CopyRound, Mark, Stream};
 use crate::core::pause::{CopyEvent, Steering};
@@ -51,12 +53,17 @@ pub(super) struct Reporter {
     events: Sender<CopyEvent>,
     /// Wakes the listener, which waits for descriptors.
     ring: PipeWriter,
+    /// Gets a message when the stream may go on.
     released: Receiver<()>,
+    /// Whether the end of each round waits for the follower.
     pub holds: bool,
+    /// Whether the end of the whole stream waits for the follower.
     holds_end: bool,
     round: CopyRound,
+    /// Whether the end of this round has been reported.
     is_end_emitted: bool,
-    /// If the target sends no receipts: the position up to which ssh counts as one.
+    /// If the target sends no receipts, what has gone to ssh counts as confirmed. This is the
+    /// position that was last reported so. `None` if the target sends receipts.
     own_receipts: Option<u64>,
 }
 
@@ -97,8 +104,9 @@ impl Reporter {
         Flow::On
     }
 
-    /// Notes that these bytes have gone to ssh, or to the queue if it may hold any. It holds none
-    /// at the end of a round, or without receipts. Waits if a round is about to end.
+    /// Notes that `sent` bytes have gone to ssh, or into the queue for it. At the end of a round,
+    /// or without receipts, that queue is empty. If a round is about to end and the follower
+    /// steers, this waits for the follower.
     pub(super) fn has_sent(&mut self, stream: &Stream, sent: u64) -> Flow {
         if self.own_receipts.is_some_and(|at| sent >= at + PER_RECEIPT) {
             self.own_receipts = Some(sent);
@@ -129,6 +137,7 @@ pub(super) struct Listener<'a> {
     /// The pipe by which the reporter wakes this thread. `None`: the stream has ended.
     bell: Option<PipeReader>,
     release: Sender<()>,
+    /// The reporter waits to be released.
     is_held: bool,
     confirmed: u64,
 }
@@ -138,7 +147,7 @@ impl Listener<'_> {
         self.bell.as_ref().map(AsFd::as_fd)
     }
 
-    /// How soon [`Listener::follow`] is due without a reason.
+    /// How soon [`Listener::follow`] must be called again, even if nothing happens.
     pub(super) fn interval(&self) -> Duration {
         if self.follower.steers || self.is_held {
             STEERING_INTERVAL
@@ -147,13 +156,16 @@ impl Listener<'_> {
         }
     }
 
-    /// Tells the follower what has happened. `confirmed`: by all receipts so far.
+    /// Tells the follower what has happened, and releases the stream if the follower allows it.
+    /// `confirmed` is the number of bytes that all receipts so far confirm.
     pub(super) fn follow(&mut self, confirmed: u64) -> Flow {
+        // Empties the bell's pipe, and drops it once the reporter has closed it.
         self.bell.take_if(|bell| {
             let has_rung = is_readable(iter::once(bell.as_fd()), Duration::ZERO) == Ok(true);
             has_rung && matches!(bell.read(&mut [0; 4096]), Ok(0))
         });
-        // The follower may take long over an event. It gets a tick only when it knows all receipts.
+        // The follower may take long over an event, and more receipts arrive meanwhile. It gets a
+        // tick only when it knows all receipts, so after an event the tick waits for the next call.
         let mut is_up_to_date = true;
         if confirmed > self.confirmed {
             self.confirmed = confirmed;
@@ -165,7 +177,8 @@ impl Listener<'_> {
                 CopyEvent::Complete { .. } => self.follower.guards_end,
                 _ => false,
             };
-            // Without frames these come all the time, and the deadline is checked at a tick.
+            // `Confirmed` does not put off the tick. Without frames it comes all the time, and the
+            // follower checks its deadline only at a tick.
             is_up_to_date &= matches!(event, CopyEvent::Confirmed(_));
             (self.follower.on_event)(event);
         }

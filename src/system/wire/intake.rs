@@ -1,7 +1,7 @@
 //! Reads the memory stream from `xl migrate`, and follows its rounds.
 //!
-//! Positions count what xl has written, and only the target's receipts confirm them. So what waits
-//! in the queue is on its way like anything else, also for `--max-pause`.
+//! Positions count what xl has written, and only the target's receipts confirm them. So bytes that
+//! wait in the queue count as under way, like those on the wire, also for `--max-pause`.
 
 use crate::core::migration::stream::{CopyRound, Mark, Stream};
 use crate::core::wire::pace;

@@ -1,7 +1,8 @@
 //! Takes pieces of the memory stream from one thread to another.
 //!
-//! xl maps 4 MiB of the guest's memory and then writes them, in turns; on the target it reads them
-//! and then maps. With such a queue at each end, the wire has work while xl maps.
+//! On the source, xl alternates between mapping 4 MiB of the guest's memory and writing them. On
+//! the target, it alternates between reading and mapping. With such a queue at each end, the wire
+//! has work while xl maps.
 
 use crate::core::wire::frames::{LARGEST, Piece};
 use crate::core::wire::pace::MOST_QUEUED;
@@ -28,7 +29,7 @@ pub(super) struct QueueInlet<T> {
     to_outlet: Sender<(Piece, T)>,
     done: Receiver<Piece>,
     spare: Vec<Piece>,
-    /// What the outlet has not given back yet.
+    /// The number of pieces that the outlet has not given back yet. `bytes` is their content.
     pieces: usize,
     bytes: usize,
 }

@@ -16,10 +16,12 @@ use std::thread;
 /// its place.
 const BUFFER: usize = 64;
 
-/// With the relay's pipe to xl, which holds 1 MiB, a whole batch is ready when xl reads again.
+/// How many unpacked bytes may wait in the queue. Together with the 1 MiB in the relay's pipe to
+/// xl, a whole batch is ready when xl reads again.
 const UNPACKED_AHEAD: usize = MOST_QUEUED - 1024 * 1024;
 
-/// Returns the plain stream, which ends before the first bad frame, and where that is reported.
+/// Returns the plain stream, which ends before the first bad frame, and the channel on which that
+/// frame is reported.
 ///
 /// The threads are not waited for: they may wait for a source that never sends again.
 pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {

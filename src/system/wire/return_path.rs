@@ -48,10 +48,12 @@ impl ReturnPath {
         Some(path.as_ref()?.confirmed)
     }
 
-    /// Closes it and returns true, unless xl may have heard that the target is ready. Then it is
-    /// too late to end the stream.
+    /// Closes the path, unless xl may have heard that the target is ready: then it is too late to
+    /// end the stream. Returns whether this call has closed it.
     pub(super) fn give_up(&self) -> bool {
-        let given_up = self.lock().take_if(|it| it.filter != ReceiptFilter::Over);
+        let given_up = self
+            .lock()
+            .take_if(|path| path.filter != ReceiptFilter::Over);
         given_up.is_some()
     }
 

@@ -100,8 +100,9 @@ pub(crate) fn send_between(
         Compression::Never => widen(&to_ssh, FEW_FRAMES),
         Compression::Auto | Compression::Always => widen(&to_ssh, MORE_FRAMES),
     }
-    // With a limit, what waits here when the domU is suspended would go slowly. And the end of a
-    // round can be held back only if it does not fit in.
+    // The pipe from xl stays small in two cases. With a bandwidth limit, what waits in it when the
+    // domU is suspended would go slowly. And the end of a round can be held back only if it does
+    // not fit into the pipe.
     if options.limit().is_none() && !reporter.holds {
         widen(&xl.stream, FEW_FRAMES);
     }
@@ -155,9 +156,11 @@ fn supervise(
     let mut from_ssh = Some(from_ssh);
     let mut kill_at = None;
     loop {
-        // Before the answers, so that none is left behind.
+        // The exit status is read before the answers are copied, so that ssh's last answer is not
+        // lost.
         let status = process::exit_status(ssh, child)?;
-        // If xl heard "ready" from an ssh that is about to end, it would not resume the guest.
+        // After a signal no more answers are passed on. If xl heard "ready" from an ssh that is
+        // about to end, it would not resume the guest.
         if real.stopping() {
             answers.give_up();
         }
@@ -165,8 +168,8 @@ fn supervise(
         if let Some(status) = status {
             return Ok(status);
         }
-        let is_given_up =
-            confirmed.is_some_and(|it| listener.follow(it) == Flow::Stop) && answers.give_up();
+        let is_given_up = confirmed.is_some_and(|bytes| listener.follow(bytes) == Flow::Stop)
+            && answers.give_up();
         if confirmed.is_none() || is_given_up {
             from_ssh = None;
         }
@@ -216,7 +219,8 @@ impl Pump {
         };
         self.chooser.note(packing, length, bytes.len());
         lock(&self.tally).add(length, bytes.len());
-        // Now, because xl does not wait for this process to end.
+        // The totals are reported before the last piece is written, because xl does not wait for
+        // this process to end.
         if place.is_end {
             lock(&self.tally).report();
         }

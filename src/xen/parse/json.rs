@@ -25,7 +25,7 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
     let value = read(text)?;
     // Older versions put it into an object with the id, as in `xl list -l`.
     let config = value.get("config").unwrap_or(&value);
-    let long = described(config, None).ok_or_else(|| misread(&config.to_string()))?;
+    let long = long_of_config(config, None).ok_or_else(|| misread(&config.to_string()))?;
     Ok(DomuConfig {
         settings: settings::of_xl(config, &long.disks),
         name: long.name,
@@ -50,11 +50,11 @@ fn domain(value: &Value) -> Option<Long> {
         Value::Null => None,
         id => Some(u32::try_from(id.as_u64()?).ok()?),
     };
-    described(&value["config"], id)
+    long_of_config(&value["config"], id)
 }
 
 /// Reads the JSON config of one domain.
-fn described(config: &Value, id: Option<u32>) -> Option<Long> {
+fn long_of_config(config: &Value, id: Option<u32>) -> Option<Long> {
     let (create, build) = (&config["c_info"], &config["b_info"]);
     let mut bridges = Vec::new();
     for nic in entries(&config["nics"])? {

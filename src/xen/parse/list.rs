@@ -51,21 +51,21 @@ pub(crate) fn uuid(vm_list: &str, id: u32) -> Option<String> {
 /// truncated and shifts the others (`xl_info.c`, `list_domains`; `main.py`, `xm_brief_list`).
 fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
     let mut rest = line;
-    let mut last = || {
+    let mut take_last_word = || {
         let (before, word) = rest.trim_end().rsplit_once(char::is_whitespace)?;
         rest = before;
         Some(word)
     };
-    let mut time = last()?;
+    let mut time = take_last_word()?;
     if ts == Toolstack::Xm && time.starts_with("s:") && time.contains("/p:") {
         // Xen 3.0.2 has a security label after the time.
-        time = last()?;
+        time = take_last_word()?;
     }
-    let state = state(ts, last().filter(|_| is_seconds(time))?)?;
-    let vcpus = last()?.parse().ok()?;
+    let state = state(ts, take_last_word().filter(|_| is_seconds(time))?)?;
+    let vcpus = take_last_word()?.parse().ok()?;
     Some(Domain {
-        memory: last()?.parse().ok()?,
-        id: last()?.parse().ok()?,
+        memory: take_last_word()?.parse().ok()?,
+        id: take_last_word()?.parse().ok()?,
         name: rest.trim_end().to_string(),
         state,
         uuid: None,
@@ -83,12 +83,12 @@ fn halted(line: &str) -> Option<String> {
     let memory_ends = name.chars().count() + 1 + before + memory.len();
     let (_, rest) = gap(rest);
     let (vcpus, rest) = rest.split_once(' ')?;
-    let (state, time) = gap(rest);
-    let numbers = memory.parse::<u64>().is_ok()
+    let (state_width, time) = gap(rest);
+    let are_numbers = memory.parse::<u64>().is_ok()
         && vcpus.parse::<u64>().is_ok()
         && is_seconds(time.trim_end());
     let id_is_blank = memory_ends >= name.chars().count().max(40) + 1 + 3 + 1 + 5;
-    (!name.is_empty() && numbers && id_is_blank && state >= 11).then(|| name.to_string())
+    (!name.is_empty() && are_numbers && id_is_blank && state_width >= 11).then(|| name.to_string())
 }
 
 /// Whether a word is a time in the format `%8.1f`.
@@ -99,6 +99,7 @@ fn is_seconds(word: &str) -> bool {
         .all(|digits| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()))
 }
 
+/// The number of leading spaces, and the text after them.
 fn gap(text: &str) -> (usize, &str) {
     let rest = text.trim_start_matches(' ');
     (text.len() - rest.len(), rest)

@@ -27,10 +27,10 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
     files.extend(scripts(config));
     files.extend(own_qemu.clone());
     let pool = config["c_info"]["pool_name"].as_str();
-    // A PV guest has no P2M map, and one with HAP no shadow. Up to Xen 4.16 both are always
-    // counted.
-    let has_both = kind != Some("pv") && config["c_info"]["hap"] == "False";
-    let pages_per_mib = if has_both { 2 } else { 1 };
+    // Each MiB costs a page for the P2M map and one for the shadow. A PV guest has no P2M map, and
+    // one with HAP no shadow. Up to Xen 4.16 both are always counted.
+    let has_p2m_and_shadow = kind != Some("pv") && config["c_info"]["hap"] == "False";
+    let pages_per_mib = if has_p2m_and_shadow { 2 } else { 1 };
     Needs {
         overhead: overhead(build, has_stub_domain, pages_per_mib),
         overhead_up_to_4_16: Some(overhead(build, has_stub_domain, 2)),

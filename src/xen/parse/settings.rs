@@ -42,7 +42,8 @@ pub(crate) fn of_xl(config: &Value, disks: &[DomainDisk]) -> Settings {
     add_all(&mut settings, "", config);
     add_disks(&mut settings, disks, &config["disks"]);
 
-    // A maximum that is not in the file follows the value, and is no difference of its own.
+    // If the file sets no maximum, xl makes it equal to the value. Such a maximum is left out, so
+    // that one change does not show as two differences.
     let build = &config["b_info"];
     let memory = build["target_memkb"].as_u64().map(|kib| kib / 1024);
     let most_memory = build["max_memkb"].as_u64().map(|kib| kib / 1024);
@@ -141,6 +142,7 @@ fn assignment(line: &str) -> Option<(&str, &str)> {
     (is_name && !name.is_empty()).then_some((name, value))
 }
 
+/// The line without its comment, its quotes, and the spaces outside of quotes.
 fn bare(line: &str) -> String {
     let mut kept = String::new();
     let mut quote = None;

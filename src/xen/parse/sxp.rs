@@ -27,7 +27,8 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
         let mut found = all.iter().filter(|sexp| head(sexp) == Some("vm"));
         let vm = found.next().filter(|_| found.next().is_none())?;
         Some(DomuConfig {
-            // They are read from the text, which does not have to be run for that.
+            // The settings are read from the file's text instead, which does not have to be run for
+            // that.
             settings: Settings::default(),
             bridges: Vec::new(),
             needs: Default::default(),

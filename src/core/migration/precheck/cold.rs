@@ -35,6 +35,8 @@ pub(super) fn objections(
     target: &DomuSnapshot,
     migration: &Migration,
 ) -> Vec<Objection> {
+    // Only DRBD keeps both hosts from starting the domU, so it needs a disk on DRBD that both can
+    // use.
     if source.running().is_some()
         && source.read_errors.is_empty()
         && storage::all_resources_of(source.disks.iter().as_slice()).is_empty()
@@ -52,35 +54,48 @@ pub(super) fn objections(
         ));
         return vec![Objection::new(Check::Disks, what, advice).certain()];
     }
+    // The checks of a live migration are made on the domU as it will boot, and those about copying
+    // its memory are dropped.
     let booted = as_it_will_boot(source, target, migration);
     let mut checks = Checks::of_every_migration(&booted, Some(target), migration);
     checks
         .found
         .retain(|objection| !ONLY_LIVE.contains(&objection.check));
-    // A live migration takes the running configuration along. Here the files are all there is.
+    // A problem with a config cannot be ignored. A live migration takes the running configuration
+    // along, but a cold move starts the domU from the file.
     for objection in &mut checks.found {
         objection.is_certain |= objection.check == Check::Config;
     }
-    checks.knows_cold_moves(source, target);
+    checks.both_can_move_cold(source, target);
     if source.running().is_none() {
         return checks.found;
     }
     checks.configs_can_boot(source, target);
     checks.no_shared_disk_is_new(source, target);
-    if checks.found.iter().all(|it| it.check != Check::Drbd) {
+    if checks
+        .found
+        .iter()
+        .all(|objection| objection.check != Check::Drbd)
+    {
         checks.absent_disks_can_be_disconnected(source, target);
     }
-    // What is wrong with the disks in use would be said a second time.
+    // The gate is asked only if nothing serious was found. It would repeat what is wrong with the
+    // disks in use.
     if checks.found.iter().all(Objection::can_be_ignored) {
         checks.starts_are_permitted(source, target);
     }
-    if checks.found.iter().all(|it| it.check != Check::Config) {
+    if checks
+        .found
+        .iter()
+        .all(|objection| objection.check != Check::Config)
+    {
         checks.differences(target);
     }
     checks.found
 }
 
-/// Notes in the failed checks of a live migration whether a cold move would work.
+/// Sets `can_move_cold` in the objections to a live migration, if a cold move would pass all
+/// checks.
 pub(crate) fn note_if_cold_works(
     found: &mut [Objection],
     source: &DomuSnapshot,
@@ -88,7 +103,8 @@ pub(crate) fn note_if_cold_works(
     migration: &Migration,
     ignored: &[Check],
 ) {
-    // A drbd.conf that rules out dual-primary mode is better corrected than worked around.
+    // A cold move is not suggested if drbd.conf only rules out dual-primary mode. That is better
+    // corrected than worked around.
     if migration.transfer == Transfer::Cold || found.iter().all(|it| it.check == Check::DualPrimary)
     {
         return;
@@ -107,8 +123,9 @@ pub(crate) fn note_if_cold_works(
     }
 }
 
-/// The warning that the source could not start the domU again, because its config asks for more
-/// memory than the guest has. That does not refuse the move, for which it may be the very reason.
+/// The warning that the source could not start the domU again after a failure, because its config
+/// asks for more memory than the source will have free. This does not refuse the move: more memory
+/// may be the very reason for it.
 pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
     let wanted = source.config.found()?.settings.as_ref()?.memory()?;
     let freed = source.running()?.domain.memory;
@@ -150,14 +167,14 @@ pub(super) fn as_it_will_boot(
             copy.domain.memory = memory;
         }
     }
-    // The host may also show resources that only the config has.
+    // The snapshot may also have resources that only the config names. Keep those in use.
     if source.running().is_some() {
         let in_use = resources_of(&source.disks);
         booted
             .replicas
             .retain(|resource| in_use.contains(&&resource.replica.resource));
     }
-    // These matter only for a memory stream.
+    // Drop the obstacles that matter only for a memory stream.
     booted.needs.vnuma = false;
     booted.needs.cached_disks = Some(Vec::new());
     if let Some(offers) = &mut booted.offers {
@@ -166,7 +183,7 @@ pub(super) fn as_it_will_boot(
     booted
 }
 
-/// What a disk on a shared resource is on every host.
+/// The identity of a disk on a shared resource, which is the same on every host.
 fn shared_identity(disk: &DiskSnapshot) -> Option<&str> {
     match disk.kind() {
         DiskKind::Shared(stack) => Some(&stack.identity),
@@ -188,8 +205,9 @@ fn config_owner<'a>(
 }
 
 impl Checks<'_> {
-    /// Checks that both hosts will do what the other one asks of them.
-    fn knows_cold_moves(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    /// Checks that both hosts have a version that knows cold moves, and that the domU is not marked
+    /// as stopped on either.
+    fn both_can_move_cold(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let domu = &source.domu;
         for host in [source, target] {
             if !host.contact().has(Ability::ColdMove) {
@@ -253,13 +271,15 @@ impl Checks<'_> {
         for host in hosts {
             let Some(config) = host.config.found() else {
                 if self.found.iter().all(|it| it.check != Check::Config) {
-                    let ours = source.config.found().into_iter();
+                    let source_config = source.config.found().into_iter();
                     self.found.extend(
-                        ours.map(|it| precheck::no_config(source, it, &host.host).certain()),
+                        source_config
+                            .map(|it| precheck::no_config(source, it, &host.host).certain()),
                     );
                 }
                 continue;
             };
+            // `Checks::configs` reports a config that cannot be read.
             if config.trouble.is_some() {
                 continue;
             }
@@ -307,7 +327,8 @@ impl Checks<'_> {
         }
     }
 
-    /// Asks the gate of every start, for both hosts as they will be after the shutdown.
+    /// Checks that the gate would permit the start on the target, and the start on the source after
+    /// a failure. It is asked about both hosts as they will be after the shutdown.
     fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let leaving = self
             .migration
@@ -318,6 +339,7 @@ impl Checks<'_> {
             home: Some(leaving.home.clone().unwrap_or_else(|| source.host.clone())),
             ..leaving.clone()
         };
+        // The target as it will be when the source has demoted the disks.
         let mut released = target.clone();
         for resource in &mut released.replicas {
             for peer in &mut resource.replica.peers {
@@ -328,6 +350,8 @@ impl Checks<'_> {
                 }
             }
         }
+        // The host that does not run this command must also accept the request for its part of the
+        // move.
         self.found.extend(if self.migration.is_fetched {
             permission::refusal_to_halt(source, &target.host)
         } else {
@@ -337,7 +361,7 @@ impl Checks<'_> {
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
         let with_absent_thirds = thirds::to_disconnect(source, target);
         let arrival = StartCause::ColdArrival;
-        if self.is_permitted(
+        if self.check_start(
             &released,
             source,
             disks,
@@ -346,7 +370,7 @@ impl Checks<'_> {
             &with_absent_thirds,
         ) {
             let disks = config_disks(source).unwrap_or(in_use);
-            self.is_permitted(
+            self.check_start(
                 source,
                 target,
                 disks,
@@ -359,7 +383,7 @@ impl Checks<'_> {
 
     /// Asks the gate whether `host` could start the domU after its shutdown, and adds an objection
     /// if not.
-    fn is_permitted(
+    fn check_start(
         &mut self,
         host: &DomuSnapshot,
         partner: &DomuSnapshot,
@@ -389,7 +413,7 @@ impl Checks<'_> {
             )
             .map(|resource| (resource.replica.clone(), resource.configured.clone()))
             .unzip();
-        let without_it = vec![DomuSnapshot {
+        let partner_without_domu = vec![DomuSnapshot {
             copies: Vec::new(),
             ..partner.clone()
         }];
@@ -413,8 +437,8 @@ impl Checks<'_> {
             read_errors: &host.read_errors,
             answers: &PeerAnswers {
                 were_asked: true,
-                snapshots: without_it.clone(),
-                earlier: without_it,
+                snapshots: partner_without_domu.clone(),
+                earlier: partner_without_domu,
                 disconnected_for_move: with_absent_thirds.to_vec(),
                 ..PeerAnswers::default()
             },
@@ -423,7 +447,7 @@ impl Checks<'_> {
             return true;
         };
         let evidence = decision.evidence();
-        let resource = msg!(
+        let what = msg!(
             "{} could not start on {}: {}",
             host.domu,
             host.host,
@@ -437,7 +461,7 @@ impl Checks<'_> {
             Some(advice) => advice.on(&host.host),
             None => fix_that(),
         };
-        self.object(Check::Drbd, resource, advice);
+        self.object(Check::Drbd, what, advice);
         false
     }
 }
@@ -451,6 +475,8 @@ fn disks_missing_in_config(
 ) -> Vec<String> {
     let are_configs_equal =
         target.config.found().is_some() && configs::difference(source, target).is_none();
+    // If `host` has not reported the disks of its config, those of an equal config on the target
+    // will do.
     let disks = config_disks(host).or_else(|| config_disks(target).filter(|_| are_configs_equal));
     let settings = host.config.found().and_then(|it| it.settings.as_ref());
     let mut missing = Vec::new();
@@ -469,20 +495,21 @@ fn disks_missing_in_config(
             }
             DiskKind::OneHost(..) | DiskKind::Outside => continue,
         };
-        let is_there = match disks {
+        let is_usable = match disks {
             Some(disks) => {
                 let enough = disks.iter().filter(|disk| disk.writable || !used.writable);
                 resources_of(enough).contains(&resource)
             }
             None => settings.is_some_and(|settings| settings.has_disk(&used.target)),
         };
-        let is_read_only = disks.is_some_and(|disks| resources_of(disks).contains(&resource));
-        let what = if is_read_only {
+        // A resource that the config has and that is not usable is read-only there.
+        let is_in_config = disks.is_some_and(|disks| resources_of(disks).contains(&resource));
+        let what = if is_in_config {
             format!("{resource} (rw)")
         } else {
             resource.to_string()
         };
-        if !is_there && !missing.contains(&what) {
+        if !is_usable && !missing.contains(&what) {
             missing.push(what);
         }
     }

@@ -57,7 +57,8 @@ impl Checks<'_> {
         if here.running().is_none() {
             return;
         }
-        // A source of an older version does not tell. The config on the target does.
+        // A source with an older version does not report such disks. The config on the target shows
+        // them then.
         let of_config = || self.there?.boot()?.needs.cached_disks.as_ref();
         let cached = here.needs.cached_disks.as_ref().or_else(of_config);
         for path in cached.into_iter().flatten() {
@@ -71,6 +72,7 @@ impl Checks<'_> {
         }
     }
 
+    /// Checks that the target has all that the domU needs.
     pub(super) fn fits(&mut self, there: &DomuSnapshot) {
         self.memory(there);
         self.xen(there);
@@ -109,7 +111,8 @@ impl Checks<'_> {
     /// Checks that the target's CPU has all that the domU booted with.
     fn cpu(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
-        let Some(mismatch) = cpuids(self.here, there).and_then(|(ours, its)| ours.mismatch(its))
+        let Some(mismatch) =
+            cpuids(self.here, there).and_then(|(ours, offered)| ours.mismatch(offered))
         else {
             return;
         };
@@ -128,7 +131,7 @@ impl Checks<'_> {
                 msg!("{} booted on a CPU of {}, {} has {}", domu, ours, to, host)
             }
             Mismatch::Features(names) | Mismatch::Controls(names) => {
-                let names = some_of(&names);
+                let names = abridged_list(&names);
                 msg!(
                     "the CPU of {} lacks what {} booted with: {}",
                     to,
@@ -163,10 +166,15 @@ impl Checks<'_> {
     /// with a vCPU that has no CPU to run on (`libxl__build_pre`).
     fn pinning(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
-        let first = self.here.needs.pinned_from;
+        let lowest_pinned = self.here.needs.pinned_from;
         let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
-        if highest.is_some_and(|highest| highest < first) {
-            let what = msg!("{} is pinned to CPU {}, which {} lacks", domu, first, to);
+        if highest.is_some_and(|highest| highest < lowest_pinned) {
+            let what = msg!(
+                "{} is pinned to CPU {}, which {} lacks",
+                domu,
+                lowest_pinned,
+                to
+            );
             let change = msg!("Change cpus= in the config of {}, and restart it.", domu);
             self.object(Check::Devices, what, Advice::Do(change));
         }
@@ -176,7 +184,8 @@ impl Checks<'_> {
     fn bridges(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         for bridge in &here.bridges_used {
-            // A card without `bridge=` runs here without the default bridge, so it has another.
+            // A card without `bridge=` is listed with the default bridge. If this host lacks that
+            // one, the card is really on another, so the target does not need it either.
             let is_unused = bridge == DEFAULT_BRIDGE && !here.interfaces.contains(bridge);
             if !is_unused && !there.interfaces.contains(bridge) {
                 let what = msg!("{} has no bridge {}", to, bridge);
@@ -213,13 +222,15 @@ impl Checks<'_> {
             let what = msg!("{} has no {}", to, path);
             self.object(Check::Files, what, how_to_provide(here, there, path));
         }
-        // These belong to `config`, which a shutdown overlooks: it is better than being stopped.
+        // Files for a reboot count as `Check::Config`, which an evacuation at shutdown ignores: a
+        // domU that cannot reboot is better than one that is stopped.
         for path in here.needs.boot_files.iter().filter(is_missing) {
             let what = msg!("{} could not reboot on {}, which has no {}", domu, to, path);
             let copy = Advice::Do(msg!("Copy {} to {}.", path, to));
             self.object(Check::Config, what, copy);
         }
-        // If it is not found here either, it is in a place that we do not know.
+        // If qemu is not found here either, it is in a place that we do not know, and may be there
+        // on the target too.
         let has_qemu_here = here.offers.as_ref().is_some_and(|offers| offers.qemu);
         if here.needs.qemu && has_qemu_here && !offers.qemu {
             let what = msg!("{} has no qemu, which an HVM domU needs", to);
@@ -233,12 +244,12 @@ impl Checks<'_> {
 pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
     let (domu, to) = (&here.domu, &there.host);
     let mut found = Vec::new();
-    if let Some((ours, its)) = cpuids(here, there)
-        && ours.mismatch(its).is_none()
+    if let Some((of_domu, offered)) = cpuids(here, there)
+        && of_domu.mismatch(offered).is_none()
     {
-        let missing = ours.missing_mitigations(its);
+        let missing = of_domu.missing_mitigations(offered);
         if !missing.is_empty() {
-            let names = some_of(&missing);
+            let names = abridged_list(&missing);
             found.push(msg!(
                 "the CPU of {} lacks mitigations that {} uses: {}",
                 to,
@@ -267,15 +278,16 @@ pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message
 
 /// The CPUID of the domU, and the most that the target can give it.
 fn cpuids<'a>(here: &'a DomuSnapshot, there: &'a DomuSnapshot) -> Option<(&'a Cpuid, &'a Cpuid)> {
-    let its = there.details()?.cpuid.for_kind(kind(here)?)?;
-    Some((here.needs.cpuid.as_ref()?, its))
+    let offered = there.details()?.cpuid.for_kind(kind(here)?)?;
+    Some((here.needs.cpuid.as_ref()?, offered))
 }
 
+/// `pv`, `pvh` or `hvm`, if it is known.
 fn kind(here: &DomuSnapshot) -> Option<&str> {
     here.copy(CopyName::Plain)?.kind.as_deref()
 }
 
-fn some_of(names: &[&str]) -> String {
+fn abridged_list(names: &[&str]) -> String {
     if names.len() > MOST_FEATURES {
         format!("{}, ...", names[..MOST_FEATURES].join(", "))
     } else {

@@ -111,7 +111,7 @@ impl Check {
             .map_or("", |(_, expected, _)| expected)
     }
 
-    /// The name that is printed.
+    /// The name that is printed for a person. For two checks it differs from that in `--json`.
     pub fn title(self) -> String {
         match self {
             Check::Interrupted => "migration".to_string(),
@@ -180,6 +180,7 @@ impl Objection {
         }
     }
 
+    /// Marks the objection as one that `--ignore` does not apply to.
     fn certain(self) -> Objection {
         Objection {
             is_certain: true,
@@ -245,10 +246,11 @@ pub(crate) fn all_objections(
         (Transfer::Cold, Some(there)) => cold::objections(here, there, migration),
         (Transfer::Cold, None) => vec![no_key(&migration.to)],
     };
-    // One failed check can be the cause of the others. Then only that one is printed.
+    // A busy domU, one that exists twice, or an interrupted migration can be the cause of all other
+    // objections. So only that cause is reported.
     if found.iter().any(|o| o.check == Check::Busy) {
         found.retain(|o| o.check == Check::Busy);
-    } else if there.is_some_and(|there| here.is_twice_with(there)) {
+    } else if there.is_some_and(|there| here.exists_twice_with(there)) {
         found.retain(|o| o.check == Check::Name);
     } else if let Some(unfinished) = found.iter().position(|o| o.check == Check::Interrupted) {
         found = vec![found.swap_remove(unfinished)];
@@ -256,7 +258,8 @@ pub(crate) fn all_objections(
     found
 }
 
-/// The two hosts of a migration, and what was found.
+/// The two hosts of a migration, and the objections found so far. Each method that checks something
+/// adds to `found`.
 struct Checks<'a> {
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
@@ -265,6 +268,7 @@ struct Checks<'a> {
 }
 
 impl<'a> Checks<'a> {
+    /// Makes the checks that live migrations and cold moves have in common.
     fn of_every_migration(
         here: &'a DomuSnapshot,
         there: Option<&'a DomuSnapshot>,
@@ -290,7 +294,8 @@ impl<'a> Checks<'a> {
     }
 }
 
-/// The checks that have passed, if none has failed.
+/// The checks to report as passed when there is no objection: all that could be made, except the
+/// ignored ones.
 pub(crate) fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
     let all = Check::ALL.into_iter();
     let made = all.filter(|(_, _, needs_target)| there.is_some() || !needs_target);
@@ -299,13 +304,15 @@ pub(crate) fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Che
         .collect()
 }
 
-/// The checks that have failed; `None` if one of them cannot be ignored.
+/// The checks that `--ignore` would have to name to get past these objections; `None` if one of
+/// them cannot be ignored.
 pub(crate) fn to_ignore(objections: &[Objection]) -> Option<Vec<Check>> {
     let can_be_ignored = objections.iter().all(Objection::can_be_ignored);
     can_be_ignored.then(|| unique(objections.iter().map(|o| o.check)))
 }
 
-/// The options that ignore these checks; empty if one of them cannot be ignored.
+/// The hint with the `--ignore` options that get past these objections; empty if one of them cannot
+/// be ignored.
 pub(crate) fn ignoring(objections: &[Objection]) -> Message {
     let Some(checks) = to_ignore(objections) else {
         return Message::default();
@@ -320,7 +327,7 @@ pub(crate) fn ignoring(objections: &[Objection]) -> Message {
     text
 }
 
-pub(crate) fn this_very_host(to: &HostName) -> Objection {
+pub(crate) fn target_is_this_host(to: &HostName) -> Objection {
     Objection::new(
         Check::Host,
         msg!("{} is this host", to),
@@ -386,7 +393,7 @@ pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool
 
 /// The advice for a migration that does not arrive. After a cut link the receiver may wait for
 /// ever, until `recover` ends it.
-pub(crate) fn does_not_end(domu: &DomuName) -> Advice {
+pub(crate) fn recover_if_it_does_not_arrive(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("it does not arrive"))
 }
 

@@ -26,18 +26,19 @@ impl Checks<'_> {
     /// Checks all disks of the domU.
     pub(super) fn replicas(&mut self) {
         let here = self.here;
-        // The check of the source reports that the snapshot was incomplete. The disks may be
-        // unknown then.
+        // With an incomplete snapshot the disks may be unknown. The check of the source reports
+        // that.
         if !here.read_errors.is_empty() {
             return;
         }
         self.stacked_disks();
         for (name, domu) in &here.shared {
-            let resource = msg!("DRBD resource {} is also used by {}", name, domu);
+            let what = msg!("DRBD resource {} is also used by {}", name, domu);
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
-            self.object(Check::Drbd, resource, advice);
+            self.object(Check::Drbd, what, advice);
         }
-        // A host without a key cannot see that the target has lost a third host, too.
+        // Third hosts that both ends have lost are left out of the checks. But not if the source
+        // has no key, because it cannot see then that the target has lost them, too.
         let is_blind = self.migration.transfer == Transfer::Live && here.contact().is_keyless();
         for resource in &here.replicas {
             let (mut ours, mut theirs) = match self.there {
@@ -48,6 +49,8 @@ impl Checks<'_> {
                 Some(there) => as_pair(resource, &here.host, there),
                 None => (resource.clone(), None),
             };
+            // Only the target needs a disk, so failed disks of the source and of third hosts are
+            // treated as UpToDate.
             ours.replica = with_data_of_peers(&ours.replica);
             for third in resource.thirds(&self.migration.to) {
                 let peers = ours.replica.peers.iter_mut();
@@ -68,8 +71,8 @@ impl Checks<'_> {
 
     /// Checks one resource on the source, and on the target if that has shown it.
     fn replica(&mut self, resource: &ResourceSnapshot, on_target: Option<&ResourceSnapshot>) {
-        let (here, r, to) = (self.here, &resource.replica, &self.migration.to);
-        let name = &r.resource;
+        let (here, replica, to) = (self.here, &resource.replica, &self.migration.to);
+        let name = &replica.resource;
         let partner = resource.configured.peer_towards(to);
         if partner.is_some_and(|partner| partner.diskless)
             || on_target.is_some_and(|resource| resource.configured.is_diskless())
@@ -82,7 +85,7 @@ impl Checks<'_> {
         let mut ends = [Some(resource), on_target].into_iter().flatten();
         let is_down_there = on_target.is_some_and(|it| !it.replica.is_up())
             && self.there.is_some_and(|it| it.read_errors.is_empty());
-        let link = if ends.any(|end| end.replica.is_standalone()) {
+        let link_advice = if ends.any(|end| end.replica.is_standalone()) {
             Some(Advice::recover(&here.domu))
         } else if is_down_there {
             // That is the cause, and is reported below.
@@ -91,7 +94,10 @@ impl Checks<'_> {
             Some(restore_link())
         };
         let role = (!here.copies.is_empty()).then_some(Role::Primary);
-        self.problem(Check::Drbd, condition(here, resource, role, link.as_ref()));
+        self.problem(
+            Check::Drbd,
+            condition(here, resource, role, link_advice.as_ref()),
+        );
         self.problem(Check::Drbd, self.mismatch(resource));
         let dual_primary = protocol(resource, to).or_else(|| two_primaries(here, resource));
         self.problem(Check::DualPrimary, dual_primary);
@@ -112,12 +118,18 @@ impl Checks<'_> {
             };
             return self.object(Check::Drbd, what, advice);
         };
-        // A problem with the connection, a resync, or a problem with the disk here was already
+        // The target's connections are checked only if all is well here, or the resource is down
+        // here. Otherwise the problem with the connection, the resync or the disk was already
         // reported for this host.
-        let is_well = r.is_connected() && r.is_up_to_date() && !is_resyncing(r);
-        let link = (is_well || !r.is_up()).then(restore_link);
-        let theirs = condition(there, on_target, Some(Role::Secondary), link.as_ref());
-        self.problem(Check::Drbd, theirs);
+        let is_well = replica.is_connected() && replica.is_up_to_date() && !is_resyncing(replica);
+        let link_advice = (is_well || !replica.is_up()).then(restore_link);
+        let target_problem = condition(
+            there,
+            on_target,
+            Some(Role::Secondary),
+            link_advice.as_ref(),
+        );
+        self.problem(Check::Drbd, target_problem);
         self.problem(Check::Drbd, device(here, &there.host, on_target));
         if always_allows_two(resource, to) != always_allows_two(on_target, &here.host) {
             let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
@@ -143,14 +155,15 @@ impl Checks<'_> {
         }
     }
 
+    /// Adds an objection if there is a problem.
     pub(super) fn problem(&mut self, check: Check, problem: Option<DiskProblem>) {
         if let Some((what, advice)) = problem {
             self.object(check, what, advice);
         }
     }
 
-    /// Checks for `phy:` disks, which migrate2 cannot promote on the target without a migration
-    /// key.
+    /// Objects to `phy:` disks. Only migrate2 promotes them on the target, and it cannot be used
+    /// without a migration key.
     pub(super) fn without_the_key(&mut self) {
         let is_phy = |d: &&DiskSnapshot| d.promoter == Promoter::Nobody && d.resource.is_some();
         if let Some(phy) = self.here.disks.iter().find(is_phy) {
@@ -302,8 +315,9 @@ fn protocol(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
     Some((what, adjust_both(resource, Advice::Do(advice))))
 }
 
-/// Checks advice to adjust a resource on both hosts. Without a connection, either may be
-/// StandAlone.
+/// Passes advice to adjust a resource on both hosts through [`connect::checked`], because `drbdadm
+/// adjust` also connects. The state here counts only if it is connected: otherwise either host may
+/// be StandAlone.
 fn adjust_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
     let connected = Some(&resource.replica).filter(|replica| replica.is_connected());
     connect::checked(advice, Some(&resource.configured), connected)
@@ -344,40 +358,41 @@ fn device(here: &DomuSnapshot, to: &HostName, on_target: &ResourceSnapshot) -> O
     Some((what, Advice::Do(by_name)))
 }
 
-/// The first problem of a replica. `link`: the advice if a connection is down; `None`: the
-/// connections are not checked.
+/// The first problem of a replica. `role`: the role that it must have, if any. `link_advice`: the
+/// advice if a connection is down; with `None` the connections, the quorum and suspended I/O are
+/// not checked.
 pub(super) fn condition(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
     role: Option<Role>,
-    link: Option<&Advice>,
+    link_advice: Option<&Advice>,
 ) -> Option<DiskProblem> {
-    let r = &resource.replica;
-    let (name, host) = (&r.resource, &end.host);
+    let replica = &resource.replica;
+    let (name, host) = (&replica.resource, &end.host);
     let fix = |command: &str| {
         let fix = Advice::Fix(format!("drbdadm {command} {name}"));
-        connect::checked(fix, Some(&resource.configured), Some(r)).on(host)
+        connect::checked(fix, Some(&resource.configured), Some(replica)).on(host)
     };
-    if !r.is_up() {
+    if !replica.is_up() {
         return Some((msg!("{} is down on {}", name, host), fix("up")));
     }
-    if let Some(role) = role.filter(|role| &r.role != role) {
-        let what = msg!("{} is {} on {}, not {}", name, r.role, host, role);
+    if let Some(role) = role.filter(|role| &replica.role != role) {
+        let what = msg!("{} is {} on {}, not {}", name, replica.role, host, role);
         let user = format!("fuser -v {}", resource.configured.devices());
-        let advice = match r.role {
+        let advice = match replica.role {
             Role::Primary => Advice::See(user).on(host),
             _ => fix("adjust"),
         };
         return Some((what, advice));
     }
-    if let Some(line) = &r.strange {
+    if let Some(line) = &replica.strange {
         return Some((
             msg!("DRBD reports something unknown about {}: {}", name, line),
             Advice::Do(msg!("Install a newer version of xen-drbd.")),
         ));
     }
     // DRBD 8 has only one peer, even if drbd.conf names several.
-    let mut unknown = resource.configured.unshown_peers(r).into_iter();
+    let mut unknown = resource.configured.unshown_peers(replica).into_iter();
     if let Some(peer) = unknown.find(|p| p.connected && end.major_version == Some(DrbdVersion::V9))
     {
         let peer = peer.called();
@@ -390,32 +405,40 @@ pub(super) fn condition(
         return Some((what, fix("adjust")));
     }
     let is_empty = |p: &Peer| p.connection == Connection::Connected && p.volumes.is_empty();
-    if r.peers.is_empty()
-        || r.volumes.is_empty()
-        || !resource.configured.unshown_volumes(r).is_empty()
-        || r.peers.iter().any(is_empty)
+    if replica.peers.is_empty()
+        || replica.volumes.is_empty()
+        || !resource.configured.unshown_volumes(replica).is_empty()
+        || replica.peers.iter().any(is_empty)
     {
         let what = msg!("{} on {} lacks a peer or a volume of drbd.conf", name, host);
         return Some((what, fix("adjust")));
     }
-    let connection = |link| r.peers.iter().find_map(|peer| connection(name, peer, link));
-    if let Some(problem) = link.and_then(connection) {
+    let connection = |link_advice| {
+        replica
+            .peers
+            .iter()
+            .find_map(|peer| connection(name, peer, link_advice))
+    };
+    if let Some(problem) = link_advice.and_then(connection) {
         return Some(problem);
     }
-    if let Some(problem) = standstill(r, host).filter(|_| link.is_some()) {
+    if let Some(problem) = standstill(replica, host).filter(|_| link_advice.is_some()) {
         return Some(problem);
     }
-    // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That it
-    // is disconnected is already reported.
+    // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That is
+    // no further problem, because the lost connection is already reported.
     let is_well = |disk: &Disk| match disk {
         Disk::UpToDate => true,
-        Disk::Consistent | Disk::Outdated => !r.is_connected(),
+        Disk::Consistent | Disk::Outdated => !replica.is_connected(),
         // The resync is reported, and ends by itself.
-        Disk::Inconsistent => is_resyncing(r),
+        Disk::Inconsistent => is_resyncing(replica),
         _ => false,
     };
-    let v = r.volumes.iter().find(|v| !is_well(&v.disk))?;
-    let advice = match v.disk {
+    let volume = replica
+        .volumes
+        .iter()
+        .find(|volume| !is_well(&volume.disk))?;
+    let advice = match volume.disk {
         Disk::Diskless if resource.configured.is_diskless() => Advice::Do(msg!(
             "{} has no disk on purpose. While DRBD is connected to all hosts, stop the domU and start it on the other host.",
             host
@@ -423,7 +446,7 @@ pub(super) fn condition(
         Disk::Diskless | Disk::Failed => Advice::replace_disk(name).on(host),
         _ => Advice::Do(msg!("Restore that disk.")),
     };
-    let what = msg!("{}/{} is {} on {}", name, v.number, v.disk, host);
+    let what = msg!("{}/{} is {} on {}", name, volume.number, volume.disk, host);
     Some((what, advice))
 }
 
@@ -451,7 +474,7 @@ fn standstill(replica: &Replica, host: &HostName) -> Option<DiskProblem> {
 }
 
 /// Checks the connection to one peer, and the peer's disks.
-fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskProblem> {
+fn connection(name: &ResourceName, peer: &Peer, link_advice: &Advice) -> Option<DiskProblem> {
     let peer_name = if peer.is_named() {
         Message::plain(&peer.name)
     } else {
@@ -460,7 +483,7 @@ fn connection(name: &ResourceName, peer: &Peer, link: &Advice) -> Option<DiskPro
     if peer.connection != Connection::Connected {
         let state = &peer.connection;
         let what = msg!("{} is not connected to {} ({})", name, peer_name, state);
-        return Some((what, link.clone()));
+        return Some((what, link_advice.clone()));
     }
     let resyncing = |v: &&PeerVolume| !v.client && !v.replication.is_established();
     if let Some(v) = peer.volumes.iter().find(resyncing) {

@@ -4,7 +4,7 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::migration::by_hand::go_on;
 use crate::core::migration::precheck::{
-    Check, Checks, does_not_end, fix_that, this_very_host, try_later,
+    Check, Checks, fix_that, recover_if_it_does_not_arrive, target_is_this_host, try_later,
 };
 use crate::core::migration::unfinished;
 use crate::core::snapshot::{CopyName, DomuSnapshot};
@@ -15,7 +15,7 @@ impl Checks<'_> {
     pub(super) fn source(&mut self) {
         let (here, domu, to) = (self.here, &self.here.domu, &self.migration.to);
         if to.same_host(&here.host) {
-            self.found.push(this_very_host(to));
+            self.found.push(target_is_this_host(to));
         }
         if let Some(entry) = here
             .state_entry
@@ -30,7 +30,7 @@ impl Checks<'_> {
         }
         if here.receiving.is_some() {
             let found = msg!("{} is being migrated to {}", domu, here.host);
-            self.object(Check::Busy, found, does_not_end(domu));
+            self.object(Check::Busy, found, recover_if_it_does_not_arrive(domu));
         }
         let stale = here.copies.iter().find(|c| c.called != CopyName::Plain);
         if let Some(copy) = stale {
@@ -56,7 +56,8 @@ impl Checks<'_> {
                 }
             }
         }
-        // Checks that find nothing in a short snapshot have not passed.
+        // A snapshot without the disks or the config gives the other checks nothing to object to.
+        // That must not count as having passed them.
         for end in [here].into_iter().chain(self.there) {
             if self.found.is_empty() && end.read_errors.is_empty() && !end.is_complete() {
                 let found = msg!(
@@ -73,6 +74,8 @@ impl Checks<'_> {
     }
 }
 
+/// The advice for a domU that is not running here: how to start it if it is down everywhere, else
+/// how to find it.
 fn how_to_start(here: &DomuSnapshot) -> Advice {
     if here.config.found().is_some() && here.state_entry.is_none() && here.is_stopped_everywhere() {
         here.how_to_start()

@@ -1,5 +1,5 @@
-//! Checks of the disks that are no DRBD devices by their names: those on a shared resource, those
-//! that one host at a time can use, and those outside DRBD.
+//! Checks of the disks that the config does not name as DRBD devices: those on a shared resource,
+//! those that one host at a time can use, and those outside DRBD.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -21,13 +21,14 @@ impl<'a> Checks<'a> {
     /// Checks the disks that are no DRBD devices themselves, and the shared resources below them.
     pub(super) fn stacked_disks(&mut self) {
         let here = self.here;
-        let before = self.found.len();
+        let objections_before = self.found.len();
         for resource in &here.shared_replicas {
             self.shared_resource(resource);
         }
         self.resources_of_target();
-        // Without its resource the target has no volume either.
-        let are_resources_ready = self.found.len() == before;
+        // The disks are compared only if their resources have passed. Without its resource the
+        // target has no volume either.
+        let are_resources_ready = self.found.len() == objections_before;
         for disk in here.disks.iter().filter(|disk| !disk.cdrom) {
             match (disk.kind(), &disk.stack) {
                 (DiskKind::Own(_) | DiskKind::Shared(_), Some(stack)) if are_resources_ready => {
@@ -87,6 +88,7 @@ impl<'a> Checks<'a> {
             let what = msg!("by drbd.conf, {} does not share {}", to, name);
             return self.object(Check::Drbd, what, replicas::only_with_disks());
         };
+        // Only the connection to the target is checked, so third hosts are left out.
         let mut pair = resource.clone();
         pair.replica.peers.retain(|other| other.name == peer.name);
         pair.configured.peers.retain(|other| other.is(peer));
@@ -150,7 +152,8 @@ impl<'a> Checks<'a> {
                 ..
             }) if found.is_volume_of(ours) => disk.exclusive_on(to, why),
             Some(theirs) if theirs.identity == ours.identity || found.is_volume_of(ours) => {
-                // A volume is hardly ever made smaller.
+                // The host that shows the smaller size has missed the change, because a volume is
+                // hardly ever made smaller.
                 let is_old_here = ours.sectors < theirs.sectors;
                 let host = if is_old_here { &self.here.host } else { to };
                 (
@@ -168,6 +171,8 @@ impl<'a> Checks<'a> {
         self.object(Check::Files, what, advice);
     }
 
+    /// Objects to a shared disk that the target has not described. That can be ignored only if the
+    /// target is unable to: it has an older version, or there is no migration key.
     fn cannot_compare(&mut self, disk: &DiskSnapshot) {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
@@ -190,7 +195,8 @@ impl<'a> Checks<'a> {
     }
 
     /// Objects to a disk that only one host can use. `--ignore disks` is for a target that gets the
-    /// same disk from this host, over NFS or iSCSI.
+    /// same disk from this host, over NFS or iSCSI. So the objection can be ignored only if that
+    /// may be the case.
     fn one_host_disk(&mut self, disk: &DiskSnapshot, stack: &Stack, why: &Exclusive) {
         let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
         let may_be_exported = match self.disk_there(disk) {
@@ -207,7 +213,8 @@ impl<'a> Checks<'a> {
         });
     }
 
-    /// Objects to a writable disk outside DRBD.
+    /// Objects to a writable disk outside DRBD. A cold move may have one that is swap space on both
+    /// hosts.
     fn outside_disk(&mut self, disk: &DiskSnapshot) {
         let (path, to) = (&disk.target, &self.migration.to);
         let is_swap = disk_at(self.here, disk).is_some_and(|disk| disk.is_swap);
@@ -243,7 +250,8 @@ impl<'a> Checks<'a> {
             return;
         };
         let is_cold = self.migration.transfer == Transfer::Cold;
-        // Before it starts the domU, each end of a cold move asks the other.
+        // In a live migration only the source needs a key. In a cold move both do, because each end
+        // asks the other before it starts the domU.
         let needs_key = if is_cold { &[here, there][..] } else { &[here] };
         if let Some(end) = needs_key.iter().find(|end| end.contact().is_keyless()) {
             let other = if end.host == here.host { there } else { here };

@@ -6,7 +6,7 @@ use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
-    Check, Checks, does_not_end, fix_that, no_config, try_later,
+    Check, Checks, fix_that, no_config, recover_if_it_does_not_arrive, try_later,
 };
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
@@ -38,8 +38,8 @@ impl Checks<'_> {
         }
         // Disks with `drbd:` need the hotplug script on both hosts. On the source it demotes the
         // disk when the domU has gone.
-        let without = [here, there].into_iter().find(|end| end.no_block_drbd);
-        if let (Some(disk), Some(end)) = (disk(Promoter::Script), without) {
+        let lacks_script = [here, there].into_iter().find(|end| end.no_block_drbd);
+        if let (Some(disk), Some(end)) = (disk(Promoter::Script), lacks_script) {
             let (vdev, host) = (&disk.vdev, &end.host);
             let what = msg!("block-drbd for disk {} is missing on {}", vdev, host);
             let advice = Advice::Do(msg!(
@@ -58,6 +58,7 @@ impl Checks<'_> {
             let install = msg!("Install the same version on both hosts.");
             self.object(Check::Protocol, found, Advice::Do(install));
         }
+        // The name in the table may lead to another machine than is meant, or to this one.
         let is_other = !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
         if is_other || there.host == here.host {
             let getent = Advice::See(format!("getent hosts {to}")).on(&here.host);
@@ -105,7 +106,7 @@ impl Checks<'_> {
     /// there.
     fn other_copies(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
-        let is_twice = here.is_twice_with(there);
+        let is_twice = here.exists_twice_with(there);
         for copy in &there.copies {
             let is_plain = copy.called == CopyName::Plain;
             let runs_twice = is_twice && is_plain && here.running().and(there.running()).is_some();
@@ -128,14 +129,14 @@ impl Checks<'_> {
         }
         if there.receiving.is_some() {
             let what = msg!("{} is being migrated to {}", domu, to);
-            self.object(Check::Busy, what, does_not_end(domu));
+            self.object(Check::Busy, what, recover_if_it_does_not_arrive(domu));
         }
-        // `reverse` on the target has asked for this migration, and holds the lock there while it
-        // waits.
-        let asks = |entry: &StateEntry| {
+        // If `reverse` on the target has asked for this migration, its entry and its lock there are
+        // no obstacles. It holds the lock while it waits.
+        let has_asked_for_it = |entry: &StateEntry| {
             entry.state == MigrationState::Returning && entry.host.same_host(&here.host)
         };
-        if there.state_entry.as_ref().is_some_and(asks) {
+        if there.state_entry.as_ref().is_some_and(has_asked_for_it) {
             return;
         }
         if let Some(entry) = there
@@ -144,7 +145,8 @@ impl Checks<'_> {
             .filter(|entry| entry.state.in_flight())
         {
             let what = msg!("interrupted migration on {} ({})", to, entry.describe());
-            // This host knows nothing of a migration between two others.
+            // A migration between two other hosts has to be recovered there. This host knows
+            // nothing of it.
             let advice = if entry.host.same_host(&here.host) {
                 Advice::recover(domu)
             } else {
@@ -196,11 +198,13 @@ impl Checks<'_> {
         let home = self.migration.home.as_ref();
         let comes_home =
             home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
-        let has_copy = |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
+        let has_config_copy =
+            |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
         let is_harmless = match self.migration.transfer {
-            // A domain that xen-migrate has made may be old, and is only for an emergency. But a
-            // domU that was started from one may have other disks than its home knows of.
-            Transfer::Live => has_copy(there) || has_copy(here) && !comes_home,
+            // A copy of the config may be old, and is only for an emergency, so it may differ. But
+            // not when the domU comes home: if it was started from a copy, it may have other disks
+            // than its home knows of.
+            Transfer::Live => has_config_copy(there) || has_config_copy(here) && !comes_home,
             Transfer::Cold => self.migration.copies_config(here, there),
         };
         if is_harmless {

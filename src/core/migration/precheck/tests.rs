@@ -285,7 +285,7 @@ fn a_start_is_recommended_only_if_the_domu_certainly_runs_nowhere() {
         objections(here, Some(&there), &migration(), &[])
             .remove(0)
             .advice
-            .read_on(&here.host)
+            .as_seen_from(&here.host)
     };
     let fix = |command: &str| Advice::Fix(command.to_string());
     assert_eq!(advice(&here), fix("xen-migrate start web"));

@@ -1,0 +1,355 @@
+//! What `failover ALL` prints about the domUs of a dead host. Nothing here asks a question or
+//! changes anything.
+
+use super::by_lists;
+use super::overlooked;
+use super::whole_host::{OrphanSelection, named_dead, ready_on};
+use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::{Connection, Disk};
+use crate::core::failover::{
+    Declaration, asynchronous_loss, doubts, mutual_warning, quorum_warning, unasked_tiebreakers,
+};
+use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, join, unique};
+use crate::core::standby::selection::SkipReason;
+use crate::host::context::Context;
+use crate::host::store::config_copies;
+use crate::msg;
+use crate::system::{To, quoted};
+use std::slice;
+
+/// Prints the domUs that will not be started, and the warnings that come before any question.
+/// Returns whether a domU may be down that the selection lacks.
+pub(super) fn print_findings(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    selection: &OrphanSelection<'_>,
+) -> bool {
+    let (fleet, all_dead) = (selection.fleet, selection.all_dead);
+    print_kept_off(context, args, &selection.orphans);
+    print_skipped(context, args, &fleet.here.host, &selection.orphans);
+    warn_of_stopped(context, &selection.declaration);
+    for doubt in unique(doubts(fleet, all_dead).into_iter().map(|(_, doubt)| doubt)) {
+        context.warn(doubt);
+    }
+    let may_be_down = overlooked::print(context, args, fleet, all_dead, &selection.domus);
+    let lacks_config = by_lists::report_without_config(context, args, fleet, all_dead);
+    may_be_down || lacks_config
+}
+
+/// Says that no domU is down. It says "no other" if `--except` or [`print_findings`] has named one
+/// that may be.
+pub(super) fn print_nothing_to_start(
+    context: Context<'_>,
+    selection: &OrphanSelection<'_>,
+    has_overlooked: bool,
+) {
+    let orphans = &selection.orphans;
+    let text = if !selection.has_excepted_orphans
+        && orphans.kept_off.is_empty()
+        && orphans.skipped.is_empty()
+        && !has_overlooked
+    {
+        msg!(
+            "Nothing to start: no domU of {} is down.",
+            join(selection.all_dead, ", ")
+        )
+    } else {
+        msg!(
+            "Nothing to start: no other domU of {} is down.",
+            join(selection.all_dead, ", ")
+        )
+    };
+    context.console.print_message(To::Out, &text);
+}
+
+/// Names the `domus` that are about to be started, and what can be lost by that. `uncertain` has
+/// those of them whose data here may be old.
+pub(super) fn print_risks(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    fleet: &Fleet,
+    domus: &[DomuName],
+    uncertain: &[DomuName],
+) {
+    let us = &fleet.here.host;
+    let dead = join(named_dead(args, dead), ", ");
+    let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
+    context.console.print_message(To::Out, &text);
+    let text = msg!(
+        "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
+        dead
+    );
+    context.console.print_message(To::Err, &text);
+    let named = fleet.named(domus);
+    let disks = named.iter().flat_map(|domu| &domu.here().disks);
+    let unasked = named
+        .iter()
+        .flat_map(|domu| unasked_tiebreakers(fleet, domu.here()));
+    for text in unique(unasked.chain(disks.clone().filter_map(asynchronous_loss))) {
+        context.console.print_message(To::Err, &text);
+    }
+    if let Some(text) = quorum_warning(disks) {
+        context.console.print_message(To::Err, &text);
+    }
+    if !uncertain.is_empty() {
+        let text = msg!(
+            "WARNING: the data here may be older than on {}: {}",
+            dead,
+            join(uncertain, ", ")
+        );
+        context.console.print_message(To::Err, &text);
+        context.console.print_message(To::Err, &mutual_warning());
+    }
+}
+
+/// Names the domUs that are left to Pacemaker, if there are any.
+pub(super) fn print_clustered(context: Context<'_>, dead: &HostName, clustered: &Orphans) {
+    if clustered.is_empty() {
+        return;
+    }
+    let domus = join(clustered.names(), ", ");
+    let text = msg!("Pacemaker starts these when {} is fenced: {}", dead, domus);
+    let advice = Advice::If(
+        msg!("{} is off and cannot be fenced", dead),
+        format!("stonith_admin --confirm {dead}"),
+    );
+    context.console.advise(To::Out, &text, &[advice], 2);
+}
+
+/// Names the domUs whose data may be old, with one command that starts them all. After a power
+/// failure of all hosts that is every domU, so a command for each would be too much.
+pub(super) fn print_uncertain(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    us: &HostName,
+    domus: &[DomuName],
+) {
+    let text = msg!(
+        "Not started, because the data on {} may be old: {}",
+        us,
+        join(domus, ", ")
+    );
+    let reason = quoted(args.reason.trim());
+    let again = OwnCommand::FailoverAll {
+        host: dead,
+        dead: &args.dead,
+        except: &args.except,
+        reason: Some(&reason),
+    };
+    let command = format!("{again} --accept-old-data");
+    let advice = Advice::If(msg!("the last writes may be lost"), command);
+    context.console.advise(To::Out, &text, &[advice], 2);
+}
+
+/// Prints what is left for a person: the domUs that other hosts can start, those whose data may be
+/// old, those that no host can start, and those that may be stopped on purpose or running
+/// elsewhere. The old data of the domUs in `reported` has been mentioned already.
+pub(super) fn print_the_rest(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    fleet: &Fleet,
+    orphans: &Orphans,
+    reported: &[DomuName],
+) {
+    let (console, us) = (context.console, &fleet.here.host);
+    let reason = quoted(args.reason.trim());
+    let failover_all = OwnCommand::FailoverAll {
+        host: dead,
+        dead: &args.dead,
+        except: &args.except,
+        reason: Some(&reason),
+    };
+    for inventory in &fleet.inventories()[1..] {
+        let (host, ready) = (&inventory.host, ready_on(orphans, &inventory.host));
+        if !ready.is_empty() {
+            let text = msg!("Can be started on {}: {}", host, join(ready, ", "));
+            console.advise(To::Out, &text, &[failover_all.fix().on(host)], 2);
+        }
+    }
+    let mut unstartable = Vec::new();
+    for orphan in &orphans.to_start {
+        match (&orphan.domu, &orphan.start_on, &orphan.disk) {
+            (domu, None, _) => unstartable.push(domu),
+            (domu, ..) if reported.contains(domu) => {}
+            (domu, Some(host), Some(disk)) => {
+                // A disk that is UpToDate is in doubt because of its connection, so that is named.
+                let disk = match disk {
+                    Disk::UpToDate => Connection::StandAlone.to_string(),
+                    disk => disk.to_string(),
+                };
+                let text = msg!(
+                    "{} is not started: its data on {} may be old (DRBD {}).",
+                    domu,
+                    host,
+                    disk
+                );
+                let advice = failover_if(args, domu, msg!("its last writes may be lost"));
+                console.advise(To::Out, &text, &[advice.on(host).as_seen_from(us)], 2);
+            }
+            (_, Some(_), None) => {}
+        }
+    }
+    if !unstartable.is_empty() {
+        let text = msg!(
+            "No host that answers has the config and usable disks of: {}",
+            join(&unstartable, ", ")
+        );
+        console.print_message(To::Err, &text);
+        let mut splits = Vec::new();
+        for found in fleet.named(unstartable).iter().flat_map(Domu::problems) {
+            if let Problem::SharedSplit(split) = found.problem {
+                splits.push(split.note());
+            }
+        }
+        splits.dedup();
+        for note in splits {
+            console.advise(To::Err, &note.what, &note.advice, 2);
+        }
+    }
+    for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
+        let home = start_on.as_ref().unwrap_or(us);
+        let advice = failover_if(args, domu, msg!("it should run")).on(home);
+        let text = msg!("{} is stopped at its home, {}.", domu, home);
+        console.advise(To::Out, &text, &[advice.as_seen_from(us)], 2);
+    }
+    for (Orphan { domu, start_on, .. }, why) in &orphans.maybe_kept_off {
+        let host = start_on.as_ref().unwrap_or(us);
+        let advice = failover_if(args, domu, msg!("it should run")).on(host);
+        let text = msg!(
+            "{} is not started: cannot read whether it was stopped on purpose ({})",
+            domu,
+            why
+        );
+        console.advise(To::Out, &text, &[advice.as_seen_from(us)], 2);
+    }
+    for (domu, hosts) in &orphans.elsewhere {
+        let hosts = join(hosts, ", ");
+        let text = msg!("{} is not started: it may be running on {}.", domu, hosts);
+        console.advise(To::Out, &text, &[OwnCommand::Where(domu).see()], 2);
+    }
+}
+
+/// Warns of further absent hosts for which starts will wait. Their declaration may have been lost
+/// with the dead host.
+pub(super) fn warn_of_absent(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    declaration: &Declaration,
+) {
+    for host in &declaration.also_absent {
+        let text = msg!(
+            "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
+            host
+        );
+        let reason = quoted(args.reason.trim());
+        let again = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &[&args.dead[..], slice::from_ref(host)].concat(),
+            except: &args.except,
+            reason: Some(&reason),
+        };
+        let advice = again.when(msg!("{} is dead", host));
+        context.console.advise(To::Warning, &text, &[advice], 2);
+    }
+}
+
+/// Warns of survivors that need the declaration too. Those that have a domU to start were named by
+/// [`print_the_rest`].
+pub(super) fn warn_of_survivors(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    declaration: &Declaration,
+    orphans: &Orphans,
+) {
+    for host in &declaration.also_to_notify {
+        if !ready_on(orphans, host).is_empty() {
+            continue;
+        }
+        let text = msg!(
+            "Warning: {} has other disks with {}. Starts there will wait for it.",
+            host,
+            join(&declaration.hosts, ", ")
+        );
+        let reason = quoted(args.reason.trim());
+        let again = OwnCommand::FailoverAll {
+            host: dead,
+            dead: &args.dead,
+            except: &args.except,
+            reason: Some(&reason),
+        };
+        let advice = again.fix().on(host);
+        context.console.advise(To::Warning, &text, &[advice], 2);
+    }
+}
+
+fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
+    if declaration.maybe_behind.is_empty() {
+        return;
+    }
+    context.warn(msg!(
+        "Warning: the disks here become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
+        join(&declaration.maybe_behind, ", "),
+        join(&declaration.hosts, ", ")
+    ));
+}
+
+fn print_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
+    for (domu, mark) in &orphans.kept_off {
+        let text = overlooked::kept_off(context, domu, mark);
+        let advice = failover_if(args, domu, msg!("it should run"));
+        context.console.advise(To::Out, &text, &[advice], 2);
+    }
+}
+
+fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orphans: &Orphans) {
+    for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
+        let host = start_on.as_ref().unwrap_or(us);
+        let text = msg!("{} is not started: {}", domu, reason.describe());
+        let mut advice = Vec::new();
+        if let SkipReason::Refused(evidence) = reason {
+            advice.clone_from(&evidence.advice);
+        } else if !matches!(reason, SkipReason::OtherDisks(_)) {
+            advice.push(failover_if(args, domu, msg!("it should run")));
+        } else if host == us && config_copies::has_offer(context.system, domu) {
+            advice.push(OwnCommand::ReplaceConfig(domu).fix());
+            advice.push(Advice::Then(failover_command(args, domu)));
+        } else {
+            advice.push(Advice::Do(msg!(
+                "Put a config with the right disks into /etc/xen."
+            )));
+            advice.push(Advice::Then(failover_command(args, domu)));
+        }
+        let advice: Vec<_> = advice
+            .into_iter()
+            .map(|advice| advice.on(host).as_seen_from(us))
+            .collect();
+        context.console.advise(To::Out, &text, &advice, 2);
+    }
+}
+
+/// The advice to fail one domU over by name, under this condition.
+fn failover_if(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
+    Advice::If(condition, failover_command(args, domu))
+}
+
+/// The failover of one domU, with the options that were typed.
+fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
+    // If `--dead` was given, the command names every dead host. Otherwise it names none.
+    let host = args.host.as_ref().filter(|_| !args.dead.is_empty());
+    let reason = quoted(args.reason.trim());
+    let command = OwnCommand::Failover {
+        domu,
+        dead: &host.map_or_else(Vec::new, |host| named_dead(args, host)),
+        reason: Some(&reason),
+    };
+    command.to_string()
+}
