@@ -15,7 +15,7 @@ use crate::core::capacity::{BootOutlook, StartCapacity};
 use crate::core::drbd::{Configured, Connection, Disk, Replica, Replication, Role};
 use crate::core::inventory::{Config, Inventory};
 use crate::core::message::Message;
-use crate::core::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
 use crate::core::network::{Uplink, lost_uplinks};
 use crate::core::standby::list::ListedDomu;
 use crate::core::standby::selection::{missing_disks, start_order};
@@ -337,6 +337,11 @@ fn lost_disk<'d, 'a: 'd>(
     ))
 }
 
+/// Whether the domU's entry on `home` names the standby.
+fn lists(home: &DomuOnHost<'_>, standby: &HostName) -> bool {
+    has_host(home.listed.unwrap_or_default(), standby)
+}
+
 /// A domU whose host is about to die.
 #[derive(Clone, Copy)]
 struct RehearsedGuest<'r, 'a> {
@@ -376,6 +381,9 @@ impl RehearsedGuest<'_, '_> {
         orphan.hosts[..=position].rotate_right(1);
         let (here, dead) = (orphan.here(), slice::from_ref(self.dead));
         let host = here.host;
+        if self.is_left_to_listed_hosts(host) {
+            return Ok(None);
+        }
         let plan = Orphans::of([&orphan], dead);
         // Where drbd.conf names no hosts, `failover ALL` does not start the domU, but advises a
         // failover of it by name. That counts as a start.
@@ -506,17 +514,32 @@ impl RehearsedGuest<'_, '_> {
     /// The obstacle for a disk outside DRBD. If the domU's entry has `--ignore disks`, the obstacle
     /// is only that the standby does not know that.
     fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
-        let ignores_disks = |on: &&DomuOnHost<'_>| {
-            self.outlook(on.host)
-                .is_some_and(|outlook| outlook.ignores_disks)
-        };
-        match self.domu.hosts.iter().find(ignores_disks) {
+        let home = self.host_that_ignores_disks();
+        match home.filter(|home| lists(home, standby)) {
             Some(home) => FailoverObstacle::EntryUnknown {
                 standby: standby.clone(),
                 sender: (home.toolstack == Toolstack::Xl).then(|| home.host.clone()),
             },
             None => FailoverObstacle::LocalDisk(why),
         }
+    }
+
+    /// The host whose entry for the domU has `--ignore disks`.
+    fn host_that_ignores_disks(&self) -> Option<&DomuOnHost<'_>> {
+        self.domu.hosts.iter().find(|on| {
+            self.outlook(on.host)
+                .is_some_and(|outlook| outlook.ignores_disks)
+        })
+    }
+
+    /// Whether a disk outside DRBD keeps the domU off this standby, while its entry allows that
+    /// disk on others. `failover ALL` there leaves the domU to them.
+    fn is_left_to_listed_hosts(&self, standby: &HostName) -> bool {
+        self.outlook(standby)
+            .is_some_and(|outlook| outlook.local_disk.is_some())
+            && self
+                .host_that_ignores_disks()
+                .is_some_and(|home| !lists(home, standby))
     }
 
     /// A shared volume that only one of the two configs has, or that is in use and not in the
