@@ -23,7 +23,8 @@ use crate::msg;
 type DomuRoute = (Vec<HostName>, Checked);
 
 impl Run<'_> {
-    /// The objection to a host on which a domU has crashed. No more domUs are sent there.
+    /// The objection to a host on which a domU has crashed. No more domUs are sent there. The
+    /// likely cause is a CPU that differs.
     fn crash_on(&self, host: &HostName) -> Option<Objection> {
         let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
         let what = msg!("{} crashed when it arrived on {}", domu, host);
@@ -31,7 +32,8 @@ impl Run<'_> {
         Some(Objection::new(Check::Cpu, what, see))
     }
 
-    /// Inspects these domUs here, and on all hosts that they may migrate to.
+    /// Inspects these domUs here, and on all hosts that they may migrate to. Also ends the
+    /// declarations of dead hosts that DRBD has met since.
     pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],
@@ -61,13 +63,16 @@ impl Run<'_> {
 
         let wanted = leaving.iter().flat_map(|(source, (hosts, _))| {
             let resources = self.request.resources_of(source);
-            let meant = (source.domu.clone(), resources);
-            hosts.iter().map(move |host| (host.clone(), meant.clone()))
+            let domu_and_resources = (source.domu.clone(), resources);
+            hosts
+                .iter()
+                .map(move |host| (host.clone(), domu_and_resources.clone()))
         });
         let mut peers = Peers::new(context.system, us);
         peers.ask_each(context.system, wanted);
         let declared = signs_of_life::end_declarations_by_drbd(context.system, &here.drbd);
         let dead = targets::called_dead(&peers, &declared);
+        // Some checks need details that only the snapshots show to matter, such as CPUID.
         let mut inquiries = Inquiries::default();
         for (source, (hosts, _)) in &leaving {
             for host in hosts {

@@ -151,23 +151,24 @@ fn unsettled(
     unsettled
 }
 
-/// The hosts on which `recover` has to run for a domU, beginning with `first`. `recover` ends only
-/// the migrations of its own host, and after a failover two other hosts may still have one.
-fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, first: &'a HostName) -> Vec<&'a HostName> {
+/// The hosts on which `recover` has to run for a domU whose problem is on `reporter`, in order.
+/// `recover` ends only the migrations of its own host, and after a failover two other hosts may
+/// still have one. Those come first, then `reporter`, then perhaps the host that runs the domU.
+fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'a HostName> {
     let mut hosts = Vec::new();
     let Some(runner) = domu.runner() else {
-        return vec![first];
+        return vec![reporter];
     };
     let is_between_others = |on: &DomuOnHost<'_>| {
-        on.host != first
+        on.host != reporter
             && on
                 .state_entry
-                .is_some_and(|entry| entry.is_unfinished() && !entry.host.same_host(first))
+                .is_some_and(|entry| entry.is_unfinished() && !entry.host.same_host(reporter))
     };
     for on in domu.hosts.iter().filter(|on| is_between_others(on)) {
         hosts.push(on.host);
     }
-    hosts.push(first);
+    hosts.push(reporter);
     // The host that runs the domU comes last. It tells the others where the domU is, once their own
     // migration is over.
     if domu.hosts.len() > 2
@@ -275,8 +276,9 @@ fn migrate_all(
     }
     print_mismatches(context, fleet, &repairs);
     if visitors.is_empty() && repairs.is_empty() {
-        let is_open = |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused | Exit::Usage);
-        if !exits.iter().any(is_open) {
+        let leaves_work_undone =
+            |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused | Exit::Usage);
+        if !exits.iter().any(leaves_work_undone) {
             context.out(msg!("Nothing to migrate."));
         }
         return Ok(recover::of_several(&exits));

@@ -83,7 +83,10 @@ impl<'a> Governor<'a> {
         let steering = self.controller.on_event(self.system.clock(), event);
         // `xl list` runs in the background. Waiting for it would lengthen the round, and the guest
         // would seem busier than it is.
-        if event == CopyEvent::Tick && self.listing.is_none() && self.controller.take_doubt() {
+        if event == CopyEvent::Tick
+            && self.listing.is_none()
+            && self.controller.take_suspend_check()
+        {
             self.listing = Some(self.system.start(&argv::list(Toolstack::Xl)));
         }
         for note in self.controller.take_notes() {

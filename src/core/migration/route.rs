@@ -21,7 +21,8 @@ pub(crate) struct Route<'a> {
 
 impl<'a> Route<'a> {
     /// The route by the domU's entry in the table; a visitor without one goes back. `None`: it has
-    /// nowhere to go. A domU that was taken over may go to the `fallback_hosts`.
+    /// nowhere to go. A domU that was taken over may go to the `fallback_hosts`: its home, and
+    /// then the other hosts with its disks.
     pub(crate) fn of(
         us: &HostName,
         entry: Option<&'a TableEntry>,
@@ -100,8 +101,8 @@ impl Migration {
         // takeover. A host that asks is the home even if the state file here has no entry that says
         // so: the domU may have been started here at boot or by hand.
         let home_by_visit = visit.map(|entry| entry.home_for(&source.host));
-        // The state files cannot say that a home is unknown. So the target then counts as the home,
-        // and the domU leaves no entry.
+        // If a takeover does not name the home, the target counts as the home and the domU leaves
+        // no entry, because a state file cannot say that a home is unknown.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
         let home_by_takeover = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {

@@ -1,5 +1,9 @@
-//! Decides during a copy when the guest is slowed, when it is let go, and when the copy is given
-//! up.
+//! Keeps the guest's pause within `--max-pause`, called the limit: decides when the guest is slowed,
+//! when it gets its speed back, and when the migration is cancelled.
+//!
+//! Xen sends the memory in up to five live rounds, each in batches of 1024 pages. Then it suspends
+//! the guest, and sends what is left in one more round, the last copy. The stream does not announce
+//! any of that: a short batch ends a round, and a long silence may be the suspend.
 //!
 //! A guest is slowed only when the rounds prove that it would miss the limit. Its cap changes
 //! between two rounds, while the stream is held back. Just before the suspend the copy is
@@ -74,21 +78,21 @@ pub(crate) struct Controller {
     phase: CopyPhase,
     /// The percent of its speed that the guest should have now.
     percent: Option<u32>,
-    /// The least that it may be given.
+    /// The least percent of its speed that the guest may be given.
     least_percent: u32,
     /// The guest is known to miss the limit by itself.
     needs_cap: bool,
     /// False once it has turned out that the guest cannot be given a cap.
-    has_caps: bool,
+    can_be_capped: bool,
     /// The shortest time that a change of the cap has taken; zero before the first.
     cap_change_time: Duration,
     has_warned: bool,
     /// The last round during which the guest is known to have run.
     live_round: usize,
-    /// When [`Controller::take_doubt`] last returned true.
-    last_doubt_at: Duration,
-    /// The round that this doubt was about, as long as that round goes on.
-    doubted_round: Option<usize>,
+    /// When the caller was last told to check whether the guest is suspended already.
+    last_check_at: Duration,
+    /// The round that this check was about, as long as that round goes on.
+    checked_round: Option<usize>,
     now: Duration,
     /// When the stream last moved.
     last_moved_at: Duration,
@@ -104,12 +108,12 @@ impl Controller {
             percent: None,
             least_percent: 1,
             needs_cap: false,
-            has_caps: true,
+            can_be_capped: true,
             cap_change_time: Duration::ZERO,
             has_warned: false,
             live_round: 1,
-            last_doubt_at: Duration::ZERO,
-            doubted_round: None,
+            last_check_at: Duration::ZERO,
+            checked_round: None,
             now: Duration::ZERO,
             last_moved_at: Duration::ZERO,
             notes: Vec::new(),
@@ -151,7 +155,7 @@ impl Controller {
     /// The percent of its speed that the guest should have. `None`: full speed. The caller lifts a
     /// cap that is left when the stream has ended.
     pub(crate) fn percent(&self) -> Option<u32> {
-        let percent = self.percent.filter(|_| self.has_caps)?;
+        let percent = self.percent.filter(|_| self.can_be_capped)?;
         Some(percent.max(self.least_percent))
     }
 
@@ -172,7 +176,7 @@ impl Controller {
     }
 
     pub(crate) fn do_without_caps(&mut self) {
-        self.has_caps = false;
+        self.can_be_capped = false;
     }
 
     /// Whether the caller should check if the guest is suspended already. Xen sends nothing for a
@@ -181,30 +185,30 @@ impl Controller {
     ///
     /// A `true` is remembered, so that the answer can be matched to its round. If no answer comes,
     /// it is returned again when the limit has passed once more.
-    pub(crate) fn take_doubt(&mut self) -> bool {
+    pub(crate) fn take_suspend_check(&mut self) -> bool {
         let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
-        let has_doubt = self.seems_live()
+        let needs_check = self.seems_live()
             && self.rounds.all.len() > self.live_round
-            && self.is_too_long(Duration::from_secs_f64(elapsed))
-            && self.is_too_long(self.now.saturating_sub(self.last_doubt_at));
-        if has_doubt {
-            self.last_doubt_at = self.now;
-            self.doubted_round = Some(self.rounds.all.len());
+            && self.must_cancel_after(Duration::from_secs_f64(elapsed))
+            && self.must_cancel_after(self.now.saturating_sub(self.last_check_at));
+        if needs_check {
+            self.last_check_at = self.now;
+            self.checked_round = Some(self.rounds.all.len());
         }
-        has_doubt
+        needs_check
     }
 
-    /// Answers [`Controller::take_doubt`]: the guest is suspended, so the copy is cancelled. But
+    /// Answers [`Controller::take_suspend_check`]: the guest is suspended, so the copy is cancelled. But
     /// not if the round has ended meanwhile, because the suspend may have come only after it.
     pub(crate) fn guest_is_suspended(&mut self) {
-        if self.seems_live() && self.doubted_round == Some(self.rounds.all.len()) {
+        if self.seems_live() && self.checked_round == Some(self.rounds.all.len()) {
             self.cancel(CopyNote::TooLong);
         }
     }
 
-    /// Answers [`Controller::take_doubt`]: the guest still runs.
+    /// Answers [`Controller::take_suspend_check`]: the guest still runs.
     pub(crate) fn guest_runs(&mut self) {
-        self.live_round = self.doubted_round.unwrap_or(self.live_round);
+        self.live_round = self.checked_round.unwrap_or(self.live_round);
     }
 
     fn seems_live(&self) -> bool {
@@ -246,7 +250,7 @@ impl Controller {
         // of the round is not known well enough to raise it.
         if is_new_round {
             self.slow_to(wanted);
-        } else if must_fall && !outlook.is_round_lost() {
+        } else if must_fall && !outlook.is_too_late_to_lower() {
             let lower = |current| (f64::from(current) / LEAST_CHANGE).round() as u32;
             let most = self.percent.map_or(100, lower);
             self.slow_to(wanted.map(|wanted| wanted.min(most)));
@@ -273,7 +277,9 @@ impl Controller {
             {
                 self.phase = CopyPhase::Over;
             }
-            CopyPhase::LastCopy(began, _) if self.is_too_long(self.now.saturating_sub(began)) => {
+            CopyPhase::LastCopy(began, _)
+                if self.must_cancel_after(self.now.saturating_sub(began)) =>
+            {
                 self.cancel(CopyNote::TooLong);
             }
             _ => {}
@@ -306,21 +312,22 @@ impl Controller {
     fn end_round(&mut self) {
         self.last_moved_at = self.now;
         // Even if this was the last copy, nothing is gained by cancelling it now.
-        (self.live_round, self.doubted_round) = (self.rounds.all.len(), None);
+        (self.live_round, self.checked_round) = (self.rounds.all.len(), None);
         if self.rounds.is_last_live(self.rounds.all.len()) {
             return self.before_suspend();
         }
         self.phase = CopyPhase::Live;
         let outlook = self.outlook(&self.rounds.all);
-        if self.percent.is_some() && outlook.is_some_and(|outlook| outlook.has_few_batches()) {
+        if self.percent.is_some() && outlook.is_some_and(|outlook| outlook.first_batch_shows_size())
+        {
             // The next batch comes at once, and tells more.
             return;
         }
         let wanted = self.wanted_for_next_round(0);
         self.slow_to(wanted);
         if wanted.is_none() && self.rounds.speed().is_some_and(|it| it < VERY_SLOW_LINK) {
-            // On a very slow link the next batch can be the proof, and a cap would then come too
-            // late for that round. This one is lifted at once if the batch is small.
+            // The next batch may prove that a cap is needed, but on a very slow link that is too
+            // late for its round. So cap in advance, and lift the cap if the batch is small.
             let last = self.rounds.all.last().map_or(0, |round| round.bytes);
             self.percent = self.wanted_for_next_round(last.min(FULL_BATCH));
         }
@@ -334,7 +341,7 @@ impl Controller {
             return;
         };
         let least = Duration::try_from_secs_f64(outlook.least_last_copy()).unwrap_or_default();
-        if self.is_too_long(least) {
+        if self.must_cancel_after(least) {
             self.cancel(CopyNote::WouldTake(millis(least)));
         }
     }
@@ -402,7 +409,7 @@ impl Controller {
         Outlook::of(rounds, self.rounds.speed()?, self.least_percent)
     }
 
-    fn is_too_long(&self, last_copy: Duration) -> bool {
+    fn must_cancel_after(&self, last_copy: Duration) -> bool {
         self.limit
             .is_some_and(|limit| limit.may_cancel && last_copy > limit.time)
     }

@@ -175,7 +175,7 @@ impl<'a> Outlook<'a> {
 
     /// Whether the guest has probably changed its whole working set in this round already, so a
     /// lower cap is of no use before the next.
-    pub(super) fn is_round_lost(&self) -> bool {
+    pub(super) fn is_too_late_to_lower(&self) -> bool {
         self.rounds.len() < LIVE_ROUNDS
             && self.hides_its_rate()
             && LIKELY_RATE * self.current.work() >= self.working_set()
@@ -183,7 +183,7 @@ impl<'a> Outlook<'a> {
 
     /// Whether the working set fits into so few batches that a round that has shrunk shows its size
     /// with the first.
-    pub(super) fn has_few_batches(&self) -> bool {
+    pub(super) fn first_batch_shows_size(&self) -> bool {
         self.working_set() <= self.seconds_for(3 * FULL_BATCH)
     }
 
@@ -230,7 +230,7 @@ impl<'a> Outlook<'a> {
     fn can_learn_in_time(&self) -> bool {
         match LIVE_ROUNDS.saturating_sub(self.rounds.len()) {
             0 => false,
-            1 => self.last.work() < self.last.elapsed / 2.0 || self.has_few_batches(),
+            1 => self.last.work() < self.last.elapsed / 2.0 || self.first_batch_shows_size(),
             _ => true,
         }
     }

@@ -492,27 +492,27 @@ fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
     };
     controller.on_event(at(0), batch(1, 900 * PAGE, 900 * PAGE));
     controller.on_event(at(5), CopyEvent::Tick);
-    assert!(!controller.take_doubt());
+    assert!(!controller.take_suspend_check());
     controller.on_event(at(5), batch(2, 3000 * PAGE, 3900 * PAGE));
     controller.on_event(at(6), CopyEvent::Tick);
-    assert!(!controller.take_doubt());
+    assert!(!controller.take_suspend_check());
     controller.on_event(at(7), CopyEvent::Tick);
-    assert!(controller.take_doubt());
-    assert!(!controller.take_doubt());
+    assert!(controller.take_suspend_check());
+    assert!(!controller.take_suspend_check());
     // Nobody has answered.
     controller.on_event(at(9), CopyEvent::Tick);
-    assert!(controller.take_doubt());
+    assert!(controller.take_suspend_check());
     controller.guest_runs();
     controller.on_event(at(12), CopyEvent::Tick);
-    assert!(!controller.take_doubt());
+    assert!(!controller.take_suspend_check());
     controller.on_event(at(12), batch(3, 3000 * PAGE, 6900 * PAGE));
     controller.on_event(at(14), CopyEvent::Tick);
-    assert!(controller.take_doubt());
+    assert!(controller.take_suspend_check());
     // An answer that comes late tells nothing of the next round.
     controller.on_event(at(14), batch(4, 3000 * PAGE, 9900 * PAGE));
     controller.guest_is_suspended();
     assert_eq!(controller.on_event(at(16), CopyEvent::Tick), Steering::On);
-    assert!(controller.take_doubt());
+    assert!(controller.take_suspend_check());
     controller.guest_is_suspended();
     assert_eq!(controller.on_event(at(16), CopyEvent::Tick), Steering::Stop);
 }

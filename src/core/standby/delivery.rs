@@ -69,6 +69,7 @@ pub(crate) fn is_due(
         return true;
     };
     let is_complete = match &last.result {
+        // A receipt lists only what is wrong.
         DeliveryResult::Received(receipt) => *receipt == ListReceipt::default(),
         DeliveryResult::TakesNoList | DeliveryResult::NoStandby => true,
         DeliveryResult::Failed(_) => false,
@@ -81,7 +82,7 @@ pub(crate) fn is_due(
 }
 
 impl OwnList {
-    /// The problem of the domUs that only a standby still knows to start at boot.
+    /// The problem of domUs that started at boot by earlier lists, which this host has forgotten.
     pub(crate) fn lost_starts_at_boot(&self) -> Option<HostProblem> {
         let mut domus = BTreeSet::new();
         for delivery in self.deliveries.values() {
@@ -137,7 +138,8 @@ pub(crate) fn timer_problem(why: &str) -> HostProblem {
     }
 }
 
-/// Adds a problem for each thing that a standby has not taken from the list.
+/// Adds the problems in a standby's receipt: domUs that the list lacks, newer configs there, and
+/// refusals.
 fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &ListReceipt) {
     if !receipt.unmentioned.is_empty() {
         let domus = join(&receipt.unmentioned, ", ");

@@ -1,7 +1,7 @@
 //! Parsers of the output of `xl` and `xm`.
 //!
-//! A line that is not understood is always an error. If it were skipped, its domU would seem to be
-//! stopped and could be started a second time.
+//! In a list of domains or disks, a line that is not understood is always an error. If it were
+//! skipped, its domU would seem to be stopped and could be started a second time.
 
 pub(crate) mod block;
 pub(crate) mod cpuid;
