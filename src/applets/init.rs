@@ -121,7 +121,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         }
     }
     let exit = restore_configs(context, args, &restoration)?;
-    warn_of_starts_at_boot(context, &restoration);
+    warn_of_unrestored(context, &restoration);
     if lines.is_empty() {
         console.print_message(To::Out, &msg!("Nothing to add to {}.", migrate_tab::PATH));
         return Ok(exit);
@@ -182,14 +182,21 @@ fn restore_configs(
     Ok(Exit::Done)
 }
 
-/// Names the domUs whose start at boot only the operator can restore.
-fn warn_of_starts_at_boot(context: Context<'_>, restoration: &Restoration) {
+/// Names the domUs whose entry or start at boot only the operator can restore.
+fn warn_of_unrestored(context: Context<'_>, restoration: &Restoration) {
     for (domu, path) in &restoration.outside_boot_folder {
         context.err(msg!(
             "{} used to start at boot. For that, move {} into {}.",
             domu,
             path,
             BOOT_FOLDER
+        ));
+    }
+    for (domu, standby) in &restoration.not_fetched {
+        context.err(msg!(
+            "{} has the entry of {}, but it could not be fetched. Make sure that drbd.conf here has its disks, and try again.",
+            standby,
+            domu
         ));
     }
     for domu in &restoration.without_list {

@@ -27,16 +27,15 @@ pub(super) struct SharedProbes<'a> {
 }
 
 impl<'a> SharedProbes<'a> {
-    /// Begins to share the probes of the dead `hosts`. `None`: another `failover ALL` for `dead`
-    /// does so already, and what it has seen must stay.
+    /// Begins to share the probes of the dead `hosts`. `None`: another `failover ALL` shares
+    /// its probes already, and what it has seen must stay.
     pub(super) fn begin(
         system: &'a dyn System,
         fleet: &Fleet,
-        dead: &HostName,
         hosts: &'a [HostName],
     ) -> Option<SharedProbes<'a>> {
         let lock = system
-            .lock(&format!("probes-of-{dead}"), "xen-migrate failover ALL")
+            .lock("shared-probes", "xen-migrate failover ALL")
             .ok()?;
         let primaries = fleet
             .here

@@ -240,7 +240,7 @@ fn start(
     let probes = if args.dry_run {
         None
     } else {
-        SharedProbes::begin(context.system, fleet, dead, selection.all_dead)
+        SharedProbes::begin(context.system, fleet, selection.all_dead)
     };
     let missed = selection.orphans.missed();
     let exit = run_failovers(context, args, dead, &fleet.here.host, ready, missed);

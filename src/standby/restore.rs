@@ -38,6 +38,8 @@ pub(crate) struct Restoration {
     pub outside_boot_folder: BTreeMap<DomuName, String>,
     /// The domUs in `entries` of which no standby has a list, and so no config.
     pub without_list: Vec<DomuName>,
+    /// The domUs whose entry could not be taken from the list of that standby.
+    pub not_fetched: BTreeMap<DomuName, HostName>,
     /// What this host's own list has lost about each domU, as a standby still has it.
     records: BTreeMap<DomuName, ListedDomu>,
 }
@@ -197,6 +199,15 @@ impl Restoration {
                     || self.entries.contains_key(domu)
                     || host_state.table.faulty_line(domu).is_some()
                 {
+                    continue;
+                }
+                // A guess would replace the real entry for good, with its hosts and options.
+                let has_entry = |standby: &&Inventory| {
+                    let list = standby.lists.get(&host_state.host);
+                    list.is_some_and(|list| list.has_entry(domu))
+                };
+                if let Some(standby) = fleet.inventories().into_iter().find(has_entry) {
+                    self.not_fetched.insert(domu.clone(), standby.host.clone());
                     continue;
                 }
                 let entry = ListedEntry {

@@ -124,18 +124,24 @@ pub(super) fn blocked(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Problem>
 }
 
 /// The absent hosts of a disk without a quorum. `None`: no failover would be accepted, because one
-/// of them is up or has no name, or because a failover promotes no shared resource.
+/// of them is up or has no name, the disk here is not good, or the resource is shared.
 fn hosts_to_call_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
-    if disk.is_shared {
+    if disk.is_shared || !disk.replica.is_up_to_date() {
         return None;
     }
     let mut hosts = Vec::new();
     for link in disk.links.iter().filter(|link| !link.is_connected()) {
         let host = link.host()?;
-        match domu.reach(host) {
-            Reach::Answered | Reach::ReachedBy(_) => return None,
-            Reach::NotAsked | Reach::Missing => hosts.push(host.clone()),
+        let may_be_dead = match (domu.reach(host), domu.fleet) {
+            (Reach::Answered | Reach::ReachedBy(_), _) => false,
+            (Reach::Missing, Some(fleet)) => fleet.may_be_dead(host),
+            (_, Some(fleet)) => fleet.here.connected_to(host).is_none(),
+            (_, None) => true,
+        };
+        if !may_be_dead {
+            return None;
         }
+        hosts.push(host.clone());
     }
     Some(hosts)
 }
