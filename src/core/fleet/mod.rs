@@ -13,7 +13,7 @@
 //! | where it is | [`Location`] | `location.rs` |
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
-//! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
+//! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
@@ -30,6 +30,7 @@
 
 mod dependents;
 mod diagnosis;
+mod disk_diagnosis;
 mod disk_in_use;
 mod drbd_column;
 mod failover_risk;

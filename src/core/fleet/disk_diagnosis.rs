@@ -1,0 +1,212 @@
+//! Finds what is wrong with one DRBD resource of a domU: its disk, its role and its links. That is
+//! a part of [`Domu::problems`].
+
+use super::diagnosis::user_of_disks;
+use super::disk_in_use::{not_promoted, not_replicated, only_disk_away};
+use super::hosts::Reach;
+use super::links::DrbdLink;
+use super::location::{Domu, Location};
+use super::on_host::{DiskOnHost, DomuOnHost};
+use super::problem::{LinkEffect, LinkFix, PeerName, PrimaryFix, Problem};
+use crate::core::advice::Note;
+use crate::core::drbd::connect;
+use crate::core::drbd::verify;
+use crate::core::names::HostName;
+
+impl<'a> Domu<'a> {
+    /// The problems of one disk on one host: its state, its role and its connections.
+    pub(super) fn disk_problems(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
+        let name = disk.name();
+        if !disk.replica.is_up() {
+            let down = Problem::DrbdDown(name.clone());
+            return Vec::from_iter((!on.has_read_errors()).then_some(down));
+        }
+        let mut problems = Vec::from_iter(self.role_problem(on, disk));
+        // A migration or its cleanup is not over, which explains changed options and StandAlone.
+        let is_pending = on.is_in_migration()
+            || on
+                .state_entry
+                .is_some_and(|entry| entry.open.contains(name));
+        if on.running().is_some() {
+            problems.extend(not_replicated(disk));
+            problems.extend(not_promoted(on, disk));
+            let resource = on.snapshot.and_then(|snapshot| snapshot.any_replica(name));
+            if resource.is_some_and(|resource| resource.is_open()) && !is_pending {
+                problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
+            }
+            problems.extend(self.unwritten_peers(on, disk));
+            for peer in &disk.replica.peers {
+                if let Some((end, resource)) = on.snapshot.zip(resource)
+                    && let Some((what, advice)) = verify::differences(end, resource, peer)
+                    && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.file))
+                {
+                    problems.push(Problem::OutOfSync(Note::new(what, [advice])));
+                }
+            }
+        }
+        // The failed disk of a running domU is reported by the host that runs it, see above.
+        if self.runner().is_none() && disk.file.is_some() && disk.has_failed() {
+            problems.push(only_disk_away(disk).unwrap_or(Problem::PeerDiskFailed {
+                resource: name.clone(),
+                peer: PeerName {
+                    host: Some(on.host.clone()),
+                    called: on.host.to_string(),
+                },
+                is_replicated: disk.second_copy().is_some(),
+            }));
+        }
+        for link in &disk.links {
+            if link.is_lost() {
+                problems.extend(self.lost_link_problem(on, disk, link));
+            } else if link.peer.is_none() && link.is_wanted {
+                problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
+            }
+        }
+        if disk.replica.is_standalone() && !disk.is_shared {
+            let is_tiebreaker = disk.is_diskless() && !on.has_config && on.copies.is_empty();
+            problems.push(if is_tiebreaker {
+                let standalone = disk.links.iter().filter(|link| link.is_standalone());
+                let command = connect::commands(name, disk.file, standalone);
+                Problem::TiebreakerStandAlone(name.clone(), command)
+            } else if is_pending {
+                Problem::StandAloneAfterMigration
+            } else {
+                self.split_brain_suspect(on, disk)
+                    .unwrap_or(Problem::StandAlone)
+            });
+        }
+        problems
+    }
+
+    /// The problem of a disk that is Primary without the domU, or Secondary below it.
+    fn role_problem(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
+        let name = disk.name().clone();
+        if on.lacks(disk) {
+            return Some(Problem::WithoutDisk(name));
+        }
+        let may_serve_another = disk.is_shareable && (disk.user.is_some() || !on.copies.is_empty());
+        if !disk.is_primary() || disk.is_shared || may_serve_another {
+            return None;
+        }
+        let is_dual = disk.replica.peer_is_primary();
+        let fix = if self.is_in_migration() {
+            PrimaryFix::Recover
+        } else {
+            PrimaryFix::DemoteHere
+        };
+        if on.copies.is_empty() {
+            // No problem: this is the leftover config of a domU that runs under a new name.
+            if disk.user.is_some() && self.home().is_none() {
+                return None;
+            }
+            return Some(match user_of_disks(on).or(disk.user) {
+                Some(user) if self.runner().is_some() => {
+                    Problem::ConfigHasDiskOf(name, user.clone())
+                }
+                Some(user) => Problem::DiskUsedBy(name, user.clone()),
+                None if is_dual => Problem::DualPrimary(name, fix),
+                None => Problem::PrimaryWithoutDomu(name, fix),
+            });
+        }
+        if is_dual && on.is_in_migration() {
+            return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
+        }
+        // A second Primary is reported here only if it has not answered. One that has answered gets
+        // a problem of its own: a second domain, or a Primary without a domU.
+        let link = self.link_to_hidden_primary(disk)?;
+        let fix = PrimaryFix::Inspect(PeerName::of(link));
+        Some(Problem::DualPrimary(name, fix))
+    }
+
+    /// The problem of a StandAlone peer, which cannot see that the domU runs here, and so may have
+    /// started it.
+    pub(super) fn split_brain_suspect(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+    ) -> Option<Problem> {
+        if on.running().is_none() || on.in_flight() || disk.is_shared {
+            return None;
+        }
+        let link = disk
+            .links
+            .iter()
+            .find(|link| link.is_standalone() && self.is_hidden(disk, link))?;
+        Some(Problem::MayRunTwice(PeerName::of(link)))
+    }
+
+    /// The problem of a lost connection. `None` if it is reported elsewhere, as for a host that
+    /// does not answer.
+    fn lost_link_problem(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        link: &DrbdLink<'a>,
+    ) -> Option<Problem> {
+        let is_home_without_it =
+            on.is_home() && on.copies.is_empty() && !on.in_flight() && !self.is_kept_off();
+        let fix = match link.host().map(|host| (host, self.reach(host))) {
+            // That host is the problem, and is reported once for all domUs.
+            Some((_, Reach::Missing | Reach::ReachedBy(_))) => return None,
+            Some((host, Reach::Answered)) => self.fix_between(on, disk, host)?,
+            _ if is_home_without_it && self.may_have_run_on(link) => LinkFix::Failover,
+            _ => LinkFix::Nothing,
+        };
+        let effect = if link.is_diskless {
+            LinkEffect::Other
+        } else if on.running().is_some() {
+            match disk.second_copy() {
+                Some(other) => LinkEffect::StillReplicatedTo(other.called()),
+                None => LinkEffect::NotReplicated(link.connection()?.clone()),
+            }
+        } else if is_home_without_it && on.sent_to().is_none() {
+            LinkEffect::NotAtHome
+        } else {
+            LinkEffect::Other
+        };
+        let peer = PeerName::of(link);
+        Some(Problem::NotConnected { peer, effect, fix })
+    }
+
+    /// Whether the domU may have run on the host at the other end of this link.
+    fn may_have_run_on(&self, link: &DrbdLink<'a>) -> bool {
+        match &self.location {
+            Location::Recorded(host) => link.may_lead_to(host) || self.suspects().len() == 1,
+            Location::Unknown(_) => true,
+            _ => false,
+        }
+    }
+
+    /// The fix for a lost connection to a host that has answered. `None`: it is reported for that
+    /// host.
+    fn fix_between(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+        host: &HostName,
+    ) -> Option<LinkFix> {
+        let Some(other) = self.on(host) else {
+            return Some(LinkFix::RepairLink);
+        };
+        let is_trying = other.disk(disk.name()).is_some_and(|theirs| {
+            theirs
+                .links
+                .iter()
+                .any(|link| link.is_lost() && link.may_lead_to(on.host))
+        });
+        // If both hosts try to connect, the link is at fault, and only one of them reports it.
+        if !is_trying {
+            Some(LinkFix::Nothing)
+        } else if self.rank(other) < self.rank(on) {
+            None
+        } else {
+            Some(LinkFix::RepairLink)
+        }
+    }
+
+    /// Orders the hosts. Of two with the same problem, the one with the lower rank reports it.
+    fn rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
+        let position = self.hosts.iter().position(|host| host.host == on.host);
+        (on.running().is_none(), !on.is_home(), position)
+    }
+}
