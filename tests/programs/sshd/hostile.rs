@@ -47,12 +47,14 @@ fn all_are_refused(options: &str, asked: impl FnOnce(&str) -> Vec<Vec<u8>>) {
         let ran = line.ask(&request);
         let shown = String::from_utf8_lossy(&request[..request.len().min(300)]).into_owned();
         assert_eq!(ran.code, Some(3), "{shown:?}: {ran:?}");
+        // A request that was understood also gets the parts of the refusal, for translating.
+        let refusal = match ran.err.lines().collect::<Vec<_>>()[..] {
+            [refusal] => refusal,
+            [parts, refusal] if parts.starts_with("xen-migrate/1 {\"reason\":[") => refusal,
+            _ => panic!("{shown:?}: {ran:?}"),
+        };
         assert!(
-            ran.err.starts_with("xen-migrate migrate2: refused: "),
-            "{shown:?}: {ran:?}"
-        );
-        assert!(
-            ran.err.lines().count() == 1 && ran.err.len() < 1000,
+            refusal.starts_with("xen-migrate migrate2: refused: ") && ran.err.len() < 1000,
             "{shown:?}: {ran:?}"
         );
         let answers: Vec<&str> = ran.out.lines().collect();
