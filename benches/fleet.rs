@@ -17,7 +17,7 @@ use std::time::Duration;
 use xen_drbd::core::drbd::{
     Connection, Disk, Peer, PeerVolume, Replica, Replication, Role, Volume,
 };
-use xen_drbd::core::inventory::{Config, Inventory};
+use xen_drbd::core::inventory::{ConfigSummary, Inventory};
 use xen_drbd::core::snapshot::PROTOCOL;
 use xen_drbd::core::status_file::Moment;
 use xen_drbd::core::xen::{Domain, DomainState, Toolstack};
@@ -267,32 +267,32 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
                 disk: Disk::UpToDate,
                 replication: Replication::Established,
                 client: false,
-                unsent: None,
-                done: None,
+                out_of_sync_kib: None,
+                sync_progress: None,
             }],
         }],
         may_promote: Some(false),
         suspended: vec![],
-        strange: None,
+        unrecognized_line: None,
         data_generation: None,
     };
-    let config = |domu: &str| Config {
+    let config = |domu: &str| ConfigSummary {
         domu: domu.parse().expect("a name"),
         path: format!("/etc/xen/{domu}.cfg"),
         resources: vec![domu.parse().expect("a name")],
         read_only: vec![],
-        shared: vec![],
+        shared_resources: vec![],
         missing_disk: None,
         one_host_disk: None,
-        also: vec![],
+        other_paths: vec![],
     };
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
-        lists: Default::default(),
+        received_lists: Default::default(),
         may_go_down: false,
         taken_over: Default::default(),
-        stalled: Default::default(),
+        stalled_resyncs: Default::default(),
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").into(),
         host: host.parse().expect("a name"),
@@ -313,13 +313,13 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         replicas: domus.iter().map(|d| replica(d)).collect(),
         configs: domus.iter().map(|d| config(d)).collect(),
         state_entries: vec![],
-        listed: vec![],
+        table_entries: vec![],
         read_errors: vec![],
-        unshown: vec![],
-        working: vec![],
+        peers_with_unknown_role: vec![],
+        busy_domus: vec![],
         receiving: vec![],
-        waiting: vec![],
-        ends: vec![],
+        awaiting_autostart: vec![],
+        snapshots: vec![],
         problems: vec![],
         configured: vec![],
         peers: vec![],
@@ -328,10 +328,10 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         dead_hosts: vec![],
         guests_while_disconnected: Default::default(),
         failover_refusals: Default::default(),
-        left_out: vec![],
+        unmanaged_domains: vec![],
         disk_users: vec![],
         bridges: Default::default(),
-        ahead: vec![],
+        consistent_but_newest: vec![],
         capacity: Some(Default::default()),
         health: None,
     }

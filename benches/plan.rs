@@ -11,7 +11,7 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use std::collections::BTreeMap;
 use xen_drbd::core::batch::queue::Queues;
-use xen_drbd::core::batch::{Choice, Drawbacks, PlacementRequest, Plan, Target};
+use xen_drbd::core::batch::{BatchPlan, Drawbacks, PlacementRequest, Target, TargetOption};
 
 /// Seconds before the first byte and after the last one, as measured between two hosts in a rack.
 /// After the last byte, the target stays busy until both hosts have noted the end of the migration,
@@ -81,12 +81,16 @@ pub fn rows() -> Vec<Row> {
 /// The time for the domUs of one seed, and the lower bound.
 fn case(seed: u64, net: &Net) -> (f64, f64) {
     let (wishes, targets) = fleet(seed);
-    let plan = Plan::make(&wishes, &targets);
+    let plan = BatchPlan::make(&wishes, &targets);
     assert!(
-        plan.is_whole(),
+        plan.can_migrate_all(),
         "the fleet of seed {seed} has too little room"
     );
-    let moves: Vec<(usize, u64)> = plan.moves.iter().map(|m| (m.target, m.memory)).collect();
+    let moves: Vec<(usize, u64)> = plan
+        .moves
+        .iter()
+        .map(|m| (m.target_index, m.needed_mib))
+        .collect();
     let mut bytes: BTreeMap<usize, f64> = BTreeMap::new();
     for (target, memory) in &moves {
         *bytes.entry(*target).or_default() += *memory as f64 * AGAIN;
@@ -124,10 +128,10 @@ fn fleet(seed: u64) -> (Vec<PlacementRequest>, Vec<Target>) {
             }
             // Reserve memory on one of its targets, not always the preferred one.
             free[order[roll(order.len() as u64) as usize]] += memory + 8;
-            let choice = |target: &usize| Choice {
+            let choice = |target: &usize| TargetOption {
                 host: host(*target),
-                target: *target,
-                memory: memory + 8,
+                target_index: *target,
+                needed_mib: memory + 8,
                 objections: vec![],
                 drawbacks: Drawbacks::default(),
                 steps: vec![],
@@ -136,16 +140,16 @@ fn fleet(seed: u64) -> (Vec<PlacementRequest>, Vec<Target>) {
             PlacementRequest {
                 domu,
                 from: host(8),
-                size: memory,
-                comes_last: false,
-                hosts: order.iter().map(choice).collect(),
+                copied_mib: memory,
+                has_low_priority: false,
+                target_options: order.iter().map(choice).collect(),
             }
         })
         .collect();
     let targets = (0..8)
         .map(|n| Target {
             host: host(n),
-            free: Some(free[n] * 2),
+            free_mib: Some(free[n] * 2),
         })
         .collect();
     (wishes, targets)
@@ -171,7 +175,7 @@ fn simulate(net: &Net, targets: usize, moves: &[(usize, u64)]) -> f64 {
     let mut streams: Vec<Stream> = Vec::new();
     let mut clock = 0.0;
     loop {
-        while let Some(number) = queues.begin() {
+        while let Some(number) = queues.begin_next() {
             let (target, memory) = moves[number];
             streams.push(Stream {
                 number,
@@ -209,7 +213,7 @@ fn simulate(net: &Net, targets: usize, moves: &[(usize, u64)]) -> f64 {
         streams
             .iter()
             .filter(|s| over(s))
-            .for_each(|s| queues.ended(s.number));
+            .for_each(|s| queues.mark_ended(s.number));
         streams.retain(|s| !over(s) || s.after > 0.0);
     }
 }

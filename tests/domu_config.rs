@@ -201,7 +201,7 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
     let text = "# Zürich\nweb  dom0-beta  --live\nmail  dom0-beta,dom0-gamma\n# end\n";
     let clean = migrate_tab::parse(text);
     for (editor, bytes, _) in as_saved(text) {
-        let read = migrate_tab::parse(&plain_text::read(&bytes));
+        let read = migrate_tab::parse(&plain_text::normalized_text(&bytes));
         assert_eq!(read.faults, [], "{editor}");
         assert_eq!(read.entries.len(), 2, "{editor}");
         for (entry, clean) in read.entries.iter().zip(&clean.entries) {
@@ -213,7 +213,7 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
     let text = "# Zürich\n# version 1\nweb  away  dom0-beta  2026-01-01T00:00:00Z  open=web\n# EOF rows=1\n";
     let clean = status_file::parse(text).unwrap();
     for (editor, bytes, _) in as_saved(text) {
-        let read = status_file::parse(&plain_text::read(&bytes)).unwrap();
+        let read = status_file::parse(&plain_text::normalized_text(&bytes)).unwrap();
         assert!(
             read.state_entries[0]
                 .host
@@ -221,7 +221,7 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
             "{editor}"
         );
         assert_eq!(
-            read.state_entries[0].open, clean.state_entries[0].open,
+            read.state_entries[0].resources_to_restore, clean.state_entries[0].resources_to_restore,
             "{editor}"
         );
     }
@@ -231,13 +231,14 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
 fn what_an_editor_has_left_in_a_config_is_named() {
     let text = "# Zürich\nname  = \"web\"\ndisk  = [ 'drbd:web,xvda,w' ]\n# end\n";
     for (editor, bytes, oddity) in as_saved(text) {
-        let found = plain_text::oddity(&bytes).map_or(String::new(), |fault| fault.to_string());
+        let found =
+            plain_text::first_fault_for_xl(&bytes).map_or(String::new(), |fault| fault.to_string());
         assert!(
             found.starts_with(oddity) && found.is_empty() == oddity.is_empty(),
             "{editor}: {found}"
         );
         // The files of xm are read as plain text.
-        let config = xm_config::config(&plain_text::read(&bytes)).unwrap();
+        let config = xm_config::config(&plain_text::normalized_text(&bytes)).unwrap();
         assert_eq!(
             (config.name.as_str(), config.disks.len()),
             ("web", 1),

@@ -77,7 +77,7 @@ impl Hosts {
         let length = length.expect(&log);
         let has_arrived = log.lines().any(|line| line == length.to_string());
         assert!(ended.status.success() && has_arrived, "{log}");
-        let totals = log.lines().find_map(WireTotals::of_line);
+        let totals = log.lines().find_map(WireTotals::parse_log_line);
         Copied {
             seconds,
             wire: totals.map_or(length as f64, |totals| totals.wire as f64) / 1_048_576.0,
@@ -159,7 +159,7 @@ impl Hosts {
             }),
         };
         let words = transport.command(context, WireOptions::default());
-        let words = words.replace(&system.own_program(), env!("CARGO_BIN_EXE_xen-drbd"));
+        let words = words.replace(&system.own_executable(), env!("CARGO_BIN_EXE_xen-drbd"));
         let words = words.replacen(" -- ", &format!(" {options} -- "), 1);
         let mut sh = Command::new("sh");
         sh.env_clear().env("PATH", SYSTEM_PATH).arg("-c");

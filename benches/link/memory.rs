@@ -6,7 +6,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use sim::programs::xl_stream;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use xen_drbd::core::wire::frames::{FrameEncoder, LARGEST, Packing};
+use xen_drbd::core::wire::frames::{FrameEncoder, MAX_FRAME_CONTENT, Packing};
 
 pub const PAGE: usize = 4096;
 
@@ -74,7 +74,7 @@ impl Memory {
     /// The share of it that is left when all is compressed.
     pub fn compression_ratio(&self, packing: Packing) -> f64 {
         let mut encoder = FrameEncoder::default();
-        let pieces = self.pool.chunks(LARGEST);
+        let pieces = self.pool.chunks(MAX_FRAME_CONTENT);
         let wire: usize = pieces
             .map(|piece| encoder.encode(piece, packing).len())
             .sum();

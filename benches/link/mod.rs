@@ -259,8 +259,8 @@ fn measure(hosts: &Hosts, case: &LinkCase) -> Figures {
     let ssh_compressing = wants_compressing.then(|| copy(Way::SshCompressing).seconds);
     Figures {
         mib: memory.mib as f64,
-        left_by_lz4: memory.compression_ratio(Packing::Fast),
-        left_by_zstd: memory.compression_ratio(Packing::Strong),
+        left_by_lz4: memory.compression_ratio(Packing::Lz4),
+        left_by_zstd: memory.compression_ratio(Packing::Zstd),
         gigabit,
         unlimited,
         ssh_compressing,

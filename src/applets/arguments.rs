@@ -2,7 +2,7 @@
 
 use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
-use crate::cli::common::Everywhere;
+use crate::cli::common::GlobalOptions;
 use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::resource_agent::ResourceAgentCli;
 use crate::cli::send_stream::{self, SendStreamCli};
@@ -33,25 +33,25 @@ pub(super) enum Applet {
 pub(super) type HelpOrError = (To, String, i32);
 
 /// A name under which the executable can be called.
-pub(super) struct Entry {
+pub(super) struct AppletEntry {
     pub name: &'static str,
     about: &'static str,
     read: fn(&str, &[String], &Language) -> Result<Applet, HelpOrError>,
 }
 
 /// All applets. The first three have links in `bin`.
-pub(super) const APPLETS: [Entry; 5] = [
-    Entry {
+pub(super) const APPLETS: [AppletEntry; 5] = [
+    AppletEntry {
         name: "xen-migrate",
         about: "migrate a domU to its peer, and bring it back",
         read: read_xen_migrate,
     },
-    Entry {
+    AppletEntry {
         name: "xen-drbd-auto",
         about: "start domUs at boot",
         read: |name, args, language| parse(name, args, language).map(Applet::XenDrbdAuto),
     },
-    Entry {
+    AppletEntry {
         name: "migrate2",
         about: "answer another host (what the migration key may run)",
         // `migrate2 ARGS` is read as `xen-migrate migrate2 ARGS`.
@@ -60,19 +60,19 @@ pub(super) const APPLETS: [Entry; 5] = [
             parse("xen-migrate", &args, language).map(Applet::XenMigrate)
         },
     },
-    Entry {
+    AppletEntry {
         name: "block-drbd",
         about: "attach drbd: disks (Xen's hotplug script)",
         read: |name, args, language| parse(name, args, language).map(Applet::BlockDrbd),
     },
-    Entry {
+    AppletEntry {
         name: "domu",
         about: "run domUs under Pacemaker (resource agent)",
         read: |name, args, language| parse(name, args, language).map(Applet::ResourceAgent),
     },
 ];
 
-pub(super) fn entry(name: &str) -> Option<&'static Entry> {
+pub(super) fn find_applet(name: &str) -> Option<&'static AppletEntry> {
     APPLETS.iter().find(|entry| entry.name == name)
 }
 
@@ -86,34 +86,34 @@ impl Applet {
         {
             return parse(verb, args, language).map(Applet::SendStream);
         }
-        if let Some(entry) = entry(&name) {
+        if let Some(entry) = find_applet(&name) {
             return (entry.read)(&name, args, language);
         }
         // The executable was called by a name that is no applet, such as `xen-drbd`. The first
         // argument then says what to do.
         match args.first().map(String::as_str) {
-            Some(word) if entry(word).is_some() => Applet::read(args, language),
+            Some(word) if find_applet(word).is_some() => Applet::read(args, language),
             Some("fence-peer" | "after-resync-target") => {
                 parse(&name, args, language).map(Applet::DrbdHandler)
             }
-            None | Some("help" | "-h" | "--help") => Err((To::Out, listing(&name), 0)),
+            None | Some("help" | "-h" | "--help") => Err((To::Out, applet_overview(&name), 0)),
             Some("-V" | "--version") => {
                 let text = concat!("xen-drbd ", env!("CARGO_PKG_VERSION"));
                 Err((To::Out, text.to_string(), 0))
             }
-            Some("unit") => Err(match install::unit(args.get(1).map(String::as_str)) {
+            Some("unit") => Err(match install::unit_text(args.get(1).map(String::as_str)) {
                 Some(text) => (To::Out, text.trim_end().to_string(), 0),
                 None => (To::Err, format!("{name}: no such unit"), 2),
             }),
             Some(other) => {
-                let (other, list) = (format!("{other:?}"), listing(&name));
+                let (other, list) = (format!("{other:?}"), applet_overview(&name));
                 let text = msg!("{}: there is no applet {}\n{}", name, other, list);
                 Err((To::Err, language.text(&text), 2))
             }
         }
     }
 
-    pub(super) fn everywhere(&self) -> &Everywhere {
+    pub(super) fn global_options(&self) -> &GlobalOptions {
         match self {
             Applet::XenMigrate(cli) => &cli.everywhere,
             Applet::XenDrbdAuto(cli) => &cli.everywhere,
@@ -131,7 +131,7 @@ impl Applet {
 
     /// Whether a person reads the output, which is translated then. Otherwise it goes to the
     /// system's log, or to another process of this program.
-    pub(super) fn speaks_to_a_person(&self) -> bool {
+    pub(super) fn has_human_reader(&self) -> bool {
         match self {
             Applet::XenMigrate(_) => !self.is_forced_command(),
             Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::SendStream(_) => false,
@@ -152,8 +152,8 @@ fn read_xen_migrate(
     args: &[String],
     language: &Language,
 ) -> Result<Applet, HelpOrError> {
-    let cli = if nagios::is_asked_for(args) {
-        parse(name, args, &Language::english()).map_err(for_monitoring)
+    let cli = if nagios::is_nagios_output_requested(args) {
+        parse(name, args, &Language::english()).map_err(as_nagios_unknown)
     } else {
         parse(name, args, language)
     };
@@ -162,11 +162,11 @@ fn read_xen_migrate(
 
 /// Turns an error in the command line into the plugin's UNKNOWN. A monitoring system would take
 /// clap's exit code for CRITICAL, and reads only standard output.
-fn for_monitoring((to, text, exit_code): HelpOrError) -> HelpOrError {
+fn as_nagios_unknown((to, text, exit_code): HelpOrError) -> HelpOrError {
     if exit_code == 0 {
         return (to, text, exit_code);
     }
-    let (text, exit_code) = PluginOutput::unknown(&text).text_and_exit_code();
+    let (text, exit_code) = PluginOutput::of_usage_error(&text).text_and_exit_code();
     (To::Machine, text, exit_code)
 }
 
@@ -178,11 +178,11 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
             language.translation(text).map(str::to_string)
         });
     }
-    if let Some(groups) = verb_groups::of(command.get_name()) {
+    if let Some(groups) = verb_groups::for_applet(command.get_name()) {
         command = if args.is_empty() || args.iter().any(|word| word == "-h") {
-            overview::short(command, groups, language)
+            overview::with_short_help(command, groups, language)
         } else {
-            overview::full(command, groups, language)
+            overview::with_full_help(command, groups, language)
         };
     }
     // Global options are in the help of the applet, and not again in the help of each verb.
@@ -284,12 +284,12 @@ pub(super) fn applet_name(argv0: &str) -> String {
     let name = name.to_string_lossy();
     let linked = name.strip_prefix(['S', 'K']);
     let linked = linked.map(|name| name.trim_start_matches(|c: char| c.is_ascii_digit()));
-    let linked = linked.filter(|name| entry(name).is_some());
+    let linked = linked.filter(|name| find_applet(name).is_some());
     linked.unwrap_or(&name).to_string()
 }
 
 /// The help of the executable itself, which lists the applets.
-fn listing(name: &str) -> String {
+fn applet_overview(name: &str) -> String {
     let applets = APPLETS.map(|entry| format!("  {:<16}{}", entry.name, entry.about));
     let applets = applets.join("\n");
     format!(
@@ -323,10 +323,10 @@ mod tests {
             ("/usr/bin/migrate2 --peer dom0-beta", false),
             ("xen-migrate --root /x migrate2", false),
         ] {
-            assert_eq!(applet(line).speaks_to_a_person(), person, "{line}");
+            assert_eq!(applet(line).has_human_reader(), person, "{line}");
         }
         let keep = applet("xen-drbd-auto keep 0 xl --path /y");
-        assert_eq!(keep.everywhere().path, None);
+        assert_eq!(keep.global_options().path, None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
 use crate::cli::xen_migrate::XenMigrateCli;
-use crate::core::domu_config::COPIES;
+use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::migration::precheck::Check;
 use crate::core::names::HostName;
 use crate::core::{migrate_tab, plain_text, status_file};
@@ -15,11 +15,11 @@ use std::path::Path;
 
 /// When the shell asks for completions, it sets this variable to its own name
 /// (docs/man/completion).
-pub(crate) const VARIABLE: &str = "XEN_DRBD_COMPLETE";
+pub(crate) const COMPLETION_ENV_VAR: &str = "XEN_DRBD_COMPLETE";
 
 /// The names that can be completed.
 #[derive(Default)]
-struct Names {
+struct CompletionNames {
     domus: Vec<String>,
     hosts: Vec<String>,
 }
@@ -35,12 +35,12 @@ pub(crate) fn complete(system: &dyn System, applet: &str, argv: &[String]) {
     let wants_options = argv.last().is_some_and(|word| word.starts_with('-'));
     let command = with_names(command, &names, wants_options);
     let _ = CompleteEnv::with_factory(|| command.clone())
-        .var(VARIABLE)
+        .var(COMPLETION_ENV_VAR)
         .try_complete(argv, std::env::current_dir().ok().as_deref());
 }
 
 /// The `--root` in a command line that is being typed, which clap cannot parse yet.
-pub(crate) fn typed_root(argv: &[String]) -> Option<String> {
+pub(crate) fn root_option_in(argv: &[String]) -> Option<String> {
     let mut typed = argv.iter().skip_while(|word| *word != "--");
     while let Some(word) = typed.next() {
         match word.strip_prefix("--root") {
@@ -54,11 +54,11 @@ pub(crate) fn typed_root(argv: &[String]) -> Option<String> {
 
 /// The domUs in migrate-tab.txt and in the state file, and the peers' domUs whose configs were
 /// copied here.
-fn names_for_migrate(system: &dyn System) -> Names {
+fn names_for_migrate(system: &dyn System) -> CompletionNames {
     let read = |path: &str| system.read(Path::new(path)).unwrap_or_default();
-    let table = migrate_tab::parse(&plain_text::read(&read(migrate_tab::PATH)));
-    let status = status_file::parse(&plain_text::read(&read(status_file::PATH)));
-    let mut names = Names::default();
+    let table = migrate_tab::parse(&plain_text::normalized_text(&read(migrate_tab::PATH)));
+    let status = status_file::parse(&plain_text::normalized_text(&read(status_file::PATH)));
+    let mut names = CompletionNames::default();
     for entry in table.entries {
         names.domus.push(entry.domu.to_string());
         let hosts = entry.hosts.iter().map(HostName::to_string);
@@ -71,7 +71,10 @@ fn names_for_migrate(system: &dyn System) -> Names {
         names.domus.push(state_entry.domu.to_string());
         names.hosts.push(state_entry.host.to_string());
     }
-    for file in system.list(Path::new(COPIES)).unwrap_or_default() {
+    for file in system
+        .list(Path::new(CONFIG_COPIES_FOLDER))
+        .unwrap_or_default()
+    {
         names
             .domus
             .extend(file.strip_suffix(".cfg").map(String::from));
@@ -80,10 +83,10 @@ fn names_for_migrate(system: &dyn System) -> Names {
 }
 
 /// The domUs by the names of the config files in /etc/xen/drbd-auto.
-fn names_for_autostart(system: &dyn System) -> Names {
-    let files = autostart_files::names(system).unwrap_or_default();
+fn names_for_autostart(system: &dyn System) -> CompletionNames {
+    let files = autostart_files::config_file_names(system).unwrap_or_default();
     let stem = |file: &String| Some(Path::new(file).file_stem()?.to_string_lossy().into_owned());
-    Names {
+    CompletionNames {
         domus: files.iter().filter_map(stem).collect(),
         ..names_for_migrate(system)
     }
@@ -91,7 +94,7 @@ fn names_for_autostart(system: &dyn System) -> Names {
 
 /// Adds the names as candidates to a command and its verbs. Options are hidden unless one is being
 /// typed (`wants_options`), so that only names and verbs are offered.
-fn with_names(command: Command, names: &Names, wants_options: bool) -> Command {
+fn with_names(command: Command, names: &CompletionNames, wants_options: bool) -> Command {
     let hidden = command.get_name() == "migrate2" || command.is_hide_set();
     command
         .hide(hidden)
@@ -106,7 +109,7 @@ fn with_names(command: Command, names: &Names, wants_options: bool) -> Command {
 }
 
 /// Adds the candidates for an argument, which depend on the name of its value in `--help`.
-fn with_values(arg: Arg, names: &Names) -> Arg {
+fn with_values(arg: Arg, names: &CompletionNames) -> Arg {
     let name = match arg.get_value_names() {
         Some([name, ..]) => name.to_string(),
         _ => arg.get_id().as_str().to_uppercase(),

@@ -28,7 +28,8 @@ pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     let us = hostname::host(context.system)?;
     let text = read(context.system).map_err(|why| failed(msg!("{}: {}", PATH, why)))?;
     let (all, damaged) = history::parse(&text);
-    let is_wanted = |record: &HistoryRecord| args.domu.as_ref().is_none_or(|it| record.domu == *it);
+    let is_wanted =
+        |record: &HistoryRecord| args.domu.as_ref().is_none_or(|domu| record.domu == *domu);
     let (mut records, others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
     // The file is not in the order of time: an entry is written when its operation ends, and the
     // migrations of `migrate ALL` overlap.
@@ -49,12 +50,14 @@ pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
         let mut rows = vec![header()];
         rows.extend(records.iter().map(|record| row(context, record)));
         let colors = context.console.wants_colors(args.color.when);
-        context.console.columns(&rows, colors, true);
+        context.console.print_table(&rows, colors, true);
     } else if let Some(domu) = &args.domu {
         context.out(msg!("No history of {} on {}.", domu, us));
         let known = unique(others.into_iter().map(|record| record.domu));
-        if let Some(note) = fleet::redirection(context, domu) {
-            context.console.advise(To::Out, &note.what, &note.advice, 2);
+        if let Some(note) = fleet::redirect_to_right_host(context, domu) {
+            context
+                .console
+                .print_with_advice(To::Out, &note.what, &note.advice, 2);
         } else if let Some(advice) = did_you_mean(domu.as_str(), &known) {
             context.out(advice.to_message());
         }
@@ -82,7 +85,7 @@ fn row(context: Context<'_>, record: &HistoryRecord) -> Vec<TableCell> {
         Color::Red
     };
     vec![
-        TableCell::plain(context.console.time(record.time)),
+        TableCell::plain(context.console.format_time(record.time)),
         TableCell::plain(&record.domu),
         TableCell::plain(&record.action),
         color.cell(&record.outcome),
@@ -95,7 +98,7 @@ fn details(record: &HistoryRecord) -> Message {
     let hosts = join(record.from.iter().chain(&record.to), " -> ");
     let mut parts = Vec::from_iter((!hosts.is_empty()).then(|| Message::plain(hosts)));
     parts.push(msg!("by {}, {} s", record.who, record.seconds));
-    parts.extend(record.pause_ms.map(progress::paused));
+    parts.extend(record.pause_ms.map(progress::format_pause));
     let mut text = Message::join(parts, ", ");
     if let Some(reason) = &record.reason {
         text += msg!(": {}", reason);

@@ -7,7 +7,7 @@ use crate::core::command::OwnCommand;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::NoAnswer;
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, join};
@@ -15,42 +15,51 @@ use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
-use crate::host::observe::inspect::Purpose;
+use crate::host::observe::inspect::SnapshotPurpose;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
 use crate::system::To;
 
-const HEAD: &str = "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
+const TABLE_HEADER: &str =
+    "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
 
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
     let mut domus = fleet::known_domus(context, &host_state);
-    for left_out in fleet::left_out(system, &host_state, &domus) {
+    for left_out in fleet::unmanaged_domains(system, &host_state, &domus) {
         let text = msg!("{} is left out: {}", left_out.name, left_out.why);
         console.print_message(To::Err, &text);
     }
     // Add every domU whose config has a disk on DRBD, on its own resource or on a shared one.
-    let owners = host_state.owners(system).into_iter().map(|(_, domu)| domu);
-    for domu in owners.chain(host_state.sharers(system).cloned()) {
+    let owners = host_state
+        .resource_owners(system)
+        .into_iter()
+        .map(|(_, domu)| domu);
+    for domu in owners.chain(host_state.domus_on_shared_resources(system).cloned()) {
         if !domus.contains(&domu) {
             domus.push(domu);
         }
     }
     domus.retain(|domu| host_state.table.faulty_line(domu).is_none());
-    let here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
+    let here = own_inventory::of(
+        context,
+        host_state.clone(),
+        &InventoryScope::default(),
+        None,
+    )?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = fleet::ask(system, here, &request, &[]);
     let us = host_state.host.clone();
-    let host_state = host_state.for_many(system);
+    let host_state = host_state.prefetch_for_many_domus(system);
     let mut lines: Vec<String> = Vec::new();
     let mut peers: Vec<HostName> = Vec::new();
     // Entries that this host has lost, and that its standbys still know, come first.
-    let restoration = restore::find(system, &host_state, &fleet);
-    for (domu, home) in &restoration.given_up {
+    let restoration = restore::plan_restoration(system, &host_state, &fleet);
+    for (domu, home) in &restoration.new_homes {
         context.err(msg!(
             "{} is not restored: {} has an entry for it.",
             domu,
@@ -63,14 +72,15 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     domus.retain(|domu| !restoration.entries.contains_key(domu));
     // The other domUs get an entry only if they run here, and nothing points to another home.
     for domu in &domus {
-        let snapshot = host_state.snapshot(system, domu, &[], Purpose::General)?;
+        let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General)?;
         let hosts = snapshot.hosts_with_all_disks();
-        let is_elsewhere = snapshot
+        let is_primary_on_peer = snapshot
             .replicas
             .iter()
-            .any(|r| r.replica.peer_is_primary())
-            || snapshot.copies.is_empty() && fleet.domu(domu).runner().is_some();
-        if snapshot.listed.is_some()
+            .any(|r| r.replica.peer_is_primary());
+        let is_elsewhere = is_primary_on_peer
+            || (snapshot.domains.is_empty() && fleet.domu(domu).current_host().is_some());
+        if snapshot.table_hosts.is_some()
             || snapshot.state_entry.is_some()
             || hosts.is_empty()
             || is_elsewhere
@@ -78,17 +88,17 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             continue;
         }
         let home = fleet.inventories().into_iter().skip(1).find_map(|peer| {
-            let is_listed = peer.listed.iter().any(|listed| listed.domu == *domu);
-            is_listed.then_some(&peer.host)
+            let has_table_entry = peer.table_entries.iter().any(|entry| entry.domu == *domu);
+            has_table_entry.then_some(&peer.host)
         });
         if let Some(home) = home {
-            if snapshot.running().is_none() {
+            if snapshot.running_domain().is_none() {
                 continue;
             }
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = OwnCommand::Rebalance.to_string();
-            let bring = Advice::If(msg!("it should go home"), command);
-            console.advise(To::Err, &text, &[bring], 2);
+            let bring_home = Advice::If(msg!("it should go home"), command);
+            console.print_with_advice(To::Err, &text, &[bring_home], 2);
             continue;
         }
         let line = table_line(domu, &hosts, "--live");
@@ -103,7 +113,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
                 line
             );
             console.print_message(To::Err, &text);
-        } else if snapshot.running().is_some() {
+        } else if snapshot.running_domain().is_some() {
             lines.push(line);
             let is_new_peer = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
             let new_peers: Vec<HostName> = hosts.into_iter().filter(is_new_peer).collect();
@@ -128,12 +138,12 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     }
     lines.iter().for_each(|line| console.say(To::Out, line));
     if !args.write {
-        let write = OwnCommand::Init.fix();
+        let write = OwnCommand::InitWrite.as_fix();
         let text = msg!("These entries are missing in {}.", migrate_tab::PATH);
-        console.advise(To::Err, &text, &[write], 2);
+        console.print_with_advice(To::Err, &text, &[write], 2);
         return Ok(exit);
     }
-    add_lines(system, migrate_tab::PATH, HEAD, &lines)
+    add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
         .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
     console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
     let next = |command: String| Advice::Do(Message::plain(command));
@@ -146,14 +156,14 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     // the operator has to send it with `check --sync` after `setup`.
     let check = next(
         if lacks_key {
-            OwnCommand::Sync
+            OwnCommand::CheckSync
         } else {
             OwnCommand::Check
         }
         .to_string(),
     );
     let steps: Vec<Advice> = setup.chain([check]).collect();
-    console.advise(To::Err, &msg!("Next:"), &steps, 2);
+    console.print_with_advice(To::Err, &msg!("Next:"), &steps, 2);
     Ok(exit)
 }
 
@@ -165,19 +175,19 @@ fn restore_configs(
 ) -> CommandResult {
     if args.write {
         let failures = restoration.write_configs(context).map_err(failed)?;
-        let again = [OwnCommand::Init.when(msg!("that is resolved"))];
+        let again = [OwnCommand::InitWrite.as_fix_if(msg!("that is resolved"))];
         for why in &failures {
-            context.console.advise(To::Err, why, &again, 2);
+            context.console.print_with_advice(To::Err, why, &again, 2);
         }
         if !failures.is_empty() {
-            return Ok(Exit::Partly);
+            return Ok(Exit::PartlyFailed);
         }
     } else if !restoration.configs.is_empty() {
         let domus = join(restoration.configs.keys(), ", ");
         let text = msg!("These domUs have their current config elsewhere: {}", domus);
         context
             .console
-            .advise(To::Err, &text, &[OwnCommand::Init.fix()], 2);
+            .print_with_advice(To::Err, &text, &[OwnCommand::InitWrite.as_fix()], 2);
     }
     Ok(Exit::Done)
 }
@@ -192,14 +202,14 @@ fn warn_of_unrestored(context: Context<'_>, restoration: &Restoration) {
             BOOT_FOLDER
         ));
     }
-    for (domu, standby) in &restoration.not_fetched {
+    for (domu, standby) in &restoration.unfetched_entries {
         context.err(msg!(
             "{} has the entry of {}, but it could not be fetched. Make sure that drbd.conf here has its disks, and try again.",
             standby,
             domu
         ));
     }
-    for domu in &restoration.without_list {
+    for domu in &restoration.entries_without_list {
         context.err(msg!(
             "No standby knows whether {} started at boot. For that, put its config into {}.",
             domu,

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 
 /// A systemd unit or an init script, which `symlinks.sh` gets from `xen-drbd unit [NAME]`.
-pub(super) fn unit(name: Option<&str>) -> Option<String> {
+pub(super) fn unit_text(name: Option<&str>) -> Option<String> {
     let text = match name.unwrap_or("xen-drbd-auto.service") {
         "xen-drbd-auto.service" => include_str!("../../debian/xen-drbd-auto.service"),
         "xen-drbd-evacuate.service" => include_str!("../../debian/xen-drbd-evacuate.service"),
@@ -58,7 +58,7 @@ pub(super) const VERBS: [&str; 7] = [
     clippy::disallowed_methods,
     reason = "this process is replaced, which `System` cannot simulate"
 )]
-pub(super) fn become_installer(name: &str, words: &[String]) -> io::Error {
+pub(super) fn exec_installer(name: &str, words: &[String]) -> io::Error {
     let executable = match std::env::current_exe() {
         Ok(path) => path,
         Err(why) => return why,

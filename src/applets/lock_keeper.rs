@@ -5,11 +5,11 @@
 //! of the domU would inherit it, and hold it as long as the domU runs. So `keep` inherits the lock,
 //! runs the program without it, and waits.
 //!
-//! If `keep` is killed as well, the kernel kills the program ([`bound`]), so no domU is ever
-//! created without its lock.
+//! If `keep` is killed as well, the kernel kills the program ([`run_bound_to_parent`]), so no domU
+//! is ever created without its lock.
 
 use crate::msg;
-use crate::system::real::{BROKE_ITS_LIMIT, become_bound};
+use crate::system::real::{EXIT_TIMED_OUT, exec_bound_to_parent};
 use crate::system::{Call, CallError, Console, ExitStatus, System, To};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const NOT_RUN: i32 = 126;
 /// program wrote to our own streams, SIGPIPE would kill it once the process that reads them is
 /// gone. `limit` is in milliseconds, and 0 is no limit. Returns the program's exit code, or 128
 /// plus the number of its signal.
-pub(crate) fn keep(
+pub(crate) fn run_holding_lock(
     system: &dyn System,
     console: &dyn Console,
     limit: u64,
@@ -31,7 +31,7 @@ pub(crate) fn keep(
         return NOT_RUN;
     };
     let mut call = Call::new(program, args.iter().cloned());
-    call.dies_with_us = true;
+    call.dies_with_parent = true;
     call.limit = (limit > 0).then(|| Duration::from_millis(limit));
     match system.run(&call) {
         Ok(output) => {
@@ -43,7 +43,7 @@ pub(crate) fn keep(
                     console.say(to, text);
                 }
             }
-            match output.ended {
+            match output.status {
                 ExitStatus::Exit(code) => code,
                 ExitStatus::Signal(signal) => 128 + signal,
             }
@@ -51,7 +51,7 @@ pub(crate) fn keep(
         // The caller turns this exit code into a [`CallError::TimedOut`] again.
         Err(CallError::TimedOut { detail, .. }) => {
             console.say(To::Err, detail.trim_end());
-            BROKE_ITS_LIMIT
+            EXIT_TIMED_OUT
         }
         Err(error) => {
             console.say(To::Err, &error.to_string());
@@ -62,13 +62,17 @@ pub(crate) fn keep(
 
 /// Replaces this process by the program, which the kernel kills when `parent` ends. Returns only if
 /// that fails.
-pub(crate) fn bound(console: &dyn Console, parent: u32, words: &[String]) -> i32 {
+pub(crate) fn run_bound_to_parent(console: &dyn Console, parent: u32, words: &[String]) -> i32 {
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };
     console.print_message(
         To::Err,
-        &msg!("{}: {}", program, become_bound(parent, program, args)),
+        &msg!(
+            "{}: {}",
+            program,
+            exec_bound_to_parent(parent, program, args)
+        ),
     );
     NOT_RUN
 }

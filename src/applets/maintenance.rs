@@ -17,14 +17,14 @@ pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult
         let until = Moment::from(system.now() + time);
         maintenance::begin(system, until, reason).map_err(failed)?;
         system.log(&format!("maintenance until {until}: {reason}"));
-    } else if args.end && maintenance::mark(system).is_some() {
+    } else if args.end && maintenance::description(system).is_some() {
         maintenance::end(system).map_err(failed)?;
         system.log("maintenance ended");
         let text = msg!("{} is no longer in maintenance.", us);
         context.console.print_message(To::Out, &text);
         return Ok(Exit::Done);
     }
-    let text = match maintenance::mark(system) {
+    let text = match maintenance::description(system) {
         Some(mark) => msg!("{} is {}.", us, mark),
         None => msg!("{} is not in maintenance.", us),
     };

@@ -1,11 +1,11 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
 
 use crate::batch::{self, BatchRequest};
-use crate::cli::migrate::{DomuArgument, DomuSelection, Migrate, Reverse};
+use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
 use crate::core::exit::CommandResult;
 use crate::core::names::HostName;
 use crate::core::settings::SettingsFile;
-use crate::core::similar::nearest;
+use crate::core::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect;
@@ -17,21 +17,21 @@ use crate::msg;
 use std::time::Duration;
 
 /// How long systemd is to wait beyond the deadline of an evacuation, for running migrations to end.
-const AFTER_THE_DEADLINE: Duration = Duration::from_secs(6 * 60);
+const GRACE_AFTER_DEADLINE: Duration = Duration::from_secs(6 * 60);
 
 /// Runs `xen-migrate migrate`.
-pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
+pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult {
     // As the evacuation service, take the deadline from its settings, and ask systemd to wait that
     // long.
-    let mut args = with_target(context, args);
+    let mut args = with_last_word_as_target(context, args);
     if args.which.as_service {
         let settings = settings::read(context, SettingsFile::Evacuation);
-        args.which.deadline = settings.deadline.or(args.which.deadline);
+        args.which.deadline = settings.evacuation_deadline.or(args.which.deadline);
         if let Some(deadline) = args.which.deadline {
-            let time = deadline.saturating_add(AFTER_THE_DEADLINE).as_micros();
+            let time = deadline.saturating_add(GRACE_AFTER_DEADLINE).as_micros();
             context
                 .system
-                .notify(&format!("EXTEND_TIMEOUT_USEC={time}"));
+                .notify_service_manager(&format!("EXTEND_TIMEOUT_USEC={time}"));
         }
     }
     let args = &args;
@@ -42,7 +42,7 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
         ..context
     };
     let request = BatchRequest::Migrate(args);
-    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.one() {
+    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.single_domu() {
         Some(domu) if !args.shutdown => {
             batch::attempt_one(context, &request, domu, setbacks, |context| {
                 migrate_one::run(context, domu, args.to.as_ref(), &args.how)
@@ -51,13 +51,13 @@ pub(crate) fn migrate(context: Context<'_>, args: &Migrate) -> CommandResult {
         _ => batch::run(context, &request, setbacks),
     };
     with_options(context, &args.which, &|context| {
-        batch::retry_for(context, &request, attempt)
+        batch::run_with_retries(context, &request, attempt)
     })
 }
 
 /// Reads `migrate web dom0-beta` as `migrate web --to dom0-beta`, as `xl migrate` does: if the last
 /// word is no domU of the table, and is the name of a host or close to one.
-fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
+fn with_last_word_as_target(context: Context<'_>, args: &MigrateArgs) -> MigrateArgs {
     let mut args = args.clone();
     let Ok(table) = crate::host::store::migrate_tab::read(context.system) else {
         return args;
@@ -88,13 +88,13 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
             _ => Vec::new(),
         };
         hosts.extend(&fallback_hosts);
-        let listed = hosts.iter().any(|listed| listed.same_host(&host));
+        let is_known_host = hosts.iter().any(|known| known.same_host(&host));
         let is_drbd_peer = |us: &HostName| {
-            let drbd = inspect::drbd_files(context.system, us);
+            let drbd = inspect::read_drbd_conf(context.system, us);
             drbd.peer_names().any(|name| name == host.as_str())
         };
-        if listed
-            || nearest(host.as_str(), &hosts).is_some()
+        if is_known_host
+            || most_similar(host.as_str(), &hosts).is_some()
             || us.as_ref().is_some_and(is_drbd_peer)
         {
             args.to = Some(host);
@@ -105,17 +105,17 @@ fn with_target(context: Context<'_>, args: &Migrate) -> Migrate {
 }
 
 /// Runs `xen-migrate reverse`.
-pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
+pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult {
     let mut args = args.clone();
     if args.which.as_service {
         let settings = settings::read(context, SettingsFile::Evacuation);
-        args.wait = settings.wait.or(args.wait);
+        args.wait = settings.return_timeout.or(args.wait);
     }
     let args = &args;
     let was_going_down = shutdown_mark::may_go_down(context.system);
-    // Bringing all domUs back shows that this host stays up, so the mark "emptied" is removed at
-    // once. For a single domU it is removed only when the domU arrives.
-    if (args.which.all() || args.evacuated) && !args.how.dry_run {
+    // Bringing all domUs back shows that this host stays up, so the mark "emptied", which `migrate
+    // ALL` leaves, is removed at once. For a single domU it is removed only when the domU arrives.
+    if (args.which.is_all() || args.evacuated) && !args.how.dry_run {
         shutdown_mark::clear_emptied(context.system);
     }
     if args.evacuated && !args.how.dry_run {
@@ -127,14 +127,14 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         ..context
     };
     let request = BatchRequest::Reverse(args);
-    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.one() {
+    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.single_domu() {
         Some(domu) if !args.evacuated => {
             batch::attempt_one(context, &request, domu, setbacks, |context| {
                 reverse_one::run(context, domu, &args.how)
             })
         }
         _ => {
-            reverse_one::refuse_while_closed(context, &args.how)?;
+            reverse_one::refuse_in_maintenance_or_shutdown(context, &args.how)?;
             batch::run(context, &request, setbacks)
         }
     };
@@ -142,7 +142,7 @@ pub(crate) fn reverse(context: Context<'_>, args: &Reverse) -> CommandResult {
         if args.evacuated && was_going_down && !shutdown_mark::may_go_down(context.system) {
             context.out(msg!("This host stays up, and accepts domUs again."));
         }
-        batch::retry_for(context, &request, attempt)
+        batch::run_with_retries(context, &request, attempt)
     })
 }
 
@@ -154,13 +154,13 @@ fn with_options(
     body: &dyn Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult {
     let context = Context {
-        until: which.deadline.map(|time| context.system.clock() + time),
+        deadline: which.deadline.map(|time| context.system.clock() + time),
         wire: which.wire.into(),
         ..context
     };
     if which.json {
         json::run(context, which, body)
     } else {
-        verbosity::with(context, which.verbosity, body)
+        verbosity::run_with(context, which.verbosity, body)
     }
 }

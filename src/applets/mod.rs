@@ -18,7 +18,7 @@ mod typed;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
-use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, entry};
+use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, find_applet};
 use crate::host::context::{Context, Environment};
 use crate::hotplug;
 use crate::messages::Language;
@@ -41,37 +41,37 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
         .map(|a| a.to_string_lossy().into_owned())
         .collect();
     let name = argv.first().map_or(String::new(), |word| applet_name(word));
-    let is_applet = entry(&name).is_some();
+    let is_applet = find_applet(&name).is_some();
     // Our child processes are started as `/proc/self/exe`. Without this, `ps` shows them as `exe`,
     // and `pgrep -x xen-migrate` does not find them.
     if is_applet && let Ok(name) = CString::new(name.as_str()) {
         let _ = rustix::thread::set_name(&name);
     }
-    if std::env::var_os(completion::VARIABLE).is_some()
+    if std::env::var_os(completion::COMPLETION_ENV_VAR).is_some()
         && !argv.iter().any(|word| applet_name(word) == "migrate2")
     {
-        let root = completion::typed_root(&argv).or_else(environment_root);
+        let root = completion::root_option_in(&argv).or_else(environment_root);
         let system = RealSystem::new(root.map(PathBuf::from));
         completion::complete(&system, &name, &argv);
         return ExitCode::SUCCESS;
     }
-    if let [called, words @ ..] = argv.as_slice()
+    if let [argv0, words @ ..] = argv.as_slice()
         && !is_applet
         && words
             .first()
             .is_some_and(|word| install::VERBS.contains(&word.as_str()))
     {
-        let why = install::become_installer(called, words);
-        eprintln!("{called}: /bin/sh: {why}");
+        let why = install::exec_installer(argv0, words);
+        eprintln!("{argv0}: /bin/sh: {why}");
         return ExitCode::FAILURE;
     }
-    let language = Language::asked(&|name| std::env::var(name).ok());
+    let language = Language::from_environment(&|name| std::env::var(name).ok());
     let applet = Applet::read(&argv, &language);
     let real = match &applet {
         Ok(applet) => real_system(applet, language),
         Err(_) => RealSystem::new(None),
     };
-    let mut code = start(&real, &real, &argv, applet, &Environment::of_this_process());
+    let mut code = run_applet(&real, &real, &argv, applet, &Environment::of_this_process());
     // If a part of the output could not be written (a full disk), exit 0 would make it look
     // complete.
     if let Some(why) = real.output_error().filter(|_| code == 0) {
@@ -93,18 +93,18 @@ fn real_system(applet: &Applet, language: Language) -> RealSystem {
         // has set.
         real.path = OsString::from("/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
     }
-    if let Some(folders) = &applet.everywhere().path {
+    if let Some(folders) = &applet.global_options().path {
         // The folders of `--path` are searched first. The search skips an empty entry.
         real.path = [OsStr::new(folders), &real.path].join(OsStr::new(":"));
     }
-    if applet.speaks_to_a_person() {
+    if applet.has_human_reader() {
         real.language = language;
     }
     if matches!(applet, Applet::XenDrbdAuto(_)) {
-        real.tag = "xen-drbd-auto".to_string();
+        real.syslog_tag = "xen-drbd-auto".to_string();
     }
     if matches!(applet, Applet::BlockDrbd(_)) {
-        real.tag = "block-drbd".to_string();
+        real.syslog_tag = "block-drbd".to_string();
         // The script inherits the PATH of whoever started xl. That may lack the `bin` folders,
         // where some of Xen's tools are.
         real.path.push(":/usr/local/bin:/usr/bin:/bin");
@@ -115,7 +115,7 @@ fn real_system(applet: &Applet, language: Language) -> RealSystem {
 /// The prefix of all paths. For a request of a peer only `--root` in the `command=` line counts:
 /// the environment may come from the peer.
 fn root(applet: &Applet) -> Option<PathBuf> {
-    let given = applet.everywhere().root.clone();
+    let given = applet.global_options().root.clone();
     let root = if applet.is_forced_command() {
         given
     } else {
@@ -137,7 +137,7 @@ pub fn run(
     argv: &[String],
     environment: &Environment,
 ) -> i32 {
-    start(
+    run_applet(
         system,
         console,
         argv,
@@ -147,7 +147,7 @@ pub fn run(
 }
 
 /// Runs an applet, or prints the help or the error of its command line. Returns the exit code.
-fn start(
+fn run_applet(
     system: &dyn System,
     console: &dyn Console,
     argv: &[String],
@@ -161,10 +161,10 @@ fn start(
             return exit_code;
         }
     };
-    let everywhere = applet.everywhere();
+    let everywhere = applet.global_options();
     let typed = typed::command(&applet, argv);
     let context = Context {
-        typed: typed.as_ref(),
+        typed_command: typed.as_ref(),
         toolstack: everywhere.toolstack,
         root: everywhere.root.as_deref(),
         path: everywhere.path.as_deref(),

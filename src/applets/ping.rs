@@ -14,7 +14,10 @@ use crate::peer::{PeerError, Pong, RemoteHost, failed_login, ssh};
 use crate::system::{System, To};
 
 /// The name of this host. Fails if `peer` is this host.
-pub(super) fn this_host(system: &dyn System, peer: &HostName) -> CommandResult<HostName> {
+pub(super) fn own_name_unless_peer(
+    system: &dyn System,
+    peer: &HostName,
+) -> CommandResult<HostName> {
     let us = hostname::host(system)?;
     if peer.same_host(&us) {
         let text = msg!("{} is this host. Name the peer.", peer);
@@ -25,64 +28,73 @@ pub(super) fn this_host(system: &dyn System, peer: &HostName) -> CommandResult<H
 }
 
 /// Adds the advice to use a similar name from migrate-tab.txt, if there is one.
-pub(super) fn with_meant_host(system: &dyn System, host: &HostName, error: PeerError) -> Failure {
+pub(super) fn failure_with_name_suggestion(
+    system: &dyn System,
+    host: &HostName,
+    error: PeerError,
+) -> Failure {
     let failure = Failure::from(error);
-    match migrate_tab::meant_host(system, host) {
-        Some(advice) => failure.advise(advice),
+    match migrate_tab::suggest_similar_host(system, host) {
+        Some(advice) => failure.with_advice(advice),
         None => failure,
     }
 }
 
 pub(crate) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     let system = context.system;
-    let us = this_host(system, host)?;
-    announce(context, &us);
+    let us = own_name_unless_peer(system, host)?;
+    print_ping_line(context, &us);
     if !ssh::has_key(system, &us) {
-        let text = msg!("there is no migration key {}", ssh::key(&us));
-        let setup = OwnCommand::Setup(host.as_str()).fix();
-        return Err(Failure::new(Exit::Unreachable, text).advise(setup));
+        let text = msg!("there is no migration key {}", ssh::key_path(&us));
+        let setup = OwnCommand::Setup(host.as_str()).as_fix();
+        return Err(Failure::new(Exit::Unreachable, text).with_advice(setup));
     }
     let answer = RemoteHost::new(system, &us, host).ping();
-    report(context, &us, host, answer)
+    report_answer(context, &us, host, answer)
 }
 
-pub(super) fn announce(context: Context<'_>, us: &HostName) {
+pub(super) fn print_ping_line(context: Context<'_>, us: &HostName) {
     let text = msg!("PING from {} ...", hostname::fqdn(context.system, us));
     context.console.print_message(To::Out, &text);
 }
 
 /// The failure of a ping, with its cause as far as this host can find it.
-fn explained(system: &dyn System, us: &HostName, host: &HostName, error: PeerError) -> Failure {
-    if error.is_denial() {
+fn diagnose_failure(
+    system: &dyn System,
+    us: &HostName,
+    host: &HostName,
+    error: PeerError,
+) -> Failure {
+    if error.is_key_denied() {
         let facts = failed_login::facts(&RemoteHost::new(system, us, host));
         if let Some(obstacle) = login::obstacle(&facts) {
             let failure = Failure::new(Exit::Unreachable, error.message());
             let mut note = obstacle.note(host);
-            if obstacle.needs_line() {
+            if obstacle.needs_authorized_keys_line() {
                 let show_line = OwnCommand::Setup(host.as_str()).to_string();
                 note.advice.push(Advice::See(show_line));
             }
-            return failure.explain(note);
+            return failure.with_cause(note);
         }
     }
     let wrong_port = failed_login::wrong_port(system, host, &error);
-    let failure = with_meant_host(system, host, error);
+    let failure = failure_with_name_suggestion(system, host, error);
     match wrong_port {
-        Some(note) => failure.explain(note),
+        Some(note) => failure.with_cause(note),
         None => failure,
     }
 }
 
 /// Prints the answer to a ping, and notes it as a sign of life of that host. Fails if there is no
 /// answer, or if it comes from the wrong host.
-pub(super) fn report(
+pub(super) fn report_answer(
     context: Context<'_>,
     us: &HostName,
     host: &HostName,
     answer: Result<Pong, PeerError>,
 ) -> CommandResult {
     let (system, console) = (context.system, context.console);
-    let there = answer.map_err(|error| explained(system, us, host, error))?;
+    let there = answer.map_err(|error| diagnose_failure(system, us, host, error))?;
     let is_address = host.as_str().parse::<std::net::IpAddr>().is_ok();
     let wrong = if there.host == *us {
         Some(msg!("{} leads to this host", host))
@@ -94,11 +106,12 @@ pub(super) fn report(
     };
     if let Some(text) = wrong {
         let check = msg!("Check its address: getent hosts {}", host);
-        let second_name = login::for_second_name(host, &there.host).filter(|_| there.host != *us);
+        let second_name =
+            login::advice_for_network_alias(host, &there.host).filter(|_| there.host != *us);
         let advice = second_name.unwrap_or(Advice::Do(check));
-        return Err(Failure::new(Exit::Refused, text).advise(advice));
+        return Err(Failure::new(Exit::Refused, text).with_advice(advice));
     }
-    signs_of_life::note(system, host, "it answers");
+    signs_of_life::record(system, host, "it answers");
     console.print_message(To::Out, &msg!("PONG from {} ...", there.fqdn));
     let our_version = env!("CARGO_PKG_VERSION");
     if there.version != our_version {

@@ -3,7 +3,7 @@
 
 use crate::core::advice::{self, Advice};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::Configured;
+use crate::core::drbd::ResourceConfig;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::migrate_tab;
 use crate::core::names::{HostName, has_host};
@@ -11,7 +11,7 @@ use crate::core::rename::{HostRename, peer_of_key};
 use crate::core::status_file::PATH as STATE_FILE;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::drbd_files;
+use crate::host::observe::inspect::read_drbd_conf;
 use crate::host::store::{self, status_file};
 use crate::msg;
 use crate::peer::ssh;
@@ -19,7 +19,7 @@ use crate::system::{System, To};
 use std::io;
 use std::path::Path;
 
-const KEYS: &str = "/root/.ssh";
+const KEY_FOLDER: &str = "/root/.ssh";
 const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
 
 pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult {
@@ -39,7 +39,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
         print_changed(context, AUTHORIZED_KEYS, rename);
         is_changed = true;
     }
-    let has_old_key = is_renamed_here && key_of(system, rename.old).is_some();
+    let has_old_key = is_renamed_here && key_path_of(system, rename.old).is_some();
     if !is_changed && !has_old_key {
         context.out(msg!("No file of xen-migrate here names {}.", rename.old));
     }
@@ -53,26 +53,26 @@ fn refuse_if_two_hosts(
     rename: HostRename<'_>,
     us: &HostName,
 ) -> CommandResult<()> {
-    let drbd = drbd_files(system, us);
+    let drbd = read_drbd_conf(system, us);
     if let Some(what) = drbd.read_errors.first() {
         return Err(Failure::new(
             Exit::Refused,
             msg!("{}\nNo changes made.", what),
         ));
     }
-    let names = drbd.files.hosts.iter();
+    let names = drbd.conf.hosts.iter();
     let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
-    let keyless = peers_without_key(system, &drbd.files.resources);
+    let keyless = peers_without_key(system, &drbd.conf.resources);
     let Some(note) = rename.objection(us, &configured, &keyless) else {
         return Ok(());
     };
     let mut text = msg!("{} No changes made.", note.what);
-    text += advice::lines(&note.advice);
+    text += advice::indented_lines(&note.advice);
     Err(Failure::new(Exit::Refused, text))
 }
 
 /// The peers of these resources that have no line in authorized_keys here. A tiebreaker needs none.
-fn peers_without_key(system: &dyn System, resources: &[Configured]) -> Vec<HostName> {
+fn peers_without_key(system: &dyn System, resources: &[ResourceConfig]) -> Vec<HostName> {
     let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
     let keys = String::from_utf8_lossy(&keys);
     let bound: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
@@ -96,8 +96,8 @@ fn file_failure(path: &str, why: &io::Error) -> Failure {
 /// replaced. Returns whether a key was moved.
 fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResult<bool> {
     let system = context.system;
-    let to = ssh::key(us);
-    let Some(from) = key_of(system, old).filter(|from| *from != to) else {
+    let to = ssh::key_path(us);
+    let Some(from) = key_path_of(system, old).filter(|from| *from != to) else {
         return Ok(false);
     };
     if ssh::has_key(system, us) {
@@ -110,7 +110,9 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
             OwnCommand::Setup(us.as_str())
         );
         let advice = Advice::If(msg!("the peers accept only that one"), again);
-        context.console.advise(To::Err, &what, &[advice], 2);
+        context
+            .console
+            .print_with_advice(To::Err, &what, &[advice], 2);
         return Ok(false);
     }
     // The private half comes last, so that a second run finishes an interrupted one.
@@ -124,18 +126,18 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
 }
 
 /// The path of a host's migration key. Its file may have the name with a domain, or without.
-fn key_of(system: &dyn System, host: &HostName) -> Option<String> {
+fn key_path_of(system: &dyn System, host: &HostName) -> Option<String> {
     let mut names = names_of_keys(system).into_iter();
     match names.find(|name| name.same_host(host)) {
-        Some(name) => Some(ssh::key(&name)),
-        None => ssh::has_key(system, host).then(|| ssh::key(host)),
+        Some(name) => Some(ssh::key_path(&name)),
+        None => ssh::has_key(system, host).then(|| ssh::key_path(host)),
     }
 }
 
 /// The hosts after which a migration key here is named.
 fn names_of_keys(system: &dyn System) -> Vec<HostName> {
     let mut names = Vec::new();
-    for file in system.list(Path::new(KEYS)).unwrap_or_default() {
+    for file in system.list(Path::new(KEY_FOLDER)).unwrap_or_default() {
         if let Some(name) = file.strip_prefix("xen-migrate-")
             && let Some(name) = name.strip_suffix(".pub")
             && let Ok(name) = name.parse::<HostName>()
@@ -157,7 +159,9 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
         );
         let command = format!("{} --renamed-from {old}", OwnCommand::Setup(us.as_str()));
         let advice = Advice::If(msg!("this host was renamed"), command);
-        context.console.advise(To::Warning, &what, &[advice], 2);
+        context
+            .console
+            .print_with_advice(To::Warning, &what, &[advice], 2);
     }
 }
 
@@ -180,7 +184,7 @@ fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> io:
     };
     // As Latin-1, so that every byte of a comment is written back as it was.
     let before: String = bytes.into_iter().map(char::from).collect();
-    let after = rename.in_authorized_keys(&before);
+    let after = rename.rename_in_authorized_keys(&before);
     if after == before {
         return Ok(false);
     }
@@ -200,7 +204,9 @@ fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
             let (path, line) = (migrate_tab::PATH, entry.line);
             let what = msg!("{}:{} still names {}.", path, line, rename.old);
             let advice = Advice::Do(msg!("Write {} there.", rename.new));
-            context.console.advise(To::Err, &what, &[advice], 2);
+            context
+                .console
+                .print_with_advice(To::Err, &what, &[advice], 2);
         }
     }
 }

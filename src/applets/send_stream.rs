@@ -3,7 +3,7 @@
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::wire::frames::Packing;
 use crate::host::context::Context;
-use crate::migration::governor::Governor;
+use crate::migration::governor::PauseGovernor;
 use crate::system::{Call, ExitStatus, Input, StreamFollower, To};
 
 /// The exit code of ssh for its own errors.
@@ -18,15 +18,15 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     ssh.stdin = Input::Inherited;
     ssh.limit = None;
     let strongest = if cli.zstd {
-        Packing::Strong
+        Packing::Zstd
     } else {
-        Packing::Fast
+        Packing::Lz4
     };
     let log = |line: &str| context.console.say(To::Err, line);
-    let mut governor = Governor::new(context.system, &log, cli);
+    let mut governor = PauseGovernor::new(context.system, &log, cli);
     let follower = StreamFollower {
-        steers: governor.has_limit(),
-        guards_end: !cli.shared.is_empty(),
+        holds_round_ends: governor.has_limit(),
+        holds_stream_end: !cli.shared.is_empty(),
         on_event: &mut |event| governor.on_event(event),
     };
     let sent = context
@@ -34,7 +34,7 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
         .send_stream(&ssh, cli.wire.into(), strongest, follower);
     governor.finish();
     match sent {
-        Ok(output) => match output.ended {
+        Ok(output) => match output.status {
             ExitStatus::Exit(code) => code,
             ExitStatus::Signal(signal) => 128 + signal,
         },

@@ -2,7 +2,7 @@
 //! another host.
 
 use crate::applets::arguments::{Applet, applet_name};
-use crate::cli::migrate::{DomuArgument, Migrate};
+use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
 use crate::core::names::{DomuName, join};
@@ -13,8 +13,8 @@ use crate::system::quoted;
 /// which must not wait for other hosts.
 pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> {
     let (intent, domus) = match applet {
-        Applet::XenMigrate(cli) => of_xen_migrate(&cli.verb)?,
-        Applet::XenDrbdAuto(cli) => of_xen_drbd_auto(&cli.verb)?,
+        Applet::XenMigrate(cli) => intent_of_xen_migrate(&cli.verb)?,
+        Applet::XenDrbdAuto(cli) => intent_of_xen_drbd_auto(&cli.verb)?,
         _ => return None,
     };
     let (program, args) = argv.split_first()?;
@@ -31,7 +31,7 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
 }
 
 /// The arguments, if the command is `migrate`.
-fn migrate_args(applet: &Applet) -> Option<&Migrate> {
+fn migrate_args(applet: &Applet) -> Option<&MigrateArgs> {
     let Applet::XenMigrate(cli) = applet else {
         return None;
     };
@@ -42,46 +42,48 @@ fn migrate_args(applet: &Applet) -> Option<&Migrate> {
 }
 
 /// What a verb of `xen-migrate` wants, and the domUs that it names.
-fn of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
+fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     Some(match verb {
         XenMigrateVerb::Migrate(args) if !args.which.json => {
-            (CommandIntent::Migrate, args.which.meant([]))
+            (CommandIntent::Migrate, args.which.selected_domus([]))
         }
         XenMigrateVerb::Reverse(args) if !args.which.json => {
-            (CommandIntent::BringHere, args.which.meant([]))
+            (CommandIntent::Reverse, args.which.selected_domus([]))
         }
-        XenMigrateVerb::Stop(args) => (CommandIntent::OnDomain, vec![args.domu.clone()]),
+        XenMigrateVerb::Stop(args) => (CommandIntent::NeedsRunningDomain, vec![args.domu.clone()]),
         XenMigrateVerb::Start(args) => (CommandIntent::Start, vec![args.domu.clone()]),
         XenMigrateVerb::Recover {
             domu: Some(DomuArgument::Domu(domu)),
             ..
-        } => (CommandIntent::OnEntry, vec![domu.clone()]),
+        } => (CommandIntent::NeedsTableEntry, vec![domu.clone()]),
         XenMigrateVerb::History(args) if !args.json => {
-            (CommandIntent::OnEntry, vec![args.domu.clone()?])
+            (CommandIntent::NeedsTableEntry, vec![args.domu.clone()?])
         }
         XenMigrateVerb::Status(args) if !args.json && args.output.is_none() => {
-            (CommandIntent::OnDomain, names(&args.domus))
+            (CommandIntent::NeedsRunningDomain, names(&args.domus))
         }
         XenMigrateVerb::Check(args) if !args.json && args.output.is_none() => {
-            (CommandIntent::OnEntry, names(&args.domus))
+            (CommandIntent::NeedsTableEntry, names(&args.domus))
         }
-        XenMigrateVerb::Failover(args) => return of_failover(args),
+        XenMigrateVerb::Failover(args) => return intent_of_failover(args),
         _ => return None,
     })
 }
 
-fn of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
+fn intent_of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     match verb {
         XenDrbdAutoVerb::Start {
             domu: Some(domu), ..
         } => Some((CommandIntent::Start, vec![domu.clone()])),
-        XenDrbdAutoVerb::Explain { domu } => Some((CommandIntent::OnEntry, vec![domu.clone()])),
-        XenDrbdAutoVerb::ForceStart(args) => of_failover(args),
+        XenDrbdAutoVerb::Explain { domu } => {
+            Some((CommandIntent::NeedsTableEntry, vec![domu.clone()]))
+        }
+        XenDrbdAutoVerb::ForceStart(args) => intent_of_failover(args),
         _ => None,
     }
 }
 
-fn of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
+fn intent_of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
     match &args.which {
         DomuArgument::Domu(domu) if !args.only_up_to_date => {
             Some((CommandIntent::Failover, vec![domu.clone()]))

@@ -1,7 +1,7 @@
-//! xen-drbd-auto: a function for each verb.
+//! The entry point of `xen-drbd-auto`: passes each verb to the module that carries it out.
 
 use crate::applets::{lock_keeper, lsb_header};
-use crate::autostart::round::Trigger;
+use crate::autostart::round::RoundTrigger;
 use crate::autostart::{metrics, poll, service, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::core::exit::{CommandResult, Exit};
@@ -22,7 +22,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult
             | XenDrbdAutoVerb::Reload
             | XenDrbdAutoVerb::ForceReload
     ) {
-        standby::send::after_command(context);
+        standby::send::sync_after_command(context);
     }
     Ok(code)
 }
@@ -33,14 +33,15 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
             domu: Some(domu),
             options,
         } => {
-            conflicts::refuse_where_clustered(context.system, domu)?;
+            conflicts::refuse_if_externally_managed(context.system, domu)?;
             single::start(context, domu, StartCause::Boot, options.trust_quorum)
         }
-        XenDrbdAutoVerb::Start { options, .. } => service::start(context, Trigger::Start(*options)),
-        XenDrbdAutoVerb::Stop => service::stop(context),
-        XenDrbdAutoVerb::Restart(options) => {
-            service::stop(context).and_then(|_| service::start(context, Trigger::Start(*options)))
+        XenDrbdAutoVerb::Start { options, .. } => {
+            service::start(context, RoundTrigger::Start(*options))
         }
+        XenDrbdAutoVerb::Stop => service::stop(context),
+        XenDrbdAutoVerb::Restart(options) => service::stop(context)
+            .and_then(|_| service::start(context, RoundTrigger::Start(*options))),
         XenDrbdAutoVerb::Reload | XenDrbdAutoVerb::ForceReload => service::reload(context),
         XenDrbdAutoVerb::Status { metrics: true, .. } => metrics::print(context),
         XenDrbdAutoVerb::Status { json, color, .. } => {
@@ -50,15 +51,17 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
         XenDrbdAutoVerb::Explain { domu } => status::explain(context, domu),
         XenDrbdAutoVerb::ForceStart(args) => failover::run(context, args).map(Exit::code),
         XenDrbdAutoVerb::Daemon { start, options } => poll::run(context, start.then_some(*options)),
-        XenDrbdAutoVerb::Keep { limit, words } => Ok(lock_keeper::keep(
+        XenDrbdAutoVerb::Keep { limit, words } => Ok(lock_keeper::run_holding_lock(
             context.system,
             context.console,
             *limit,
             words,
         )),
-        XenDrbdAutoVerb::Bound { parent, words } => {
-            Ok(lock_keeper::bound(context.console, *parent, words))
-        }
+        XenDrbdAutoVerb::Bound { parent, words } => Ok(lock_keeper::run_bound_to_parent(
+            context.console,
+            *parent,
+            words,
+        )),
         XenDrbdAutoVerb::InitInfo => {
             context.console.say(To::Machine, lsb_header::HEADER.trim());
             Ok(0)

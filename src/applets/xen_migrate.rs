@@ -1,9 +1,9 @@
-//! xen-migrate: a function for each verb.
+//! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
 use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{init, maintenance, migrate2, ping, setup};
-use crate::cli::migrate::{DomuArgument, Migrate};
+use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::status::{CheckFormat, StatusColumns};
 use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::exit::{CommandResult, Exit};
@@ -17,7 +17,7 @@ use crate::status::{check, where_is};
 use crate::{batch, failover, standby, status};
 
 pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
-    if let Some(output) = as_plugin(context, verb) {
+    if let Some(output) = run_as_nagios_plugin(context, verb) {
         return Ok(output.print(context));
     }
     verb.check_usage()?;
@@ -26,14 +26,14 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Check(args) if args.replace_config => {
             lifecycle::replace_config::run(context, &args.domus)
         }
-        XenMigrateVerb::Check(args) if args.sync_only => standby::send::by_timer(context),
+        XenMigrateVerb::Check(args) if args.sync_only => standby::send::sync_by_timer(context),
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
-        XenMigrateVerb::Migrate(asked) => {
-            warn_before_dry_run(context, asked);
-            migrate::migrate(context, asked)
+        XenMigrateVerb::Migrate(args) => {
+            warn_before_dry_run(context, args);
+            migrate::migrate(context, args)
         }
-        XenMigrateVerb::Reverse(asked) => migrate::reverse(context, asked),
+        XenMigrateVerb::Reverse(args) => migrate::reverse(context, args),
         XenMigrateVerb::Stop(args) => lifecycle::stop::run(context, args),
         XenMigrateVerb::Start(args) => lifecycle::start::run(context, args),
         XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),
@@ -49,22 +49,22 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             };
             let recovered = recover::run(context, domu, *verbosity);
             // Also tell the hosts that have missed a `stop` or `start`.
-            lifecycle::marks::repeat(context, domu, *verbosity);
+            lifecycle::marks::resend_missed(context, domu, *verbosity);
             recovered
         }
         XenMigrateVerb::Ping { host } => ping::run(context, host),
         XenMigrateVerb::Setup(args) => setup::run(context, args),
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),
     }?;
-    if matches!(exit, Exit::Done | Exit::Partly) && changes_the_list(verb) {
-        standby::send::after_command(context);
+    if matches!(exit, Exit::Done | Exit::PartlyFailed) && changes_domu_list(verb) {
+        standby::send::sync_after_command(context);
     }
     Ok(exit.code())
 }
 
 /// Whether the verb can change which domUs this host keeps. A migration does not: a domU that is
 /// away stays in the list of its home. `forget` changes the standbys' lists by itself.
-fn changes_the_list(verb: &XenMigrateVerb) -> bool {
+fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
     match verb {
         XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
         XenMigrateVerb::Init(args) => args.write,
@@ -77,7 +77,7 @@ fn changes_the_list(verb: &XenMigrateVerb) -> bool {
 }
 
 /// Runs the verb as a Nagios plugin. `None` without `-o nagios`.
-fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput> {
+fn run_as_nagios_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput> {
     let output = match verb {
         XenMigrateVerb::Status(args) if args.output == Some(StatusColumns::Nagios) => {
             verb.check_usage().map(|()| nagios::status(context, args))
@@ -92,7 +92,7 @@ fn as_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<PluginOutput
 
 /// Prints the warnings about wrong settings before a dry run. A live migration prints them when it
 /// sends memory, which a dry run never does.
-fn warn_before_dry_run(context: Context<'_>, args: &Migrate) {
+fn warn_before_dry_run(context: Context<'_>, args: &MigrateArgs) {
     if args.how.dry_run && !args.how.cold && !args.which.verbosity.quiet {
         // Reading the settings prints the warnings.
         settings::read(context, SettingsFile::Migrate);

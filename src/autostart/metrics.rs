@@ -8,13 +8,13 @@ use crate::core::diagnostic::Severity;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth, Rehearsal};
 use crate::core::names::{DomuName, join};
-use crate::core::status_file::{MigrationState, Moment, StatusFile};
+use crate::core::status_file::{MigrationState, Moment, StateFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::last_migration::{self, LastMigration};
 use crate::host::store::{autostart_files, status_file};
-use crate::system::{Holder, HolderState, To};
+use crate::system::{LockHolder, LockHolderState, To};
 use std::fmt::Display;
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
@@ -27,7 +27,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
         status_file: hostname::host(system)
             .ok()
             .and_then(|us| status_file::read(system, &us).ok()),
-        latest_migration: last_migration::last(system),
+        latest_migration: last_migration::read(system),
         domus: status.as_ref().map(domus),
         rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),
         now: Moment::from(system.now()),
@@ -68,7 +68,7 @@ impl DomuLabels {
             domu: domu.name.clone(),
             is_critical: diagnostics
                 .iter()
-                .any(|it| it.severity == Severity::Critical),
+                .any(|diagnostic| diagnostic.severity == Severity::Critical),
             state: domu.state(),
             drbd: domu.drbd_health(),
         }
@@ -87,9 +87,9 @@ impl DomuLabels {
 struct MetricsInput {
     /// `None` if the file cannot be read.
     boot_state: Option<BootState>,
-    daemon: Option<Holder>,
+    daemon: Option<LockHolder>,
     /// `None` if the file is damaged.
-    status_file: Option<StatusFile>,
+    status_file: Option<StateFile>,
     latest_migration: Option<LastMigration>,
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
@@ -106,8 +106,8 @@ const DECISIONS: [&str; 8] = [
 impl MetricsInput {
     fn text(&self) -> String {
         let mut output = MetricsText::default();
-        if self.daemon.as_ref().map(|who| who.state) != Some(HolderState::Unknown) {
-            output.one(
+        if self.daemon.as_ref().map(|who| who.state) != Some(LockHolderState::Unknown) {
+            output.unlabelled_metric(
                 "xen_drbd_daemon_up",
                 "Whether the waiting daemon is there.",
                 u64::from(self.daemon.is_some()),
@@ -116,7 +116,7 @@ impl MetricsInput {
         if let Some(boot_state) = &self.boot_state {
             self.write_autostart(&mut output, boot_state);
         }
-        output.one(
+        output.unlabelled_metric(
             "xen_drbd_record_readable",
             "Whether the record of what went where could be read.",
             u64::from(self.status_file.is_some()),
@@ -125,14 +125,14 @@ impl MetricsInput {
             write_status_file(&mut output, status_file);
         }
         if let Some(latest_migration) = &self.latest_migration {
-            let of = labels(&[
+            let migration_labels = labels(&[
                 ("domu", latest_migration.domu.as_str()),
                 ("host", latest_migration.host.as_str()),
             ]);
             output.metric(
                 "xen_drbd_last_migration_duration_seconds",
                 "How long the last migration from this host took.",
-                [(of.clone(), latest_migration.seconds)],
+                [(migration_labels.clone(), latest_migration.seconds)],
             );
             let pause = latest_migration
                 .pause_ms
@@ -140,15 +140,15 @@ impl MetricsInput {
             output.metric(
                 "xen_drbd_last_migration_pause_seconds",
                 "How long the guest stood still in the last migration from this host.",
-                pause.map(|seconds| (of.clone(), seconds)),
+                pause.map(|seconds| (migration_labels.clone(), seconds)),
             );
             output.metric(
                 "xen_drbd_last_migration_timestamp_seconds",
                 "When the last migration from this host ended.",
-                [(of, latest_migration.ended.0)],
+                [(migration_labels, latest_migration.ended.0)],
             );
         }
-        output.one(
+        output.unlabelled_metric(
             "xen_drbd_xen_up",
             "Whether Xen has answered.",
             u64::from(self.domus.is_some()),
@@ -174,7 +174,7 @@ impl MetricsInput {
             self.rehearsal.guests.iter().map(|(domu, host)| {
                 (
                     labels(&[("domu", domu.as_str()), ("host", host.as_str())]),
-                    u8::from(self.rehearsal.is_covered(domu)),
+                    u8::from(self.rehearsal.survives_host_death(domu)),
                 )
             }),
         );
@@ -189,7 +189,7 @@ impl MetricsInput {
                 .filter_map(|domu| domu.entries.last())
         };
         let count = |word| {
-            let count = last().filter(|e| e.outcome.word() == word).count();
+            let count = last().filter(|e| e.outcome.json_name() == word).count();
             (labels(&[("decision", word)]), count as u64)
         };
         output.metric(
@@ -199,8 +199,8 @@ impl MetricsInput {
         );
         // If an admin has stopped the daemon, no domU is waiting, and there must be no alert.
         let waiting = boot_state
-            .waiting()
-            .filter(|_| boot_state.stopped.is_none());
+            .waiting_domus()
+            .filter(|_| boot_state.daemon_stopped_at.is_none());
         output.metric(
             "xen_drbd_waiting_seconds",
             "How long a domU has been waiting to be started.",
@@ -215,27 +215,27 @@ impl MetricsInput {
                 )
             }),
         );
-        output.one(
+        output.unlabelled_metric(
             "xen_drbd_daemon_wanted",
             "Whether there is something to wait for.",
             u64::from(boot_state.wants_a_daemon()),
         );
         if let Some(at) = boot_state.next_check.filter(|_| self.daemon.is_some()) {
-            output.one(
+            output.unlabelled_metric(
                 "xen_drbd_next_look_timestamp_seconds",
                 "When the daemon looks again at the latest.",
                 at.0,
             );
         }
-        output.one(
+        output.unlabelled_metric(
             "xen_drbd_guards",
             "DRBD resources under a guard that a claim has not taken off.",
-            boot_state.guarded.len() as u64,
+            boot_state.options_to_restore.len() as u64,
         );
     }
 }
 
-fn write_status_file(output: &mut MetricsText, status_file: &StatusFile) {
+fn write_status_file(output: &mut MetricsText, status_file: &StateFile) {
     let entries = &status_file.state_entries;
     output.metric(
         "xen_drbd_record_domus",
@@ -245,10 +245,13 @@ fn write_status_file(output: &mut MetricsText, status_file: &StatusFile) {
             (labels(&[("state", word)]), count as u64)
         }),
     );
-    output.one(
+    output.unlabelled_metric(
         "xen_drbd_open_windows",
         "DRBD resources whose options may still differ from drbd.conf after a migration.",
-        entries.iter().map(|entry| entry.open.len() as u64).sum(),
+        entries
+            .iter()
+            .map(|entry| entry.resources_to_restore.len() as u64)
+            .sum(),
     );
 }
 
@@ -274,7 +277,7 @@ impl MetricsText {
         }
     }
 
-    fn one(&mut self, name: &str, help: &str, value: u64) {
+    fn unlabelled_metric(&mut self, name: &str, help: &str, value: u64) {
         self.metric(name, help, [(String::new(), value)]);
     }
 }
@@ -307,29 +310,29 @@ mod tests {
         let wait = |why: &str| {
             StartOutcome::Decided(Decision::wait(crate::core::message::Message::plain(why)))
         };
-        boot_state.note(
+        boot_state.record_outcome(
             "mail.cfg",
             Some("mail"),
             Moment(100),
             StartOutcome::Started(crate::msg!("all well")),
         );
-        boot_state.note("web.cfg", Some("web"), Moment(100), wait("not connected"));
-        boot_state.note("web.cfg", Some("web"), Moment(160), wait("a resync"));
-        boot_state.note(
+        boot_state.record_outcome("web.cfg", Some("web"), Moment(100), wait("not connected"));
+        boot_state.record_outcome("web.cfg", Some("web"), Moment(160), wait("a resync"));
+        boot_state.record_outcome(
             "a\"b\\c",
             None,
             Moment(170),
-            StartOutcome::SteppedBack(crate::msg!("lost").into()),
+            StartOutcome::RolledBack(crate::msg!("lost").into()),
         );
         let state_entry = |domu: &str, state, open: &[&str]| StateEntry {
             domu: domu.parse().unwrap(),
             state,
             host: "dom0-beta".parse().unwrap(),
             since: Moment(50),
-            open: open.iter().map(|r| r.parse().unwrap()).collect(),
+            resources_to_restore: open.iter().map(|r| r.parse().unwrap()).collect(),
             home: None,
-            from: None,
-            never: false,
+            previous_host: None,
+            never_ran_here: false,
         };
         let state_entries = vec![
             state_entry("db", MigrationState::Away, &[]),
@@ -345,10 +348,10 @@ mod tests {
         };
         MetricsInput {
             boot_state: Some(boot_state),
-            daemon: Some(Holder::awake("waiting")),
-            status_file: Some(StatusFile {
+            daemon: Some(LockHolder::running("waiting")),
+            status_file: Some(StateFile {
                 state_entries,
-                ..StatusFile::default()
+                ..StateFile::default()
             }),
             latest_migration: Some(latest_migration),
             domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
@@ -425,9 +428,9 @@ mod tests {
             "{text}"
         );
         let text = MetricsInput {
-            daemon: Some(Holder {
-                state: HolderState::Unknown,
-                ..Holder::awake("")
+            daemon: Some(LockHolder {
+                state: LockHolderState::Unknown,
+                ..LockHolder::running("")
             }),
             ..input()
         }

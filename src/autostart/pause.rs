@@ -17,7 +17,7 @@ impl StartPause {
     /// from starting.
     pub(crate) fn read(context: Context<'_>) -> StartPause {
         StartPause {
-            length: settings::read(context, SettingsFile::Autostart).pause,
+            length: settings::read(context, SettingsFile::Autostart).pause_between_starts,
             last_start: None,
         }
     }
@@ -36,7 +36,7 @@ impl StartPause {
             return;
         };
         let system = context.system;
-        system.notify("WATCHDOG=1");
+        system.notify_service_manager("WATCHDOG=1");
         context.sleep((last_start + self.length).saturating_sub(system.clock()));
     }
 }

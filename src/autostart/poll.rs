@@ -4,11 +4,12 @@
 //! misses one, the domU starts a few minutes later, because there is a turn every few minutes
 //! anyway. The daemon exits when no domU waits any more.
 
-use crate::autostart::round::{self, Trigger};
+use crate::autostart::round::{self, RoundTrigger};
 use crate::autostart::service;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::boot_state::{
-    BootState, LONGEST_PAUSE, PRIMARY_FOR_GOOD, REBOOTS_WITHIN, SHORTEST_PAUSE,
+    BootState, MAX_CHECK_INTERVAL_SECONDS, MIN_CHECK_INTERVAL_SECONDS, PEER_PRIMARY_SETTLE_SECONDS,
+    REBOOT_GRACE_SECONDS,
 };
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Replica;
@@ -17,11 +18,11 @@ use crate::core::names::{DomuName, ResourceName};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::drbd::{self, Events2State};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, KnownHost};
+use crate::host::observe::inspect::{HostState, HostStateCache};
 use crate::host::store::autostart_files;
 use crate::migration::recover;
 use crate::start::lock::lock;
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 use crate::system::{Flow, LockGuard, System};
 use std::time::Duration;
 
@@ -33,11 +34,11 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// Some domUs wait for something for which DRBD sends no event. Then the daemon checks again after
 /// this pause, and doubles it each time. A change in DRBD resets it.
-const EARLY_PAUSE: Duration = Duration::from_secs(5);
+const FIRST_BACKOFF_PAUSE: Duration = Duration::from_secs(5);
 
 /// What the daemon does after a turn.
 #[derive(Debug)]
-pub enum Turn {
+pub enum AfterTurn {
     /// The daemon waits for the next turn.
     Wait {
         /// The latest time for the next turn, by [`System::clock`].
@@ -55,18 +56,18 @@ pub struct Daemon {
     checks_all: bool,
     /// The trigger of the next round. It stays until a round succeeds, so that the options of
     /// `daemon --start` are not lost.
-    trigger: Trigger,
+    trigger: RoundTrigger,
     /// The watched resources in the last turn; `None` if DRBD could not be read.
     last_replicas: Option<Vec<Replica>>,
     /// The name of this host and its toolstack, and when they were detected. That is not repeated
     /// for every DRBD event.
-    known: Option<(KnownHost, Duration)>,
+    known_host: Option<(HostStateCache, Duration)>,
     lock: Option<Box<dyn LockGuard>>,
     /// The next turn first recovers the migrations of these domUs. `None` before the first turn.
-    interrupted: Option<Vec<DomuName>>,
-    /// The next early pause (see [`EARLY_PAUSE`]), and the state of the watched resources when it
-    /// was chosen. If that state changes, the pauses begin anew.
-    early: Option<(Duration, Option<Vec<Replica>>)>,
+    domus_to_recover: Option<Vec<DomuName>>,
+    /// The next backoff pause (see [`FIRST_BACKOFF_PAUSE`]), and the state of the watched resources
+    /// when it was chosen. If that state changes, the pauses begin anew.
+    backoff: Option<(Duration, Option<Vec<Replica>>)>,
 }
 
 impl Daemon {
@@ -75,38 +76,41 @@ impl Daemon {
         let lock = lock(system, autostart_files::DAEMON, "xen-drbd-auto waiting")?;
         Ok(Daemon {
             checks_all: false,
-            trigger: Trigger::Recheck,
+            trigger: RoundTrigger::Recheck,
             last_replicas: None,
-            known: None,
+            known_host: None,
             lock: Some(lock),
-            interrupted: None,
-            early: None,
+            domus_to_recover: None,
+            backoff: None,
         })
     }
 
     /// Checks the waiting domUs and starts those that are safe.
-    pub fn turn(&mut self, context: Context<'_>) -> Turn {
+    pub fn run_turn(&mut self, context: Context<'_>) -> AfterTurn {
         let system = context.system;
-        if system.stopping() {
-            let lock = lock(system, autostart_files::ROUND, "xen-drbd-auto ending");
+        if system.is_stop_requested() {
+            let lock = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto ending");
             return self.end(context, lock.is_ok());
         }
         self.last_replicas = None;
-        recover_interrupted(context, self.interrupted.as_deref().unwrap_or_default());
-        // `|` and not `||`: `reloading` must always be called, because that clears the signal.
-        let checks_all = std::mem::take(&mut self.checks_all) | system.reloading();
+        recover_interrupted(
+            context,
+            self.domus_to_recover.as_deref().unwrap_or_default(),
+        );
+        // `|` and not `||`: `take_reload_request` must always be called, because that clears the signal.
+        let checks_all = std::mem::take(&mut self.checks_all) | system.take_reload_request();
         // The lock of the round is held until the end of the turn, so that a `start` finds this
         // daemon either waiting or gone.
         let lock = lock(
             system,
-            autostart_files::ROUND,
+            autostart_files::ROUND_LOCK,
             "xen-drbd-auto looking again",
         );
         let now = system.clock();
-        let is_fresh = |(_, detected): &(KnownHost, Duration)| {
-            now < *detected + Duration::from_secs(SHORTEST_PAUSE)
+        let is_fresh = |(_, detected): &(HostStateCache, Duration)| {
+            now < *detected + Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS)
         };
-        let (known, detected) = self.known.take().filter(is_fresh).unzip();
+        let (known, detected) = self.known_host.take().filter(is_fresh).unzip();
         let round = match &lock {
             Ok(_) => round::run(context, self.trigger, checks_all, known),
             Err(failure) => Err(failure.clone()),
@@ -115,7 +119,7 @@ impl Daemon {
             Ok(round) => round,
             Err(failure) => return self.postpone(system, checks_all, &failure),
         };
-        self.trigger = Trigger::Recheck;
+        self.trigger = RoundTrigger::Recheck;
         let host_state = round.host_state.take();
         let recover_now = self.plan_recovery(host_state.as_ref(), &round.boot_state);
         let observed = host_state
@@ -123,50 +127,52 @@ impl Daemon {
             .map(|state| &state.drbd)
             .filter(|drbd| drbd.read_errors.is_empty() && drbd.major_version.is_some())
             .map(|drbd| drbd.replicas.clone());
-        self.known = host_state.map(|state| (state.known(), detected.unwrap_or(now)));
-        if !round.boot_state.must_wait() || system.stopping() {
+        self.known_host = host_state.map(|state| (state.to_cache(), detected.unwrap_or(now)));
+        if !round.boot_state.has_pending_work() || system.is_stop_requested() {
             return self.end(context, true);
         }
 
-        round.watched.sort_unstable();
-        round.watched.dedup();
-        self.last_replicas = observed.map(|observed| select(observed, &round.watched));
+        round.watched_resources.sort_unstable();
+        round.watched_resources.dedup();
+        self.last_replicas =
+            observed.map(|observed| watched_replicas(observed, &round.watched_resources));
         // Shorten the pause if something is due that no event of DRBD will announce.
         let mut pause = random_pause(system);
         if round.waits_without_event {
-            pause = pause.min(self.early_pause(checks_all));
+            pause = pause.min(self.next_backoff_pause(checks_all));
         }
         if round.boot_state.awaits_a_reboot() {
-            pause = pause.min(Duration::from_secs(REBOOTS_WITHIN));
+            pause = pause.min(Duration::from_secs(REBOOT_GRACE_SECONDS));
         }
         if round.boot_state.awaits_a_peers_start() {
-            pause = pause.min(Duration::from_secs(PRIMARY_FOR_GOOD));
+            pause = pause.min(Duration::from_secs(PEER_PRIMARY_SETTLE_SECONDS));
         }
         if recover_now {
             pause = Duration::ZERO;
         }
         round.boot_state.next_check = Some(Moment::from(system.now() + pause));
-        if let Err(why) = autostart_files::save(system, &round.boot_state) {
+        if let Err(why) = autostart_files::save_boot_state(system, &round.boot_state) {
             system.log(&why.english());
         }
-        Turn::Wait {
+        AfterTurn::Wait {
             until: system.clock() + pause,
-            watched: round.watched,
+            watched: round.watched_resources,
         }
     }
 
-    /// Returns the next early pause, and doubles it for the next call. See [`EARLY_PAUSE`].
-    fn early_pause(&mut self, begins_anew: bool) -> Duration {
-        let pause = match self.early.take() {
+    /// Returns the next backoff pause, and doubles it for the next call. See
+    /// [`FIRST_BACKOFF_PAUSE`].
+    fn next_backoff_pause(&mut self, begins_anew: bool) -> Duration {
+        let pause = match self.backoff.take() {
             Some((pause, observed)) if observed == self.last_replicas && !begins_anew => pause,
-            _ => EARLY_PAUSE,
+            _ => FIRST_BACKOFF_PAUSE,
         };
-        self.early = Some((pause.saturating_mul(2), self.last_replicas.clone()));
+        self.backoff = Some((pause.saturating_mul(2), self.last_replicas.clone()));
         pause
     }
 
     /// The end of a turn whose round failed, or could not begin because another one is running.
-    fn postpone(&mut self, system: &dyn System, checks_all: bool, failure: &Failure) -> Turn {
+    fn postpone(&mut self, system: &dyn System, checks_all: bool, failure: &Failure) -> AfterTurn {
         self.checks_all |= checks_all;
         system.log(&format!(
             "next check postponed: {}",
@@ -176,7 +182,7 @@ impl Daemon {
             Exit::Refused => RETRY_PAUSE,
             _ => random_pause(system),
         };
-        Turn::Wait {
+        AfterTurn::Wait {
             until: system.clock() + pause,
             watched: vec![],
         }
@@ -189,51 +195,53 @@ impl Daemon {
         let mut in_flight: Vec<&StateEntry> = Vec::new();
         if let Some(state) = host_state {
             let entries = state.status_file.state_entries.iter();
-            in_flight.extend(entries.filter(|entry| entry.state.in_flight()));
+            in_flight.extend(entries.filter(|entry| entry.state.is_in_flight()));
             in_flight.retain(|entry| !is_left_to_home(entry, state, boot_state));
         }
         let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
-        let at_once = self.interrupted.is_none() && in_flight.iter().any(|entry| is_source(entry));
+        let at_once =
+            self.domus_to_recover.is_none() && in_flight.iter().any(|entry| is_source(entry));
         let next = in_flight
             .iter()
             .filter(|entry| !at_once || is_source(entry));
-        self.interrupted = Some(next.map(|entry| entry.domu.clone()).collect());
+        self.domus_to_recover = Some(next.map(|entry| entry.domu.clone()).collect());
         at_once
     }
 
     /// Ends the daemon. `may_write`: the lock for a round is held. Otherwise another process is
     /// running a round, and writes the boot state itself.
-    fn end(&mut self, context: Context<'_>, may_write: bool) -> Turn {
+    fn end(&mut self, context: Context<'_>, may_write: bool) -> AfterTurn {
         let system = context.system;
         let mut boot_state = autostart_files::boot_state(system, context.console);
         boot_state.next_check = None;
-        boot_state.stopped =
-            (system.stopping() && boot_state.must_wait()).then(|| Moment::from(system.now()));
+        boot_state.daemon_stopped_at = (system.is_stop_requested()
+            && boot_state.has_pending_work())
+        .then(|| Moment::from(system.now()));
         if may_write {
-            let _ = autostart_files::save(system, &boot_state);
+            let _ = autostart_files::save_boot_state(system, &boot_state);
         }
         self.lock = None;
         // A `reload` may have sent its signal just before the lock was released. A later one finds
         // no daemon, and does a `start` instead. So none is lost.
-        if !system.stopping()
-            && system.reloading()
+        if !system.is_stop_requested()
+            && system.take_reload_request()
             && let Ok(daemon) = Daemon::new(system)
         {
             *self = Daemon {
                 checks_all: true,
                 ..daemon
             };
-            return Turn::Wait {
+            return AfterTurn::Wait {
                 until: system.clock(),
                 watched: vec![],
             };
         }
-        system.log(if boot_state.must_wait() {
+        system.log(if boot_state.has_pending_work() {
             "the waiting was ended"
         } else {
             "nothing waits any more: the daemon goes"
         });
-        Turn::Done
+        AfterTurn::Done
     }
 }
 
@@ -251,20 +259,21 @@ fn is_left_to_home(entry: &StateEntry, host_state: &HostState, boot_state: &Boot
 }
 
 fn random_pause(system: &dyn System) -> Duration {
-    let more = system.random_below(LONGEST_PAUSE - SHORTEST_PAUSE + 1);
-    Duration::from_secs(SHORTEST_PAUSE + more)
+    let more = system.random_below(MAX_CHECK_INTERVAL_SECONDS - MIN_CHECK_INTERVAL_SECONDS + 1);
+    Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS + more)
 }
 
 /// Recovers migrations that a power failure has interrupted. If one cannot be recovered, its domU
 /// goes on waiting.
 fn recover_interrupted(context: Context<'_>, domus: &[DomuName]) {
-    let silent = Redirected::new(context.console, &|_, _| {});
+    let silent = RedirectedConsole::new(context.console, &|_, _| {});
     let quiet = Context {
         console: &silent,
         ..context
     };
     for domu in domus {
-        let exit = recover::interrupted(quiet, domu).unwrap_or_else(|failure| failure.exit);
+        let exit =
+            recover::end_interrupted_migration(quiet, domu).unwrap_or_else(|failure| failure.exit);
         let text = format!("xen-migrate recover {domu}: exit {}", exit.code());
         context.system.log(&text);
     }
@@ -275,46 +284,49 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     let system = context.system;
     // The service replaces a daemon that an admin has started. There can be only one, and if the
     // service failed, the service manager would not start it again.
-    let replaced = start.is_some() && service::stop_daemon(context)?;
+    let has_replaced_daemon = start.is_some() && service::stop_daemon(context)?;
     // If the boot state wants a daemon and none was running, the last one has crashed, and the
     // service manager has restarted it. Then the earlier decisions stay valid. Otherwise a domU
     // that an admin has shut down since would be started again.
     let before = autostart_files::boot_state(system, context.console);
-    let resumes = start.is_some() && !replaced && before.wants_a_daemon() && !before.unfinished;
+    let resumes_after_crash = start.is_some()
+        && !has_replaced_daemon
+        && before.wants_a_daemon()
+        && !before.has_unfinished_round;
     let mut daemon = Daemon::new(system)?;
-    daemon.checks_all = start.is_some() && !resumes;
+    daemon.checks_all = start.is_some() && !resumes_after_crash;
     daemon.trigger = match start {
-        Some(options) if resumes => Trigger::Resume(options),
-        Some(options) => Trigger::Start(options),
-        None => Trigger::Recheck,
+        Some(options) if resumes_after_crash => RoundTrigger::Resume(options),
+        Some(options) => RoundTrigger::Start(options),
+        None => RoundTrigger::Recheck,
     };
     let mut is_first = start.is_some();
     let mut last_start = None;
     loop {
         let began = system.clock();
-        let turn = daemon.turn(context);
+        let turn = daemon.run_turn(context);
         if std::mem::take(&mut is_first) {
             // Print the same warnings as `start`, once, so that the service has them in its
             // journal.
-            service::remark(
+            service::print_warnings(
                 context,
                 &autostart_files::boot_state(system, context.console),
             );
         }
         match turn {
-            Turn::Done => {
-                let how = if system.stopping() {
+            AfterTurn::Done => {
+                let how = if system.is_stop_requested() {
                     "the waiting was ended"
                 } else {
                     "nothing waits any more"
                 };
-                system.notify(&format!("READY=1\nSTATUS={how}; {SHOW_STATUS}"));
+                system.notify_service_manager(&format!("READY=1\nSTATUS={how}; {SHOW_STATUS}"));
                 return Ok(0);
             }
-            Turn::Wait { until, watched } => {
+            AfterTurn::Wait { until, watched } => {
                 // The service is ready when every domU was checked once. Each turn resets the
                 // watchdog of the service manager.
-                system.notify(&format!(
+                system.notify_service_manager(&format!(
                     "READY=1\nWATCHDOG=1\nSTATUS=waiting; {SHOW_STATUS}"
                 ));
                 wait(
@@ -350,7 +362,7 @@ fn wait(
         if filter.is_changed_by(line) {
             Flow::Stop
         } else {
-            Flow::On
+            Flow::Continue
         }
     };
     let start = system.clock();
@@ -359,7 +371,7 @@ fn wait(
     // But if it ended at once, for example because this DRBD 8.4 has none, that would be a busy
     // loop. So wait out the pause without events.
     if waited.is_err() && system.clock().saturating_sub(start) <= Duration::from_secs(10) {
-        let _ = system.wait(None, until, &mut |_| Flow::On);
+        let _ = system.wait(None, until, &mut |_| Flow::Continue);
     }
 }
 
@@ -393,12 +405,12 @@ impl ChangeFilter<'_> {
     /// Applies an event, and returns whether a watched resource now differs from its earlier state.
     /// The first events describe the current state, so they also show changes since then.
     fn is_changed_by(&mut self, line: &str) -> bool {
-        let is_start = !self.state.complete();
+        let is_start = !self.state.is_complete();
         self.state.apply(line);
-        if !self.state.complete() {
+        if !self.state.is_complete() {
             return false;
         }
-        let now = select(self.state.replicas(), self.watched);
+        let now = watched_replicas(self.state.replicas(), self.watched);
         if is_start {
             let start = Some(WaitStart {
                 by_turn: self.before.clone(),
@@ -419,13 +431,13 @@ impl ChangeFilter<'_> {
 /// Returns the watched resources, sorted by name. `watched` must be sorted.
 ///
 /// The unsent data and the progress of a resync are left out: they change without an event.
-fn select(mut replicas: Vec<Replica>, watched: &[ResourceName]) -> Vec<Replica> {
+fn watched_replicas(mut replicas: Vec<Replica>, watched: &[ResourceName]) -> Vec<Replica> {
     replicas.retain(|r| watched.binary_search(&r.resource).is_ok());
     replicas.sort_unstable_by(|a, b| a.resource.cmp(&b.resource));
     for peer in replicas.iter_mut().flat_map(|replica| &mut replica.peers) {
         for volume in &mut peer.volumes {
-            volume.unsent = None;
-            volume.done = None;
+            volume.out_of_sync_kib = None;
+            volume.sync_progress = None;
         }
     }
     replicas
@@ -513,7 +525,7 @@ mod tests {
         let files = drbd::dump_xml::configuration(&xml, "a").unwrap();
         let minors = drbd::proc_drbd::minors(proc_drbd).unwrap();
         let watched = names(&["r0"]);
-        let observed = select(
+        let observed = watched_replicas(
             drbd::proc_drbd::replicas(&minors, &files.resources),
             &watched,
         );
@@ -555,7 +567,7 @@ mod tests {
     /// Whether an event of the dump or of these lines is a change since `seen`.
     fn is_change(watched: &[&str], observed: &str, lines: &[&str]) -> bool {
         let watched = names(watched);
-        let before = select(Events2State::of(observed).replicas(), &watched);
+        let before = watched_replicas(Events2State::parse(observed).replicas(), &watched);
         let mut filter = ChangeFilter {
             watched: &watched,
             before: Some(before),

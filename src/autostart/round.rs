@@ -1,4 +1,5 @@
-//! One round: checks all domUs, starts those that are safe, and saves the results.
+//! One round of `xen-drbd-auto`: checks the domUs, starts those that are safe, and saves the
+//! results in the boot state. `start` runs one round, and the daemon one in each turn.
 
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_drbd_auto::StartOptions;
@@ -17,23 +18,23 @@ use crate::fleet::survivors;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
-use crate::host::observe::inspect::{self, HostState, InspectError, KnownHost};
+use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};
 use crate::host::placement;
-use crate::host::start_facts::{WantedStart, copies};
+use crate::host::start_facts::{WantedStart, domains_of_domu};
 use crate::host::store::autostart_files::{self, NamedConfig, PlannedStart};
 use crate::host::store::domu_lock;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::msg;
 use crate::start::claim::{self, Claim};
 use crate::start::inquiry::StartInquiry;
-use crate::start::single::check_domu;
+use crate::start::single::decide_and_claim;
 use crate::system::{System, To};
 use crate::xen::ConfigError;
 use std::collections::BTreeSet;
 
 /// Why a round is run.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Trigger {
+pub(crate) enum RoundTrigger {
     /// `start`, by an admin or at boot.
     Start(StartOptions),
     /// The service manager has restarted the daemon after a crash. Earlier decisions stay valid.
@@ -47,7 +48,7 @@ pub(crate) enum Trigger {
 pub(crate) struct Round {
     pub boot_state: BootState,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
-    pub watched: Vec<ResourceName>,
+    pub watched_resources: Vec<ResourceName>,
     /// A domU on a shared resource waits. DRBD sends no event for its volume, or for another host's
     /// sshd.
     pub waits_without_event: bool,
@@ -64,21 +65,21 @@ pub(crate) struct Round {
 /// host, if an earlier round has detected them.
 pub(crate) fn run(
     context: Context<'_>,
-    trigger: Trigger,
+    trigger: RoundTrigger,
     checks_all: bool,
-    known: Option<KnownHost>,
+    known: Option<HostStateCache>,
 ) -> Result<Round, Failure> {
     let system = context.system;
-    let is_start = matches!(trigger, Trigger::Start(_));
+    let is_start = matches!(trigger, RoundTrigger::Start(_));
     let mut boot_state = begin_boot_state(context, trigger, checks_all);
     let refreshed = known.and_then(|known| known.inspect(system).ok());
     let host_state = refreshed.map_or_else(|| inspect::host_state(system, context.toolstack), Ok);
     let host_state = match host_state {
         Ok(host_state) => host_state,
         Err(error) => {
-            let is_in_a_file = matches!(error, InspectError::Faulty(_));
+            let is_file_error = matches!(error, InspectError::FaultyFile(_));
             let mut round = let_all_wait(context, boot_state, checks_all, error.into());
-            if is_in_a_file {
+            if is_file_error {
                 round.exit = Exit::Usage;
             }
             return Ok(round);
@@ -93,22 +94,24 @@ pub(crate) fn run(
     forget_missing_files(context, &mut boot_state, &files, is_start);
 
     let mut round = Round::new(boot_state);
-    round.renew_proofs(system, &host_state, checks_all);
-    let kept_elsewhere = round.check_configs(context, &host_state, &configs, checks_all);
-    if !system.stopping() {
-        placement::follow_taken_over(context, &host_state, &kept_elsewhere);
+    round.renew_absence_proofs(system, &host_state, checks_all);
+    let taken_over_elsewhere = round.check_configs(context, &host_state, &configs, checks_all);
+    if !system.is_stop_requested() {
+        placement::relocate_takeovers(context, &host_state, &taken_over_elsewhere);
     }
     // A round over all domUs is finished now, unless a signal has cut it short.
-    round.boot_state.unfinished &= !checks_all || system.stopping();
-    restore_interrupted(context, &mut round.boot_state);
-    let guarded = round.boot_state.guarded.keys().cloned();
-    round.watched.extend(guarded);
+    round.boot_state.has_unfinished_round &= !checks_all || system.is_stop_requested();
+    undo_interrupted_claims(context, &mut round.boot_state);
+    let guarded = round.boot_state.options_to_restore.keys().cloned();
+    round.watched_resources.extend(guarded);
     if round.waits_without_event {
         // Watch every resource that allows two Primaries: a volume that is not active may be on any
         // of them.
-        let files = host_state.drbd.files.resources.iter();
+        let files = host_state.drbd.conf.resources.iter();
         let shared = files.filter(|file| file.options.two_primaries);
-        round.watched.extend(shared.map(|it| it.resource.clone()));
+        round
+            .watched_resources
+            .extend(shared.map(|file| file.resource.clone()));
     }
     round.save(system);
     round.host_state = Some(host_state);
@@ -117,27 +120,27 @@ pub(crate) fn run(
 
 /// Reads the boot state and notes the options of this round. Before a round over all domUs it is
 /// saved as unfinished, so that a crash leaves a trace.
-fn begin_boot_state(context: Context<'_>, trigger: Trigger, checks_all: bool) -> BootState {
+fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, checks_all: bool) -> BootState {
     let system = context.system;
-    let mut boot_state = autostart_files::boot_state_to_continue(system, context.console);
+    let mut boot_state = autostart_files::boot_state_for_update(system, context.console);
     match trigger {
-        Trigger::Start(options) => {
+        RoundTrigger::Start(options) => {
             boot_state.trust_quorum = options.trust_quorum;
             boot_state.jobs = options.jobs.get();
         }
         // Trust the quorum only if the crashed daemon did so too: an admin may have started it
         // without `--trust-quorum`.
-        Trigger::Resume(options) => {
+        RoundTrigger::Resume(options) => {
             boot_state.trust_quorum &= options.trust_quorum;
             boot_state.jobs = options.jobs.get();
         }
-        Trigger::Recheck => {}
+        RoundTrigger::Recheck => {}
     }
     boot_state.version = 1;
-    boot_state.stopped = None;
+    boot_state.daemon_stopped_at = None;
     if checks_all {
-        boot_state.unfinished = true;
-        let _ = autostart_files::save(system, &boot_state);
+        boot_state.has_unfinished_round = true;
+        let _ = autostart_files::save_boot_state(system, &boot_state);
     }
     boot_state
 }
@@ -150,10 +153,10 @@ fn forget_missing_files(
     files: &BTreeSet<&String>,
     is_start: bool,
 ) {
-    boot_state.forget_returned(files);
-    for file in boot_state.keep_only(files, !is_start) {
+    boot_state.forget_returned_takeovers(files);
+    for file in boot_state.retain_configs(files, !is_start) {
         let what = msg!("{}/{} is gone", autostart_files::FOLDER, file);
-        let start = OwnCommand::Autostart("start").when(msg!("it was removed on purpose"));
+        let start = OwnCommand::Autostart("start").as_fix_if(msg!("it was removed on purpose"));
         let why = Note::new(what, [start]);
         let text = msg!("{}: waiting: {}", file, why);
         context.console.print_message(To::Out, &text);
@@ -168,7 +171,7 @@ fn note_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: i
         .get(file)
         .and_then(|domu| domu.domu.clone());
     let result = StartOutcome::Decided(Decision::Wait(why.into()));
-    boot_state.note(file, domu.as_deref(), Moment::from(system.now()), result);
+    boot_state.record_outcome(file, domu.as_deref(), Moment::from(system.now()), result);
 }
 
 /// The round if the state of this host could not be read: all domUs wait.
@@ -179,16 +182,20 @@ fn let_all_wait(
     why: Message,
 ) -> Round {
     let system = context.system;
-    let files = match autostart_files::names(system) {
+    let files = match autostart_files::config_file_names(system) {
         // Every domU has a decision now, and the next checks include them all.
         Ok(files) => {
-            boot_state.unfinished &= !checks_all;
+            boot_state.has_unfinished_round &= !checks_all;
             files
         }
         Err(_) => boot_state.domus.keys().cloned().collect(),
     };
     for file in files {
-        if checks_all || !boot_state.last(&file).is_some_and(DecisionEntry::is_final) {
+        if checks_all
+            || !boot_state
+                .last_entry(&file)
+                .is_some_and(DecisionEntry::is_final)
+        {
             note_wait(system, &mut boot_state, &file, why.clone());
         }
     }
@@ -204,7 +211,7 @@ impl Round {
     fn new(boot_state: BootState) -> Round {
         Round {
             boot_state,
-            watched: vec![],
+            watched_resources: vec![],
             waits_without_event: false,
             host_state: None,
             exit: Exit::Done,
@@ -214,13 +221,18 @@ impl Round {
 
     /// Saves the boot state. An error does not stop the round, and the daemon goes on waiting.
     fn save(&mut self, system: &dyn System) {
-        self.save_error = autostart_files::save(system, &self.boot_state).err();
+        self.save_error = autostart_files::save_boot_state(system, &self.boot_state).err();
     }
 
     /// Renews the proofs that dead hosts have stayed away, which a resync between the survivors can
     /// erase (see [`crate::core::absence`]). It does so for every disk, whichever host uses it, and
     /// watches those whose resync is still running.
-    fn renew_proofs(&mut self, system: &dyn System, host_state: &HostState, checks_all: bool) {
+    fn renew_absence_proofs(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        checks_all: bool,
+    ) {
         let drbd = &host_state.drbd;
         let mut names: Vec<_> = drbd
             .replicas
@@ -228,8 +240,10 @@ impl Round {
             .map(|replica| &replica.resource)
             .collect();
         names.retain(|name| checks_all || self.boot_state.resyncing.contains(name));
-        self.boot_state.resyncing = survivors::renew_proofs(system, &host_state.host, drbd, &names);
-        self.watched.extend_from_slice(&self.boot_state.resyncing);
+        self.boot_state.resyncing =
+            survivors::renew_absence_proofs(system, &host_state.host, drbd, &names);
+        self.watched_resources
+            .extend_from_slice(&self.boot_state.resyncing);
     }
 
     /// Decides about each domU in the order of the file names, and creates those that are safe, as
@@ -243,16 +257,16 @@ impl Round {
     ) -> Vec<DomuName> {
         let system = context.system;
         let mut claims = Vec::new();
-        let mut kept_elsewhere = Vec::new();
+        let mut taken_over_elsewhere = Vec::new();
         let cause = if checks_all {
             StartCause::Boot
         } else {
-            StartCause::Waited
+            StartCause::DaemonRetry
         };
         let inquiry = &mut StartInquiry::new(system, host_state);
         let pause = &mut StartPause::read(context);
         for (file, planned) in configs {
-            let last = self.boot_state.last(file);
+            let last = self.boot_state.last_entry(file);
             if !checks_all && last.is_some_and(DecisionEntry::is_final) {
                 continue;
             }
@@ -260,16 +274,17 @@ impl Round {
             // the claim, its disks would be Primary for nothing during the pause.
             if let Ok(planned) = planned
                 && pause.is_set()
-                && let Decision::Claim(_) = WantedStart::as_saved(planned, cause, &self.boot_state)
-                    .decision(
-                        system,
-                        host_state,
-                        &self.boot_state,
-                        &PeerAnswers::default(),
-                    )
+                && let Decision::Claim(_) =
+                    WantedStart::with_saved_trust_quorum(planned, cause, &self.boot_state)
+                        .preview_decision(
+                            system,
+                            host_state,
+                            &self.boot_state,
+                            &PeerAnswers::default(),
+                        )
             {
                 pause.wait(context);
-                if system.stopping() {
+                if system.is_stop_requested() {
                     break;
                 }
             }
@@ -286,30 +301,30 @@ impl Round {
                 Ok(claim) => {
                     let mut answers = inquiry.last_snapshots.iter();
                     let keeper = answers.find(|there| there.takeover().is_some());
-                    kept_elsewhere.extend(keeper.map(|there| there.domu.clone()));
+                    taken_over_elsewhere.extend(keeper.map(|there| there.domu.clone()));
                     claims.push(claim);
                 }
             }
             if claims.len() >= usize::from(self.boot_state.jobs).max(1) {
                 self.create(context, std::mem::take(&mut claims), pause);
             }
-            if system.stopping() {
+            if system.is_stop_requested() {
                 break;
             }
         }
         self.create(context, claims, pause);
-        if checks_all && !system.stopping() {
+        if checks_all && !system.is_stop_requested() {
             let planned: Vec<_> = configs.iter().flat_map(|(_, planned)| planned).collect();
             inquiry.learn_missed_marks(system, host_state, &planned);
         }
-        kept_elsewhere
+        taken_over_elsewhere
     }
 
     /// Creates the domUs of these claims in parallel, and records the results.
     fn create(&mut self, context: Context<'_>, claims: Vec<Claim<'_>>, pause: &mut StartPause) {
-        let recordings: Vec<Recording<'_>> = claims
+        let recordings: Vec<HistoryRecorder<'_>> = claims
             .iter()
-            .map(|claim| claim.recording(context).at_boot(context))
+            .map(|claim| claim.begin_history_entry(context).at_boot(context))
             .collect();
         let results = claim::create(context.system, claims, &mut self.boot_state);
         for ((planned, result), recording) in results.into_iter().zip(recordings) {
@@ -319,7 +334,7 @@ impl Round {
                 recording.end(Exit::Done);
                 pause.note_start(context);
             }
-            let file = planned.file().unwrap_or(&planned.path);
+            let file = planned.boot_file_name().unwrap_or(&planned.path);
             self.add_result(context, file, Some(planned), result);
         }
     }
@@ -338,7 +353,7 @@ impl Round {
         let is_fault = matches!(result, StartOutcome::Decided(Decision::Fault(_)));
         let stream = if is_fault { To::Err } else { To::Out };
         context.console.print_message(stream, &line);
-        let last = self.boot_state.last(file);
+        let last = self.boot_state.last_entry(file);
         if last.is_none_or(|last| last.outcome != result) {
             system.log(&line.english().replace('\n', "; "));
         }
@@ -352,7 +367,8 @@ impl Round {
             );
         if let Some(planned) = planned.filter(|_| !is_settled) {
             let resources = all_resources_of(&planned.disks);
-            self.watched.extend(resources.into_iter().cloned());
+            self.watched_resources
+                .extend(resources.into_iter().cloned());
             let has_shared = planned
                 .disks
                 .iter()
@@ -361,7 +377,7 @@ impl Round {
         }
         let was_claimed = !matches!(result, StartOutcome::Decided(_));
         let now = Moment::from(system.now());
-        self.boot_state.note(file, domu, now, result);
+        self.boot_state.record_outcome(file, domu, now, result);
         // A crash during the next claim must not lose this result. Mere decisions are saved with
         // the next claim, or at the end of the round.
         if was_claimed {
@@ -392,8 +408,8 @@ fn check_config<'a>(
                 Decision::Fault(Note::new(what, [fix]).to_message())
             }
             None => {
-                let wanted = WantedStart::as_saved(planned, cause, boot_state);
-                return check_domu(system, host_state, wanted, boot_state, inquiry);
+                let wanted = WantedStart::with_saved_trust_quorum(planned, cause, boot_state);
+                return decide_and_claim(system, host_state, wanted, boot_state, inquiry);
             }
         },
     };
@@ -402,9 +418,9 @@ fn check_config<'a>(
 
 /// Restores the DRBD roles and options that an interrupted claim has left, if no claim of this
 /// round has done so. During a migration of the domU they belong to the migration.
-fn restore_interrupted(context: Context<'_>, boot_state: &mut BootState) {
+fn undo_interrupted_claims(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
-    for (name, domu) in boot_state.guarded.clone() {
+    for (name, domu) in boot_state.options_to_restore.clone() {
         let purpose = format!("xen-drbd-auto: the options of {name} again");
         let Ok(_lock) = system.lock(&domu_lock::lock_name(&domu), &purpose) else {
             continue;
@@ -417,18 +433,19 @@ fn restore_interrupted(context: Context<'_>, boot_state: &mut BootState) {
             .lock_holder(&domu_lock::receive_lock_name(&domu))
             .is_some();
         let mut entries = host_state.status_file.state_entries.iter();
-        let is_migrating =
-            entries.any(|r| r.open.contains(&name) || (r.state.in_flight() && r.domu == domu));
+        let is_migrating = entries.any(|r| {
+            r.resources_to_restore.contains(&name) || (r.state.is_in_flight() && r.domu == domu)
+        });
         if is_received || is_migrating {
             continue;
         }
         let resource = host_state.drbd.replica_without_options(&name);
         let is_up = resource.is_some_and(|resource| resource.replica.is_up());
         let restore = || {
-            if copies(&host_state, &domu).is_empty() {
+            if domains_of_domu(&host_state, &domu).is_empty() {
                 actions::demote(system, &name)?;
             }
-            actions::put_options_back(system, &name)
+            actions::restore_configured_options(system, &name)
         };
         // A resource that is down has no role, and gets the options of drbd.conf when it comes up.
         let restored = if is_up || !host_state.drbd.read_errors.is_empty() {
@@ -438,8 +455,8 @@ fn restore_interrupted(context: Context<'_>, boot_state: &mut BootState) {
         };
         match restored {
             Ok(()) => {
-                boot_state.release(&name);
-                let _ = autostart_files::save(system, boot_state);
+                boot_state.record_options_restored(&name);
+                let _ = autostart_files::save_boot_state(system, boot_state);
             }
             Err(why) => system.log(&format!(
                 "{name}: the options of drbd.conf are not restored yet: {}",

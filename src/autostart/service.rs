@@ -1,6 +1,6 @@
 //! `start`, `stop` and `reload`, as an init script calls them.
 
-use crate::autostart::round::Trigger;
+use crate::autostart::round::RoundTrigger;
 use crate::autostart::{round, status};
 use crate::core::advice::Advice;
 use crate::core::autostart::boot_state::BootState;
@@ -9,11 +9,11 @@ use crate::core::exit::{CommandResult, Failure, failed};
 use crate::core::message::Message;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::observe::conflicts::Foreign;
+use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;
 use crate::msg;
 use crate::start::lock::lock;
-use crate::start::lock::lock_round;
+use crate::start::lock::lock_starts;
 use crate::system::{LockSignal, System, To};
 use std::time::Duration;
 
@@ -26,22 +26,22 @@ const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// Checks every domU once and starts those that are safe. If some must wait, a daemon goes on
 /// checking them in the background.
-pub(crate) fn start(context: Context<'_>, trigger: Trigger) -> CommandResult<i32> {
+pub(crate) fn start(context: Context<'_>, trigger: RoundTrigger) -> CommandResult<i32> {
     let system = context.system;
     // The lock is held until a daemon is running. Otherwise a daemon that is about to exit could be
     // taken for one that will look after the waiting domUs.
-    let _lock = lock_round(context, "xen-drbd-auto start")?;
+    let _lock = lock_starts(context, "xen-drbd-auto start")?;
     let round = round::run(context, trigger, true, None)?;
-    remark(context, &round.boot_state);
+    print_warnings(context, &round.boot_state);
     if round.boot_state.domus.is_empty() {
         let text = msg!("No domU configs in {}.", autostart_files::FOLDER);
         context.console.print_message(To::Out, &text);
     }
-    if system.stopping() {
+    if system.is_stop_requested() {
         let failure = failed(msg!("cancelled, some domUs were not checked"));
-        return Err(failure.advise(OwnCommand::Autostart("start").fix()));
+        return Err(failure.with_advice(OwnCommand::Autostart("start").as_fix()));
     }
-    if round.boot_state.must_wait() {
+    if round.boot_state.has_pending_work() {
         leave_to_daemon(context, &round.boot_state)?;
     }
     match round.save_error {
@@ -69,7 +69,7 @@ fn signal(system: &dyn System, what: LockSignal) -> Result<bool, Failure> {
 /// Leaves the waiting domUs to the running daemon, or starts one.
 fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), Failure> {
     let system = context.system;
-    let waiting = boot_state.waits_for();
+    let waiting = boot_state.describe_pending_work();
     if !signal(system, LockSignal::Reload)? {
         let mut argv = vec!["xen-drbd-auto".to_string()];
         argv.extend(context.common_options());
@@ -84,8 +84,8 @@ fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), F
             if system.clock().saturating_sub(start) > START_LIMIT {
                 let what = msg!("the daemon did not start, nothing waits for: {}", waiting);
                 return Err(failed(what)
-                    .advise(Advice::See("journalctl -t xen-drbd-auto".to_string()))
-                    .advise(OwnCommand::Autostart("start").fix()));
+                    .with_advice(Advice::See("journalctl -t xen-drbd-auto".to_string()))
+                    .with_advice(OwnCommand::Autostart("start").as_fix()));
             }
             system.sleep_uninterrupted(Duration::from_millis(20));
         }
@@ -100,7 +100,7 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
     let text = if stop_daemon(context)? {
         msg!("Stopped. Running domUs are not affected.")
     } else {
-        note_stopped(context);
+        record_daemon_stopped(context);
         msg!("No daemon is running.")
     };
     context.console.print_message(To::Out, &text);
@@ -111,10 +111,10 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
 pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     let system = context.system;
     let mut found = signal(system, LockSignal::Stop)?;
-    if !found && system.lock_holder(autostart_files::ROUND).is_some() {
+    if !found && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
         // Another `start` is running, and may leave a daemon behind. So wait for it, and stop that
         // daemon.
-        drop(lock_round(context, "xen-drbd-auto start")?);
+        drop(lock_starts(context, "xen-drbd-auto start")?);
         found = signal(system, LockSignal::Stop)?;
     }
     if !found {
@@ -133,9 +133,9 @@ pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
 
 /// Notes that an admin wants no daemon. After a crash of the daemon, `status` then no longer
 /// reports that it is missing.
-pub(crate) fn note_stopped(context: Context<'_>) {
+pub(crate) fn record_daemon_stopped(context: Context<'_>) {
     let system = context.system;
-    let Ok(_lock) = lock(system, autostart_files::ROUND, "xen-drbd-auto stop") else {
+    let Ok(_lock) = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto stop") else {
         return;
     };
     if system.lock_holder(autostart_files::DAEMON).is_some() {
@@ -143,8 +143,8 @@ pub(crate) fn note_stopped(context: Context<'_>) {
     }
     let mut boot_state = autostart_files::boot_state(system, context.console);
     if boot_state.wants_a_daemon() {
-        boot_state.stopped = Some(Moment::from(system.now()));
-        if let Err(why) = autostart_files::save(system, &boot_state) {
+        boot_state.daemon_stopped_at = Some(Moment::from(system.now()));
+        if let Err(why) = autostart_files::save_boot_state(system, &boot_state) {
             system.log(&why.english());
         }
     }
@@ -158,7 +158,7 @@ pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     // See `Daemon::end`.
     if !signal(system, LockSignal::Reload)? || system.lock_holder(autostart_files::DAEMON).is_none()
     {
-        return start(context, Trigger::Recheck);
+        return start(context, RoundTrigger::Recheck);
     }
     context
         .console
@@ -168,9 +168,9 @@ pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
 
 /// Warns of other services that would start the same domUs, and of files in the folder that are not
 /// configs.
-pub(crate) fn remark(context: Context<'_>, boot_state: &BootState) {
+pub(crate) fn print_warnings(context: Context<'_>, boot_state: &BootState) {
     let system = context.system;
-    status::remarks(context, boot_state, &Foreign::inspect(system));
+    status::warn_of_other_starters(context, boot_state, &ConflictingServices::inspect(system));
     for (file, why) in autostart_files::ignored_files(system) {
         let text = msg!("{}: ignored, {}", file, why);
         context.console.print_message(To::Out, &text);

@@ -1,4 +1,5 @@
-//! `status` and `explain`: the decisions and the evidence for them.
+//! `xen-drbd-auto status` and `explain`: show what was decided about each domU since the boot, and
+//! why.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
@@ -20,7 +21,7 @@ use crate::core::table_cell::TableCell;
 use crate::fleet;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::observe::conflicts::Foreign;
+use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::observe::inspect;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, FOLDER};
@@ -28,7 +29,7 @@ use crate::host::store::maintenance;
 use crate::messages::layout;
 use crate::msg;
 use crate::start::inquiry::StartInquiry;
-use crate::system::{Holder, HolderState, System, To};
+use crate::system::{LockHolder, LockHolderState, System, To};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -41,8 +42,8 @@ const LATE_AFTER_SECONDS: u64 = 60;
 pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
     let (system, console) = (context.system, context.console);
     let mut input = StatusInput::inspect(system);
-    leave_out_returned(context, &mut input.boot_state);
-    let foreign = Foreign::inspect(system);
+    drop_returned_takeovers(context, &mut input.boot_state);
+    let foreign = ConflictingServices::inspect(system);
     if !as_json {
         input.changed = changes(context, &input, |_| true).unwrap_or_default();
     }
@@ -52,7 +53,7 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
         return Ok(code);
     }
     let mut advice = input.print_domus(context, colors);
-    if let Some(mark) = maintenance::mark(system) {
+    if let Some(mark) = maintenance::description(system) {
         console.print_message(To::Err, &msg!("This host is {}.", mark));
     }
     for why in &input.read_errors {
@@ -64,48 +65,57 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     for advice in &advice {
         console.say(To::Err, &console.language().text(&advice.to_message()));
     }
-    remarks(context, &input.boot_state, &foreign);
+    warn_of_other_starters(context, &input.boot_state, &foreign);
     Ok(code)
 }
 
 /// Leaves out the domUs that were taken over and have left since. They stay in the boot state until
 /// the next round.
-fn leave_out_returned(context: Context<'_>, boot_state: &mut BootState) {
+fn drop_returned_takeovers(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
-    if boot_state.has_taken_over()
+    if boot_state.has_taken_over_domus()
         && let Ok(host_state) = inspect::host_state(system, context.toolstack)
         && let Ok(configs) = autostart_files::configs(system, &host_state)
     {
         let files = configs.iter().map(|(file, _)| file).collect();
-        boot_state.forget_returned(&files);
+        boot_state.forget_returned_takeovers(&files);
     }
 }
 
 /// Warns of other services that would start the same domUs.
-pub(crate) fn remarks(context: Context<'_>, boot_state: &BootState, foreign: &Foreign) {
+pub(crate) fn warn_of_other_starters(
+    context: Context<'_>,
+    boot_state: &BootState,
+    foreign: &ConflictingServices,
+) {
     for (file, decisions) in &boot_state.domus {
-        remarks_on(context, file, decisions, foreign);
+        warn_of_other_starters_of(context, file, decisions, foreign);
     }
-    for note in foreign.of_all() {
-        remark(context, "WARNING", note);
-    }
-}
-
-fn remarks_on(context: Context<'_>, file: &str, decisions: &DomuDecisions, foreign: &Foreign) {
-    for note in foreign.of(context.system, file, decisions.domu.as_deref()) {
-        remark(context, decisions.name(file), &note);
+    for note in foreign.notes_for_all_domus() {
+        print_warning(context, "WARNING", note);
     }
 }
 
-fn remark(context: Context<'_>, about: &str, note: &Note) {
+fn warn_of_other_starters_of(
+    context: Context<'_>,
+    file: &str,
+    decisions: &DomuDecisions,
+    foreign: &ConflictingServices,
+) {
+    for note in foreign.notes_for_domu(context.system, file, decisions.domu.as_deref()) {
+        print_warning(context, decisions.name(file), &note);
+    }
+}
+
+fn print_warning(context: Context<'_>, about: &str, note: &Note) {
     let what = msg!("{}: {}", about, note.what);
     let console = context.console;
-    console.advise(To::Err, &what, note.advice.as_slice(), about.len() + 2);
+    console.print_with_advice(To::Err, &what, note.advice.as_slice(), about.len() + 2);
 }
 
 /// A domU that nobody checks any more, and that was migrated, shut down or started since its last
 /// check.
-struct Change {
+struct ChangedDomu {
     domu: DomuName,
     decision: Decision,
     /// The domU's state, as in `xen-migrate status`.
@@ -119,24 +129,25 @@ fn changes(
     context: Context<'_>,
     input: &StatusInput,
     is_wanted: impl Fn(&str) -> bool,
-) -> Option<BTreeMap<String, Change>> {
+) -> Option<BTreeMap<String, ChangedDomu>> {
     let (system, boot_state) = (context.system, &input.boot_state);
     if boot_state.domus.is_empty() {
         return None;
     }
-    let is_watched = input.daemon.is_some() || input.round.is_some();
+    let is_watched = input.daemon.is_some() || input.round_holder.is_some();
     let host_state = inspect::host_state(system, context.toolstack).ok()?;
     let mut inquiry = StartInquiry::new(system, &host_state);
     let (mut names, mut decisions) = (Vec::new(), Vec::new());
     for (file, planned) in autostart_files::configs(system, &host_state).ok()? {
-        let (Some(last), Ok(planned)) = (boot_state.last(&file), planned) else {
+        let (Some(last), Ok(planned)) = (boot_state.last_entry(&file), planned) else {
             continue;
         };
         if !is_wanted(&file) || is_watched && !last.is_final() {
             continue;
         }
-        let wanted = WantedStart::as_saved(&planned, StartCause::Boot, boot_state);
-        let mut now = wanted.decision(system, &host_state, boot_state, &PeerAnswers::default());
+        let wanted = WantedStart::with_saved_trust_quorum(&planned, StartCause::Boot, boot_state);
+        let mut now =
+            wanted.preview_decision(system, &host_state, boot_state, &PeerAnswers::default());
         // Ask the other hosts where this one cannot decide alone: whether the config still names
         // the wrong disks, which host has the right data of a disk outside DRBD, and where a domU
         // on a shared resource runs.
@@ -146,7 +157,7 @@ fn changes(
             is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
         if may_run_elsewhere || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
             let answers = inquiry.ask(system, &host_state, &planned);
-            now = wanted.decision(system, &host_state, boot_state, &answers);
+            now = wanted.preview_decision(system, &host_state, boot_state, &answers);
         }
         if !still_holds(last, &now) {
             names.push(planned.domu);
@@ -159,11 +170,11 @@ fn changes(
     let status = LocalStatus::of(context, host_state, &names).ok()?;
     let mut changes = BTreeMap::new();
     for ((file, decision), domu) in decisions.into_iter().zip(status.domus()) {
-        let change = Change {
+        let change = ChangedDomu {
             domu: domu.name.clone(),
             decision,
             state: domu.state(),
-            runs_here: domu.here().running().is_some(),
+            runs_here: domu.here().running_domain().is_some(),
         };
         changes.insert(file, change);
     }
@@ -175,43 +186,47 @@ fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
     let decided = StartOutcome::Decided(now.clone());
     match (&last.outcome, now) {
         (StartOutcome::Started(_) | StartOutcome::Forced(_), Decision::Exists(evidence)) => {
-            evidence.well
+            evidence.is_healthy
         }
         // Compare these in full, because their evidence names the host that has the domU.
         (outcome, Decision::Ignored(_) | Decision::Migrated(_)) => *outcome == decided,
-        (outcome, _) if last.is_final() => outcome.state() == decided.state(),
+        (outcome, _) if last.is_final() => outcome.state_cell() == decided.state_cell(),
         (outcome, _) => *outcome == decided,
     }
 }
 
-/// How a domU stands now, for `status` and `explain`.
-struct Standing {
+/// The present state of a domU and the reason for it, for `status` and `explain`.
+struct CurrentStatus {
     /// The column STATE.
     state: TableCell,
     diagnostic: Diagnostic,
 }
 
-impl Standing {
-    /// The standing by a result of the boot state. No reason is shown for a domU that runs here.
-    fn of(name: &str, result: &StartOutcome) -> Standing {
+impl CurrentStatus {
+    /// The status according to a result in the boot state. No reason is shown for a domU that runs
+    /// here.
+    fn of(name: &str, result: &StartOutcome) -> CurrentStatus {
         let mut diagnostic = result.diagnostic(name);
         if result.runs_here() {
             diagnostic.note = Note::default();
         }
-        Standing {
-            state: result.state(),
+        CurrentStatus {
+            state: result.state_cell(),
             diagnostic,
         }
     }
 
-    /// The standing of a domU that has changed since its last check.
-    fn after(change: &Change) -> Standing {
+    /// The status of a domU that has changed since its last check.
+    fn of_changed(change: &ChangedDomu) -> CurrentStatus {
         let result = StartOutcome::Decided(change.decision.clone());
-        let mut standing = Standing::of(change.domu.as_str(), &result);
+        let mut standing = CurrentStatus::of(change.domu.as_str(), &result);
         // Nobody waits for it any more, so the state is that of `xen-migrate status`.
         match (&change.decision, &change.state) {
             (Decision::Claim(_), state) => {
-                let start = how_to_start(DownDomu::here(&change.domu, WhyDown::MaybeMeant));
+                let start = how_to_start(DownDomu::on_this_host(
+                    &change.domu,
+                    WhyDown::MaybeOnPurpose,
+                ));
                 standing.diagnostic.note = Note::new(Message::default(), [start]);
                 standing.state = state.cell();
             }
@@ -236,12 +251,12 @@ fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
 /// Everything that `status` shows.
 struct StatusInput {
     boot_state: BootState,
-    changed: BTreeMap<String, Change>,
-    daemon: Option<Holder>,
+    changed: BTreeMap<String, ChangedDomu>,
+    daemon: Option<LockHolder>,
     /// The process that holds the lock for a round.
-    round: Option<Holder>,
+    round_holder: Option<LockHolder>,
     /// When the daemon should have checked, if it is late.
-    late: Option<Moment>,
+    missed_check: Option<Moment>,
     read_errors: Vec<String>,
 }
 
@@ -256,12 +271,12 @@ impl StatusInput {
             let holder = system.lock_holder(name);
             let unknown = holder
                 .iter()
-                .filter(|who| who.state == HolderState::Unknown);
+                .filter(|who| who.state == LockHolderState::Unknown);
             read_errors.extend(unknown.map(|who| format!("cannot read the lock {name}: {who}")));
             holder
         };
         let daemon = holder(autostart_files::DAEMON);
-        let round = holder(autostart_files::ROUND);
+        let round = holder(autostart_files::ROUND_LOCK);
         let now = Moment::from(system.now());
         let round_state = round.as_ref().map(|who| who.state);
         let late = boot_state
@@ -271,37 +286,37 @@ impl StatusInput {
             boot_state,
             changed: BTreeMap::new(),
             daemon,
-            round,
-            late,
+            round_holder: round,
+            missed_check: late,
             read_errors,
         }
     }
 
-    fn json(&self, system: &dyn System, foreign: &Foreign) -> serde_json::Value {
+    fn json(&self, system: &dyn System, foreign: &ConflictingServices) -> serde_json::Value {
         let (boot_state, daemon) = (&self.boot_state, &self.daemon);
         let domu = |(file, domu): (&String, &DomuDecisions)| {
             let last = domu.entries.last();
             json!({
                 "file": file,
                 "domu": domu.domu,
-                "decision": last.map(|e| e.outcome.word()),
+                "decision": last.map(|e| e.outcome.json_name()),
                 "evidence": last.map(|e| e.outcome.evidence()),
                 "since": last.map(|e| e.since.to_string()),
                 "looked": last.map(|e| e.until.to_string()),
                 "times": last.map(|e| e.times),
-                "well": last.is_some_and(|e| e.outcome.is_well()),
-                "notes": foreign.of(system, file, domu.domu.as_deref()),
+                "well": last.is_some_and(|e| e.outcome.is_healthy()),
+                "notes": foreign.notes_for_domu(system, file, domu.domu.as_deref()),
             })
         };
         json!({
             "version": 1,
             "daemon": daemon,
-            "late": self.late.is_some(),
+            "late": self.missed_check.is_some(),
             "next_look": boot_state.next_check.filter(|_| daemon.is_some()).map(|m| m.to_string()),
-            "stopped": boot_state.stopped.filter(|_| daemon.is_none()).map(|m| m.to_string()),
-            "guarded": boot_state.guarded.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
+            "stopped": boot_state.daemon_stopped_at.filter(|_| daemon.is_none()).map(|m| m.to_string()),
+            "guarded": boot_state.options_to_restore.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
             "domus": boot_state.domus.iter().map(domu).collect::<Vec<_>>(),
-            "notes": foreign.of_all(),
+            "notes": foreign.notes_for_all_domus(),
             "unseen": self.read_errors,
         })
     }
@@ -317,10 +332,10 @@ impl StatusInput {
             };
             let name = domu.name(file);
             let (standing, since) = match self.changed.get(file) {
-                Some(change) => (Standing::after(change), "-".to_string()),
+                Some(change) => (CurrentStatus::of_changed(change), "-".to_string()),
                 None => (
-                    Standing::of(name, &last.outcome),
-                    context.console.time(began(last)),
+                    CurrentStatus::of(name, &last.outcome),
+                    context.console.format_time(result_began_at(last)),
                 ),
             };
             let Diagnostic { subject, note, .. } = standing.diagnostic;
@@ -333,7 +348,7 @@ impl StatusInput {
             advice.extend(note.advice);
         }
         if rows.len() > 1 {
-            context.console.columns(&rows, colors, true);
+            context.console.print_table(&rows, colors, true);
             context.console.say(To::Out, "");
         }
         advice
@@ -342,30 +357,31 @@ impl StatusInput {
     /// The exit code, the state of the daemon, and the command that fixes it.
     fn daemon_state(&self, context: Context<'_>) -> (i32, Message, Option<String>) {
         let boot_state = &self.boot_state;
-        let time = |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.time(at));
+        let time =
+            |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.format_time(at));
         let start = Some(OwnCommand::Autostart("start").to_string());
-        let is_known = |who: &&Holder| who.state != HolderState::Unknown;
-        let late = i32::from(self.late.is_some());
-        let (code, text, fix) = match (self.daemon.as_ref().filter(is_known), &self.round) {
+        let is_known = |who: &&LockHolder| who.state != LockHolderState::Unknown;
+        let late = i32::from(self.missed_check.is_some());
+        let (code, text, fix) = match (self.daemon.as_ref().filter(is_known), &self.round_holder) {
             (Some(daemon), _) => {
                 let pid = daemon.pid.unwrap_or_default();
-                if daemon.state == HolderState::Stopped {
+                if daemon.state == LockHolderState::Suspended {
                     let text = msg!("daemon: suspended (pid {})", pid);
                     (late, text, Some(format!("kill -CONT {pid}")))
-                } else if self.late.is_some() {
-                    let text = msg!("daemon: not responding since {}", time(self.late));
+                } else if self.missed_check.is_some() {
+                    let text = msg!("daemon: not responding since {}", time(self.missed_check));
                     (1, text, Some(OwnCommand::Autostart("restart").to_string()))
                 } else if boot_state.next_check.is_none() {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), checking now",
-                        boot_state.waits_for(),
+                        boot_state.describe_pending_work(),
                         pid
                     );
                     (0, text, None)
                 } else {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), next check {}",
-                        boot_state.waits_for(),
+                        boot_state.describe_pending_work(),
                         pid,
                         time(boot_state.next_check)
                     );
@@ -377,40 +393,42 @@ impl StatusInput {
             // A `start` is running its round. It may take minutes, and starts a daemon at its end
             // if that is needed.
             (None, Some(who)) => (0, msg!("starting domUs now: {}", who), None),
-            _ if boot_state.version == 0 => match autostart_files::names(context.system) {
-                Ok(files) if files.is_empty() => {
-                    let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
-                    (3, text, None)
+            _ if boot_state.version == 0 => {
+                match autostart_files::config_file_names(context.system) {
+                    Ok(files) if files.is_empty() => {
+                        let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
+                        (3, text, None)
+                    }
+                    _ => (3, msg!("Not run since boot."), start),
                 }
-                _ => (3, msg!("Not run since boot."), start),
-            },
+            }
             _ if boot_state.wants_a_daemon() => {
                 let text = msg!(
                     "daemon: CRASHED, still waiting for {}",
-                    boot_state.waits_for()
+                    boot_state.describe_pending_work()
                 );
                 (1, text, start)
             }
-            _ if boot_state.must_wait() => {
-                let text = msg!("daemon: stopped at {}", time(boot_state.stopped));
+            _ if boot_state.has_pending_work() => {
+                let text = msg!("daemon: stopped at {}", time(boot_state.daemon_stopped_at));
                 (3, text, start)
             }
-            _ => (0, self.finished(), None),
+            _ => (0, self.finished_message(), None),
         };
         let code = if self.read_errors.is_empty() { code } else { 4 };
         (code, text, fix)
     }
 
     /// The line for a daemon that has finished, with the domUs that need an admin.
-    fn finished(&self) -> Message {
+    fn finished_message(&self) -> Message {
         let is_well = |file: &String, domu: &DomuDecisions| match self
             .changed
             .get(file)
-            .map(|it| &it.decision)
+            .map(|change| &change.decision)
         {
             Some(Decision::Claim(_) | Decision::Wait(_)) => true,
-            Some(now) => now.is_well(),
-            None => domu.entries.last().is_none_or(|e| e.outcome.is_well()),
+            Some(now) => now.is_healthy(),
+            None => domu.entries.last().is_none_or(|e| e.outcome.is_healthy()),
         };
         let domus = self
             .boot_state
@@ -426,9 +444,9 @@ impl StatusInput {
     }
 }
 
-/// When an entry's result began. For a start that is its last time: older versions have given two
-/// consecutive starts one entry.
-fn began(entry: &DecisionEntry) -> Moment {
+/// When an entry's result began. For a start this is the last time in the entry, because an entry
+/// that an older release wrote may cover two consecutive starts.
+fn result_began_at(entry: &DecisionEntry) -> Moment {
     match entry.outcome {
         StartOutcome::Started(_) | StartOutcome::Forced(_) => entry.until,
         _ => entry.since,
@@ -437,9 +455,9 @@ fn began(entry: &DecisionEntry) -> Moment {
 
 /// Whether the daemon has missed its planned check. A round that creates many domUs may take long,
 /// so that does not count while a round is running, unless its process is suspended (SIGSTOP).
-fn is_late(due: Moment, now: Moment, round: Option<HolderState>) -> bool {
+fn is_late(due: Moment, now: Moment, round: Option<LockHolderState>) -> bool {
     now.0.saturating_sub(due.0) > LATE_AFTER_SECONDS
-        && round.is_none_or(|state| state == HolderState::Stopped)
+        && round.is_none_or(|state| state == LockHolderState::Suspended)
 }
 
 /// Shows every decision about one domU.
@@ -458,23 +476,23 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         let files = system.list(Path::new(FOLDER)).unwrap_or_default();
         if boot_state.version > 0 && files.iter().any(|file| *file == format!("{domu}.cfg")) {
             let text = msg!("{} has not been looked at since boot", domu);
-            let start = OwnCommand::Autostart("start").fix();
-            return Err(Failure::new(Exit::Usage, text).advise(start));
+            let start = OwnCommand::Autostart("start").as_fix();
+            return Err(Failure::new(Exit::Usage, text).with_advice(start));
         }
-        if let Some(note) = fleet::redirection(context, domu) {
+        if let Some(note) = fleet::redirect_to_right_host(context, domu) {
             return Err(Failure::of_note(Exit::Usage, note));
         }
         let note = match boot_state.version {
             0 => Note::new(
                 msg!("not run since boot"),
-                [OwnCommand::Autostart("start").fix()],
+                [OwnCommand::Autostart("start").as_fix()],
             ),
             _ => msg!("no config for {} in {}", domu, FOLDER).into(),
         };
-        let names: Vec<&str> = domus.iter().map(|(file, it)| it.name(file)).collect();
-        let find = OwnCommand::Where(domu).see();
+        let names: Vec<&str> = domus.iter().map(|(file, known)| known.name(file)).collect();
+        let find = OwnCommand::Where(domu).as_see();
         let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
-        return Err(Failure::of_note(Exit::Usage, note).advise(advice));
+        return Err(Failure::of_note(Exit::Usage, note).with_advice(advice));
     };
     // For a domU that was taken over, `file` is an absolute path, which `join` leaves as it is.
     let path = Path::new(FOLDER).join(file).display().to_string();
@@ -488,24 +506,24 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     let input = StatusInput::inspect(system);
     let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
-        Some(change) => Some(Standing::after(change)),
+        Some(change) => Some(CurrentStatus::of_changed(change)),
         None => known
             .entries
             .last()
-            .map(|last| Standing::of(domu.as_str(), &last.outcome)),
+            .map(|last| CurrentStatus::of(domu.as_str(), &last.outcome)),
     };
     for advice in now.into_iter().flat_map(|now| now.diagnostic.note.advice) {
         let advice = context.console.language().text(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }
-    if let Some(at) = boot_state.next_check.filter(|_| known.waits())
+    if let Some(at) = boot_state.next_check.filter(|_| known.is_waiting())
         && system.lock_holder(autostart_files::DAEMON).is_some()
     {
-        let at = context.console.time(at);
+        let at = context.console.format_time(at);
         let text = msg!("Next check: {}, or when DRBD changes", at);
         context.console.print_message(To::Out, &text);
     }
-    remarks_on(context, file, known, &Foreign::inspect(system));
+    warn_of_other_starters_of(context, file, known, &ConflictingServices::inspect(system));
     Ok(0)
 }
 
@@ -519,10 +537,10 @@ fn line(context: Context<'_>, entry: &DecisionEntry) -> String {
         1 => String::new(),
         n => format!("  (×{n})"),
     };
-    let state = language.text(&entry.outcome.state().text);
-    let since = context.console.time(entry.since);
+    let state = language.text(&entry.outcome.state_cell().text);
+    let since = context.console.format_time(entry.since);
     let head = format!("  {since}  {state:15}  ");
-    let first = layout::fit_cell(&format!("{first}{times}"), head.chars().count());
+    let first = layout::wrap_last_cell(&format!("{first}{times}"), head.chars().count());
     format!("{head}{first}{rest}")
 }
 
@@ -532,7 +550,10 @@ mod tests {
 
     #[test]
     fn the_daemon_is_late_unless_a_round_is_running() {
-        let (running, suspended) = (Some(HolderState::Awake), Some(HolderState::Stopped));
+        let (running, suspended) = (
+            Some(LockHolderState::Running),
+            Some(LockHolderState::Suspended),
+        );
         for (now, round, late) in [
             (1000 + LATE_AFTER_SECONDS, None, false),
             (1000 + LATE_AFTER_SECONDS + 1, None, true),

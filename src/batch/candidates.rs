@@ -2,7 +2,7 @@
 //! each may migrate to, and why the others do not migrate.
 
 use crate::core::batch::planner::Planner;
-use crate::core::batch::{Left, Plan};
+use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::message::Message;
 use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
@@ -16,18 +16,18 @@ pub(super) struct Candidates {
     pub nothing_to_do: Vec<(DomuName, String)>,
     /// The domUs that do not migrate, and do not keep the others from migrating: they were moved by
     /// hand, or Pacemaker runs them.
-    pub skipped: Vec<Left>,
+    pub skipped: Vec<BlockedDomu>,
     /// The domUs that have no host to migrate to.
-    pub no_route: Vec<Left>,
+    pub no_route: Vec<BlockedDomu>,
     /// Domains that run here and were not selected, and why they stay.
-    pub staying: Vec<(String, String)>,
+    pub unselected_domains: Vec<(String, String)>,
     /// Further lines for `--verbose` and `--dry-run`.
     pub notes: Vec<String>,
-    pub delays: Vec<Delay>,
+    pub delays: Vec<DelayedMigration>,
 }
 
 /// A migration that is not possible now, and may become so without a person.
-pub(super) struct Delay {
+pub(super) struct DelayedMigration {
     pub domu: DomuName,
     pub host: HostName,
     pub why: Message,
@@ -37,9 +37,9 @@ pub(super) struct Delay {
 
 impl Candidates {
     /// Plans the migrations, without the destinations that were `tried` before.
-    pub(super) fn plan(&self, tried: &BTreeSet<(DomuName, HostName)>) -> Plan {
+    pub(super) fn plan(&self, tried: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
         let mut plan = self.planner.plan_without(tried);
-        plan.left.extend(self.no_route.iter().cloned());
+        plan.blocked_domus.extend(self.no_route.iter().cloned());
         plan
     }
 
@@ -48,11 +48,13 @@ impl Candidates {
     /// tried again.
     pub(super) fn postpone_too_slow(
         &self,
-        plan: &mut Plan,
+        plan: &mut BatchPlan,
         given_up: &BTreeSet<(DomuName, HostName)>,
     ) {
         let possible = self.plan(given_up).moves;
-        if possible.iter().any(|it| !it.drawbacks.is_too_slow)
+        if possible
+            .iter()
+            .any(|planned| !planned.drawbacks.is_too_slow)
             || self.delays.iter().any(|delay| !delay.is_too_slow)
         {
             plan.moves.retain(|planned| !planned.drawbacks.is_too_slow);
@@ -61,8 +63,8 @@ impl Candidates {
 }
 
 /// A domU that cannot migrate because of one objection to one host.
-pub(super) fn left(domu: &DomuName, host: &HostName, objection: Objection) -> Left {
-    Left {
+pub(super) fn blocked_by(domu: &DomuName, host: &HostName, objection: Objection) -> BlockedDomu {
+    BlockedDomu {
         domu: domu.clone(),
         objections: vec![(host.clone(), vec![objection])],
     }

@@ -1,24 +1,24 @@
 //! One run of `migrate` or `reverse` for several domUs, from the first inspection to the summary.
 
-use crate::batch::candidates::{Candidates, left};
-use crate::batch::going_down::Holds;
+use crate::batch::candidates::{Candidates, blocked_by};
+use crate::batch::going_down::ReasonsToStayUp;
 use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
-use crate::batch::run::{Run, inspection_failure, retry_inspection};
-use crate::batch::setbacks::Setbacks;
+use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
+use crate::batch::setbacks::RetryHistory;
 use crate::batch::{lock, remaining};
-use crate::core::batch::{Left, Plan};
+use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::DomuName;
 use crate::core::status_file::PATH as STATE_FILE;
 use crate::host::context::Context;
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::observe::inspect::{self, HostState, InspectError};
-use crate::host::store::shutdown_list::{self, Sent};
+use crate::host::store::shutdown_list::{self, EvacuatedDomus};
 use crate::host::store::{shutdown_mark, status_file};
 use crate::migration::{fail_if_cancelled, migrate as migrate_one, session};
 use crate::msg;
@@ -27,17 +27,17 @@ use std::collections::BTreeSet;
 
 /// How many plans a run makes at most. Each further one tries other hosts for the domUs that a host
 /// has refused.
-const MOST_PLANS: usize = 3;
+const MAX_PLANS: usize = 3;
 
 /// Migrates the domUs of `request`, or refuses to.
 pub(crate) fn run(
     context: Context<'_>,
     request: &BatchRequest<'_>,
-    setbacks: &mut Setbacks,
+    setbacks: &mut RetryHistory,
 ) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
-    let mut run = Run::new(context, request, first_inspection(context, request)?);
-    run.given_up = setbacks.given_up();
+    let mut run = BatchRun::new(context, request, first_inspection(context, request)?);
+    run.given_up_domus = setbacks.given_up_domus();
     // Count the faulty lines of the table, not the errors: one line can have several.
     let faulty_lines: BTreeSet<u32> = run
         .here
@@ -49,43 +49,43 @@ pub(crate) fn run(
     migrate_one::print_other_faults(context, faulty_lines.len());
     run.check_names()?;
     if request.is_shutdown() && !request.is_dry_run() {
-        shutdown_mark::mark(context.system, context.console);
+        shutdown_mark::mark_shutting_down(context.system, context.console);
     }
-    run.evacuated = match Sent::read(context.system) {
+    run.evacuated = match EvacuatedDomus::read(context.system) {
         Ok(list) => list,
-        Err(failure) if request.only_evacuated() => return Err(failure),
-        Err(_) => Sent::default(),
+        Err(failure) if request.is_reverse_evacuated() => return Err(failure),
+        Err(_) => EvacuatedDomus::default(),
     };
-    if request.only_evacuated() {
+    if request.is_reverse_evacuated() {
         // Names the domUs that are away, but not because of the shutdown.
         let doubts = run
             .here
             .status_file
             .state_entries
             .iter()
-            .filter_map(|entry| run.evacuated.doubt(entry));
+            .filter_map(|entry| run.evacuated.why_not_brought_back(entry));
         for doubt in doubts {
             context.warn(msg!("Warning: {}", doubt));
         }
     }
 
     let (recovery, candidates) = run.recover_and_inspect()?;
-    let mut plan = candidates.plan(&run.tried);
+    let mut plan = candidates.plan(&run.tried_migrations);
     // Under a deadline the smallest domUs go first, so print the plan in that order.
     if run.deadline().is_some() {
-        plan.moves.sort_by_key(|planned| planned.size);
+        plan.moves.sort_by_key(|planned| planned.copied_mib);
     }
     run.print_or_refuse(&recovery, &candidates, &plan)?;
     run.warn_of_overrun(&plan);
-    let not_tried = [&plan.left[..], &candidates.skipped].concat();
+    let not_tried = [&plan.blocked_domus[..], &candidates.skipped].concat();
     if request.is_dry_run() {
         return run.end_dry_run(&candidates, &plan, &not_tried);
     }
     fail_if_cancelled(context)?;
 
-    run.begin_evacuated(&plan);
+    run.begin_evacuated_list(&plan);
     if request.is_shutdown() {
-        candidates.postpone_too_slow(&mut plan, &run.tried);
+        candidates.postpone_too_slow(&mut plan, &run.tried_migrations);
     }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
     let ran = if request.is_shutdown() {
@@ -95,21 +95,21 @@ pub(crate) fn run(
     };
     progress.result.add_to_setbacks(setbacks);
     ran?;
-    run.given_up = setbacks.given_up();
+    run.given_up_domus = setbacks.given_up_domus();
     run.finish(&recovery, progress)
 }
 
-/// Inspects this host at the beginning. At a shutdown it is closed to domUs even if that fails,
-/// because it goes down anyway.
+/// Inspects this host at the beginning. At a shutdown the host is marked as going down even if the
+/// inspection fails, so that it accepts no more domUs.
 fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
     if !request.is_shutdown() || request.is_dry_run() {
         return session::host_state(context);
     }
     let inspected = retry_inspection(context, || session::host_state(context));
-    inspected.inspect_err(|_| shutdown_mark::mark(context.system, context.console))
+    inspected.inspect_err(|_| shutdown_mark::mark_shutting_down(context.system, context.console))
 }
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// Recovers interrupted migrations, then inspects all domUs.
     ///
     /// While another process migrates a domU, its two hosts are not inspected at the same moment
@@ -117,28 +117,28 @@ impl Run<'_> {
     /// them.
     fn recover_and_inspect(&mut self) -> CommandResult<(Recovery, Candidates)> {
         let (mut recovery, mut candidates) = self.recover_and_inspect_once()?;
-        let all_can_migrate =
-            candidates.skipped.is_empty() && candidates.plan(&self.tried).is_whole();
-        if !all_can_migrate && recovery.left.is_empty() {
+        let all_can_migrate = candidates.skipped.is_empty()
+            && candidates.plan(&self.tried_migrations).can_migrate_all();
+        if !all_can_migrate && recovery.blocked_domus.is_empty() {
             let was_tried = recovery.was_tried;
             self.inspect_here()?;
             (recovery, candidates) = self.recover_and_inspect_once()?;
             recovery.was_tried |= was_tried;
         }
-        candidates.no_route.append(&mut recovery.left);
+        candidates.no_route.append(&mut recovery.blocked_domus);
         candidates.notes.splice(0..0, recovery.notes.drain(..));
         Ok((recovery, candidates))
     }
 
     fn recover_and_inspect_once(&mut self) -> CommandResult<(Recovery, Candidates)> {
         let recovery = self.recover_interrupted(self.context);
-        if recovery.any && !self.request.is_dry_run() {
+        if recovery.found_interrupted && !self.request.is_dry_run() {
             self.inspect_here()?;
         }
-        let mut domus = self.domus();
-        domus.retain(|domu| !recovery.domus.contains(domu));
-        if self.request.only_evacuated() {
-            let is_evacuated = |entry| self.evacuated.has(entry);
+        let mut domus = self.domus_to_migrate();
+        domus.retain(|domu| !recovery.unrecovered_domus.contains(domu));
+        if self.request.is_reverse_evacuated() {
+            let is_evacuated = |entry| self.evacuated.is_away_by_shutdown(entry);
             domus.retain(|domu| {
                 self.here
                     .status_file
@@ -146,23 +146,23 @@ impl Run<'_> {
                     .is_some_and(is_evacuated)
             });
         }
-        let cluster = ClusterDomus::read(self.context.system);
+        let cluster = ExternallyManagedDomus::read(self.context.system);
         let (clustered, domus): (Vec<DomuName>, Vec<DomuName>) =
-            domus.into_iter().partition(|domu| cluster.has(domu));
+            domus.into_iter().partition(|domu| cluster.contains(domu));
         let mut candidates = self.inspect(&domus)?;
         let skipped = &mut candidates.skipped;
         let requests = &mut candidates.planner.requests;
         // Skip the domUs that `--wait` has given up, and report those that Pacemaker runs here.
-        for wanted in requests.extract_if(.., |it| self.given_up.contains(&it.domu)) {
-            let see = OwnCommand::History(&wanted.domu).see();
+        for wanted in requests.extract_if(.., |wanted| self.given_up_domus.contains(&wanted.domu)) {
+            let see = OwnCommand::History(&wanted.domu).as_see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
-            skipped.push(left(&wanted.domu, &self.here.host, why));
+            skipped.push(blocked_by(&wanted.domu, &self.here.host, why));
         }
-        skipped.retain(|left| !cluster.has(&left.domu));
+        skipped.retain(|blocked| !cluster.contains(&blocked.domu));
         for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
-            if let Some((why, advice)) = cluster.objection(domu) {
+            if let Some((why, advice)) = cluster.short_refusal(domu) {
                 let why = Objection::new(Check::Domu, why, advice);
-                skipped.push(left(domu, &self.here.host, why));
+                skipped.push(blocked_by(domu, &self.here.host, why));
             }
         }
         Ok((recovery, candidates))
@@ -173,9 +173,9 @@ impl Run<'_> {
         &self,
         recovery: &Recovery,
         candidates: &Candidates,
-        plan: &Plan,
+        plan: &BatchPlan,
     ) -> Result<(), Failure> {
-        let is_refused = !plan.is_whole() && !self.request.allows_partial();
+        let is_refused = !plan.can_migrate_all() && !self.request.allows_partial();
         if !is_refused || self.context.events.is_some() {
             self.print_plan(candidates, plan);
         }
@@ -183,7 +183,7 @@ impl Run<'_> {
             return Ok(());
         }
         let mut failure = self.refusal(plan, recovery.was_tried);
-        if !recovery.undecided.is_empty() {
+        if !recovery.undecided_domus.is_empty() {
             failure.exit = Exit::Undecided;
         }
         Err(failure)
@@ -192,46 +192,48 @@ impl Run<'_> {
     fn end_dry_run(
         &self,
         candidates: &Candidates,
-        plan: &Plan,
-        not_tried: &[Left],
+        plan: &BatchPlan,
+        not_tried: &[BlockedDomu],
     ) -> CommandResult<BatchEnd> {
-        self.not_migrated(not_tried);
-        let holds = self.foresee_holds(plan)?;
-        self.print_holds(&holds);
+        self.print_not_migrated(not_tried);
+        let reasons_to_stay_up = self.predict_reasons_to_stay_up(plan)?;
+        self.print_reasons_to_stay_up(&reasons_to_stay_up);
         self.context.out(if plan.moves.is_empty() {
             msg!("Nothing to migrate. No changes made (dry run).")
         } else {
             msg!("No changes made (dry run).")
         });
-        let is_complete =
-            not_tried.is_empty() && (candidates.staying.is_empty() || self.request.is_shutdown());
-        Ok(BatchEnd::of_one(if is_complete && holds.is_empty() {
-            Exit::Done
-        } else {
-            Exit::Partly
-        }))
+        let is_complete = not_tried.is_empty()
+            && (candidates.unselected_domains.is_empty() || self.request.is_shutdown());
+        Ok(BatchEnd::from_exit(
+            if is_complete && reasons_to_stay_up.is_empty() {
+                Exit::Done
+            } else {
+                Exit::PartlyFailed
+            },
+        ))
     }
 
     /// Notes which domUs `migrate --shutdown` sends away, for `reverse --evacuated`.
-    fn begin_evacuated(&mut self, plan: &Plan) {
+    fn begin_evacuated_list(&mut self, plan: &BatchPlan) {
         let system = self.context.system;
         let domus = plan.moves.iter().map(|m| m.domu.clone());
-        // Errors are ignored here, because the domUs can migrate without the list. `end_evacuated`
-        // writes it again, and warns if that fails.
+        // Errors are ignored here, because the domUs can migrate without the list.
+        // `finish_evacuated_list` writes it again, and warns if that fails.
         if self.request.is_shutdown() {
             let entries = &self.here.status_file.state_entries;
             let _ = self.evacuated.begin(system, entries, domus);
-        } else if self.request.only_evacuated() {
-            let _ = self.evacuated.come_back(system, domus);
+        } else if self.request.is_reverse_evacuated() {
+            let _ = self.evacuated.begin_return(system, domus);
         }
     }
 
     /// Updates the list of evacuated domUs, and warns if they will not come back at boot.
-    fn end_evacuated(&mut self) {
+    fn finish_evacuated_list(&mut self) {
         let (context, file) = (self.context, &self.here.status_file);
-        if self.request.only_evacuated()
+        if self.request.is_reverse_evacuated()
             && let Err(failure) =
-                shutdown_list::keep(context.system, |domu| file.state_entry(domu).is_some())
+                shutdown_list::retain(context.system, |domu| file.state_entry(domu).is_some())
         {
             context.warn(msg!("Warning: {}", failure.text()));
         }
@@ -254,18 +256,22 @@ impl Run<'_> {
     }
 
     /// Runs the plan, and then plans what did not migrate for hosts that have not refused it yet.
-    fn migrate(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) -> Result<(), Failure> {
+    fn migrate(
+        &mut self,
+        plan: &BatchPlan,
+        progress: &mut BatchProgress<'_>,
+    ) -> Result<(), Failure> {
         self.run_plan(plan, progress);
-        for _ in 1..MOST_PLANS {
+        for _ in 1..MAX_PLANS {
             let result = &progress.result;
-            if self.context.stopping() || result.is_given_up || result.again.is_empty() {
+            if self.context.should_stop() || result.is_aborted || result.to_replan.is_empty() {
                 break;
             }
             self.inspect_here_again()?;
             let candidates = self
-                .inspect(&progress.result.again)
+                .inspect(&progress.result.to_replan)
                 .map_err(inspection_failure)?;
-            let plan = candidates.plan(&self.tried);
+            let plan = candidates.plan(&self.tried_migrations);
             if plan.moves.is_empty() {
                 break;
             }
@@ -291,43 +297,57 @@ impl Run<'_> {
             if request.empties_host() && !request.is_shutdown() {
                 shutdown_mark::clear_emptied(context.system);
             }
-            for (_, line) in &progress.failed {
+            for (_, line) in &progress.failure_lines {
                 context.console.say(To::Err, line);
             }
         }
         self.here = inspected.map_err(inspection_failure)?;
         // Save the list of evacuated domUs before the wait below, during which the host may be
         // switched off.
-        self.end_evacuated();
-        let mut holds = Holds::default();
+        self.finish_evacuated_list();
+        let mut reasons_to_stay_up = ReasonsToStayUp::default();
         if request.is_shutdown() {
-            holds = self.wait_while_needed()?;
+            reasons_to_stay_up = self.wait_while_needed()?;
             // A domU whose recovery failed at first may be elsewhere by now, because its migration
             // to this host was rolled back. That is no failure of the evacuation.
-            for domu in recovery.domus.iter().filter(|domu| self.is_elsewhere(domu)) {
+            for domu in recovery
+                .unrecovered_domus
+                .iter()
+                .filter(|domu| self.is_elsewhere(domu))
+            {
                 progress.result.forget_failure(domu);
             }
         }
         let result = &progress.result;
-        let still_here = self.remaining();
+        let still_here = self.remaining_domains();
         let exit = match result.exit() {
-            Exit::Done if still_here.iter().any(|here| request.is_failure(here)) => Exit::Partly,
+            Exit::Done
+                if still_here
+                    .iter()
+                    .any(|here| request.is_failure_if_remaining(here)) =>
+            {
+                Exit::PartlyFailed
+            }
             exit => exit,
         };
-        self.summary(&progress, &still_here);
+        self.print_summary(&progress, &still_here);
         if !request.is_shutdown() {
-            holds = self.find_holds(exit == Exit::Done)?;
+            reasons_to_stay_up = self.find_reasons_to_stay_up(exit == Exit::Done)?;
         }
-        self.print_holds(&holds);
-        let is_held = exit == Exit::Done && !holds.is_empty();
-        let exit = if is_held { Exit::Partly } else { exit };
+        self.print_reasons_to_stay_up(&reasons_to_stay_up);
+        let must_stay_up = exit == Exit::Done && !reasons_to_stay_up.is_empty();
+        let exit = if must_stay_up {
+            Exit::PartlyFailed
+        } else {
+            exit
+        };
         if let Some(events) = context.events {
-            events(&result.event(exit, &still_here, &holds.dependents));
+            events(&result.done_event(exit, &still_here, &reasons_to_stay_up.dependents));
         }
-        let hopeless = [&recovery.undecided[..], &self.given_up].concat();
+        let hopeless = [&recovery.undecided_domus[..], &self.given_up_domus].concat();
         Ok(BatchEnd {
             exit,
-            may_succeed_later: is_held || result.may_succeed_later(&hopeless),
+            may_succeed_later: must_stay_up || result.may_succeed_later(&hopeless),
         })
     }
 
@@ -346,8 +366,8 @@ impl Run<'_> {
     /// Whether a domU is neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
         let entry = self.here.status_file.state_entry(domu);
-        let here = remaining::all(self.context.system, &self.here, &[]);
-        !entry.is_some_and(|entry| entry.state.in_flight())
+        let here = remaining::remaining_domains(self.context.system, &self.here, &[]);
+        !entry.is_some_and(|entry| entry.state.is_in_flight())
             && !here.iter().any(|here| here.name == domu.as_str())
     }
 }

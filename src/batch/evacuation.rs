@@ -1,22 +1,22 @@
 //! `migrate --shutdown`: what is still here at the end is stopped with the host. So it tries again
 //! until the deadline, as long as a domU is held up by something that can end by itself.
 
-use crate::batch::candidates::{Candidates, Delay};
+use crate::batch::candidates::{Candidates, DelayedMigration};
 use crate::batch::progress::BatchProgress;
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{PAUSE, Run, inspection_failure, retry_inspection};
-use crate::core::batch::Plan;
+use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
+use crate::core::batch::BatchPlan;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::names::{DomuName, HostName};
 use crate::core::status_file::MigrationState;
 use crate::host::context::Context;
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::shutdown_mark;
 use crate::msg;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a migration to one host may fail although nothing is seen to be in its way.
-const MOST_ATTEMPTS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 
 /// How often each migration has failed.
 #[derive(Default)]
@@ -25,7 +25,7 @@ struct FailedAttempts(BTreeMap<(DomuName, HostName), u32>);
 impl FailedAttempts {
     /// Counts the migrations of this plan that have failed or were refused. An unreachable target
     /// does not count.
-    fn count(&mut self, plan: &Plan, progress: &BatchProgress<'_>) {
+    fn count_failures(&mut self, plan: &BatchPlan, progress: &BatchProgress<'_>) {
         for planned in &plan.moves {
             let exit = progress.result.exit_of(&planned.domu);
             if !matches!(exit, None | Some(Exit::Done | Exit::Unreachable)) {
@@ -36,24 +36,24 @@ impl FailedAttempts {
     }
 
     /// Forgets the failures of a migration, because this delay explains them.
-    fn excuse(&mut self, delay: &Delay) {
+    fn forget_explained_by(&mut self, delay: &DelayedMigration) {
         self.0.remove(&(delay.domu.clone(), delay.host.clone()));
     }
 
     fn given_up(&self) -> BTreeSet<(DomuName, HostName)> {
         self.0
             .iter()
-            .filter(|(_, count)| **count >= MOST_ATTEMPTS)
+            .filter(|(_, count)| **count >= MAX_ATTEMPTS)
             .map(|(migration, _)| migration.clone())
             .collect()
     }
 }
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// Runs the plan, and then further plans for the domUs that are still here or have arrived.
     pub(super) fn evacuate(
         &mut self,
-        plan: &Plan,
+        plan: &BatchPlan,
         progress: &mut BatchProgress<'_>,
     ) -> CommandResult<()> {
         let context = self.context;
@@ -64,15 +64,15 @@ impl Run<'_> {
         };
         let mut failed = FailedAttempts::default();
         self.run_plan(plan, progress);
-        failed.count(plan, progress);
-        shutdown_mark::wait_for_arrivals(context, &self.here.host, context.until);
+        failed.count_failures(plan, progress);
+        shutdown_mark::wait_for_arrivals(context, &self.here.host, context.deadline);
         while let Some(plan) = self.wait_for_plan(quiet, &mut failed, progress)? {
             let domus = plan.moves.iter().map(|m| m.domu.clone());
             // An error is ignored here: the list is written again at the end, with a warning if
             // that fails.
             let _ = self.evacuated.add(context.system, domus);
             self.run_further_plan(&plan, progress);
-            failed.count(&plan, progress);
+            failed.count_failures(&plan, progress);
         }
         Ok(())
     }
@@ -84,26 +84,26 @@ impl Run<'_> {
         context: Context<'_>,
         failed: &mut FailedAttempts,
         progress: &mut BatchProgress<'_>,
-    ) -> CommandResult<Option<Plan>> {
+    ) -> CommandResult<Option<BatchPlan>> {
         let mut has_paused = false;
         let mut was_hopeless = false;
-        while !context.stopping() {
+        while !context.should_stop() {
             let Some(candidates) = retry_inspection(context, || self.inspect_remaining(context))?
             else {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
-            let mut plan = candidates.plan(&self.tried);
+            let mut plan = candidates.plan(&self.tried_migrations);
             candidates.postpone_too_slow(&mut plan, &failed.given_up());
             if !plan.moves.is_empty() {
                 return Ok(Some(plan));
             }
             // Second attempts and waiting need a deadline to end them.
-            if context.until.is_none() {
+            if context.deadline.is_none() {
                 break;
             }
             for delay in &candidates.delays {
-                failed.excuse(delay);
+                failed.forget_explained_by(delay);
                 context.warn(msg!(
                     "{}: retrying until the deadline: {}",
                     delay.domu,
@@ -115,7 +115,7 @@ impl Run<'_> {
             if has_paused && !plan.moves.is_empty() {
                 return Ok(Some(plan));
             }
-            progress.result.update_reasons(&plan.left);
+            progress.result.update_reasons(&plan.blocked_domus);
             // Give up only if two inspections in a row find nothing to do or to wait for. One can
             // be wrong, because the hosts are not inspected at the same moment.
             let is_hopeless = plan.moves.is_empty() && candidates.delays.is_empty();
@@ -124,7 +124,7 @@ impl Run<'_> {
             }
             was_hopeless = is_hopeless;
             if !is_hopeless {
-                context.sleep(PAUSE);
+                context.sleep(INSPECTION_INTERVAL);
                 has_paused = true;
             }
         }
@@ -134,12 +134,12 @@ impl Run<'_> {
     /// Recovers interrupted migrations, and inspects the domUs that still have to leave, if any.
     fn inspect_remaining(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
         self.inspect_here_again()?;
-        if self.recover_interrupted(context).any {
+        if self.recover_interrupted(context).found_interrupted {
             self.inspect_here_again()?;
         }
-        let cluster = ClusterDomus::read(context.system);
-        let mut domus = self.domus();
-        domus.retain(|domu| self.has_to_leave(domu) && !cluster.has(domu));
+        let cluster = ExternallyManagedDomus::read(context.system);
+        let mut domus = self.domus_to_migrate();
+        domus.retain(|domu| self.has_to_leave(domu) && !cluster.contains(domu));
         if domus.is_empty() {
             return Ok(None);
         }

@@ -2,7 +2,7 @@
 //! ALL` does, which adds up their memory.
 
 use crate::core::advice::Note;
-use crate::core::batch::Left;
+use crate::core::batch::BlockedDomu;
 use crate::core::batch::planner::Planner;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::migration::{Migration, precheck};
@@ -10,7 +10,7 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::observe::inspect::Purpose;
+use crate::host::observe::inspect::SnapshotPurpose;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -23,82 +23,94 @@ pub(super) struct Visitor {
 }
 
 /// The snapshots of a domU on its current host and on its home.
-struct WayHome {
+struct HomewardSnapshots {
     source: DomuSnapshot,
     target: DomuSnapshot,
 }
 
 /// Prints what speaks against these migrations, and returns the exit codes for that.
-pub(super) fn of_all(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> Vec<Exit> {
+pub(super) fn check_migrations_home(
+    context: Context<'_>,
+    us: &HostName,
+    visitors: &[Visitor],
+) -> Vec<Exit> {
     let mut planner = Planner::default();
     let (mut exits, mut leaving) = (Vec::new(), Vec::new());
     for visitor in visitors {
-        let way = match inspect(context, us, visitor) {
-            Ok(way) => way,
+        let snapshots = match inspect(context, us, visitor) {
+            Ok(snapshots) => snapshots,
             Err(failure) => {
                 context.err(msg!("{}: {}", visitor.domu, failure.text()));
                 exits.push(failure.exit);
                 continue;
             }
         };
-        match add(context, &mut planner, &visitor.home, &way) {
+        match add_to_plan(context, &mut planner, &visitor.home, &snapshots) {
             Ok(()) => {
                 exits.push(Exit::Done);
-                leaving.push(way.source);
+                leaving.push(snapshots.source);
             }
-            Err(left) => {
-                print(context, us, visitor, &left);
+            Err(blocked) => {
+                print_objections(context, us, visitor, &blocked);
                 exits.push(Exit::Refused);
             }
         }
     }
     // The visitors of a host may leave before its own domUs come back.
     for source in &leaving {
-        planner.count_on_departure(source);
+        planner.count_memory_as_freed(source);
     }
     let plan = planner.plan();
     for visitor in visitors {
-        for left in plan.left.iter().filter(|left| left.domu == visitor.domu) {
-            print(context, us, visitor, left);
+        for blocked in plan
+            .blocked_domus
+            .iter()
+            .filter(|blocked| blocked.domu == visitor.domu)
+        {
+            print_objections(context, us, visitor, blocked);
             exits.push(Exit::Refused);
         }
     }
     exits
 }
 
-fn inspect(context: Context<'_>, us: &HostName, visitor: &Visitor) -> CommandResult<WayHome> {
+fn inspect(
+    context: Context<'_>,
+    us: &HostName,
+    visitor: &Visitor,
+) -> CommandResult<HomewardSnapshots> {
     let (system, domu) = (context.system, &visitor.domu);
     let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
         if host.same_host(us) {
             let host_state = session::host_state(context)?;
-            return Ok(host_state.snapshot(system, domu, known, Purpose::General)?);
+            return Ok(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
         }
         Ok(RemoteHost::new(system, us, host).inspect(domu, known)?)
     };
     let source = inspect(&visitor.host, &[])?;
     let target = inspect(&visitor.home, &Vec::from_iter(source.resources().cloned()))?;
-    Ok(WayHome { source, target })
+    Ok(HomewardSnapshots { source, target })
 }
 
 /// Adds the migration to the plan, unless it would fail even if it were the only one.
-fn add(
+fn add_to_plan(
     context: Context<'_>,
     planner: &mut Planner,
     home: &HostName,
-    way: &WayHome,
-) -> Result<(), Left> {
+    snapshots: &HomewardSnapshots,
+) -> Result<(), BlockedDomu> {
     let migration = Migration {
         home: Some(home.clone()),
         ..Migration::to(home, Moment::from(context.system.now()))
     };
-    let mut choice = planner.choice(&way.source, &way.target, &migration);
-    let unwilling = precheck::would_not_send(&way.source, home);
+    let mut choice = planner.check_target(&snapshots.source, &snapshots.target, &migration);
+    let unwilling = precheck::refusal_to_send(&snapshots.source, home);
     choice.objections.extend(unwilling);
-    planner.add_if_possible_alone(&way.source, vec![choice])
+    planner.add_if_possible_alone(&snapshots.source, vec![choice])
 }
 
-fn print(context: Context<'_>, us: &HostName, visitor: &Visitor, left: &Left) {
-    for objection in left
+fn print_objections(context: Context<'_>, us: &HostName, visitor: &Visitor, blocked: &BlockedDomu) {
+    for objection in blocked
         .objections
         .iter()
         .flat_map(|(_, objections)| objections)

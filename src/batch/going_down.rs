@@ -1,8 +1,8 @@
 //! The end of `migrate ALL`: this host may go down only if no domU elsewhere depends on it.
 
 use crate::batch::retry::PrintOnce;
-use crate::batch::run::{PAUSE, Run, inspection_failure, retry_inspection};
-use crate::core::batch::Plan;
+use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
+use crate::core::batch::BatchPlan;
 use crate::core::drbd::Role;
 use crate::core::exit::CommandResult;
 use crate::core::fleet::{Certainty, Dependency, Dependent, is_resyncing};
@@ -15,34 +15,34 @@ use crate::{fleet, msg};
 
 /// Why this host must stay up although it is empty.
 #[derive(Default)]
-pub(super) struct Holds {
+pub(super) struct ReasonsToStayUp {
     pub dependents: Vec<Dependent>,
     /// Why DRBD could not be read. Other domUs may depend on this host then.
     read_errors: Vec<String>,
     /// The domUs that may need this host. They only get a warning.
-    doubts: Vec<Dependent>,
+    possible_dependents: Vec<Dependent>,
 }
 
-impl Holds {
-    fn new(found: Vec<Dependent>, here: &HostState) -> Holds {
+impl ReasonsToStayUp {
+    fn new(found: Vec<Dependent>, here: &HostState) -> ReasonsToStayUp {
         let (dependents, doubts) = found.into_iter().partition(Dependent::keeps_host_up);
-        Holds {
+        ReasonsToStayUp {
             dependents,
             read_errors: here.drbd.read_errors.clone(),
-            doubts,
+            possible_dependents: doubts,
         }
     }
 
-    /// Whether waiting can end one of the holds. It cannot for one that is only due to a missing
+    /// Whether waiting can end one of the reasons. It cannot for one that is only due to a missing
     /// migration key.
-    fn may_end(&self) -> bool {
+    fn may_end_by_waiting(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
     }
 
     /// Whether this result may replace the earlier one. It may not if DRBD could not be read, or if
-    /// a domU that needed this host has become a mere doubt because its host is silent.
-    fn can_replace(&self, before: &Holds) -> bool {
+    /// a domU that needed this host is now only a possible dependent because its host is silent.
+    fn can_replace(&self, before: &ReasonsToStayUp) -> bool {
         let was_needed = |doubt: &Dependent| {
             doubt.certainty == Certainty::IfSilentHostIsUp
                 && before
@@ -50,7 +50,7 @@ impl Holds {
                     .iter()
                     .any(|dependent| dependent.name == doubt.name)
         };
-        self.read_errors.is_empty() && !self.doubts.iter().any(was_needed)
+        self.read_errors.is_empty() && !self.possible_dependents.iter().any(was_needed)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -58,16 +58,19 @@ impl Holds {
     }
 }
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// What the real run would find after these migrations.
-    pub(super) fn foresee_holds(&self, plan: &Plan) -> CommandResult<Holds> {
+    pub(super) fn predict_reasons_to_stay_up(
+        &self,
+        plan: &BatchPlan,
+    ) -> CommandResult<ReasonsToStayUp> {
         if !self.request.empties_host() {
-            return Ok(Holds::default());
+            return Ok(ReasonsToStayUp::default());
         }
         let mut planned = Vec::new();
-        for (resource, domu) in self.here.owners(self.context.system) {
+        for (resource, domu) in self.here.resource_owners(self.context.system) {
             // A disk that was added to the config is used only after the next start.
-            let replica = self.here.drbd.shown(&resource);
+            let replica = self.here.drbd.kernel_replica(&resource);
             let is_in_use = replica.is_some_and(|replica| replica.role == Role::Primary);
             if (is_in_use || self.request.flags().cold)
                 && let Some(planned_move) = plan.moves.iter().find(|planned| planned.domu == domu)
@@ -76,11 +79,11 @@ impl Run<'_> {
             }
         }
         let found = fleet::dependents(self.context, &self.here, &planned)?;
-        Ok(Holds::new(found, &self.here))
+        Ok(ReasonsToStayUp::new(found, &self.here))
     }
 
-    /// Marks this host as emptied, before the others are asked. So of two hosts that are emptied at
-    /// the same time, at least one does not count on the other.
+    /// Marks this host as emptied, before the others are asked. If two hosts are emptied at the
+    /// same time, at least one of them then sees the mark of the other, and does not count on it.
     pub(super) fn mark_emptied(&self) {
         if self.request.empties_host()
             && let Err(why) = shutdown_mark::mark_emptied(self.context.system)
@@ -94,37 +97,37 @@ impl Run<'_> {
 
     /// Finds what keeps this host up, and removes the mark "emptied" if anything does. It also
     /// removes the mark unless `is_empty`, which says that no domU is left here.
-    pub(super) fn find_holds(&self, is_empty: bool) -> CommandResult<Holds> {
+    pub(super) fn find_reasons_to_stay_up(&self, is_empty: bool) -> CommandResult<ReasonsToStayUp> {
         let context = self.context;
         if !self.request.empties_host() {
-            return Ok(Holds::default());
+            return Ok(ReasonsToStayUp::default());
         }
-        let holds = self.holds_now();
-        if !is_empty || !holds.as_ref().is_ok_and(Holds::is_empty) {
+        let reasons = self.current_reasons_to_stay_up();
+        if !is_empty || !reasons.as_ref().is_ok_and(ReasonsToStayUp::is_empty) {
             shutdown_mark::clear_emptied(context.system);
         }
-        holds
+        reasons
     }
 
-    fn holds_now(&self) -> CommandResult<Holds> {
+    fn current_reasons_to_stay_up(&self) -> CommandResult<ReasonsToStayUp> {
         let found = fleet::dependents(self.context, &self.here, &[]).map_err(inspection_failure)?;
-        Ok(Holds::new(found, &self.here))
+        Ok(ReasonsToStayUp::new(found, &self.here))
     }
 
     /// Waits until no domU elsewhere needs this host, or until the deadline, and returns what still
     /// needs it. At a shutdown the host goes down whatever the exit code is.
-    pub(super) fn wait_while_needed(&mut self) -> CommandResult<Holds> {
+    pub(super) fn wait_while_needed(&mut self) -> CommandResult<ReasonsToStayUp> {
         if !self.request.empties_host() {
-            return Ok(Holds::default());
+            return Ok(ReasonsToStayUp::default());
         }
         let console = PrintOnce::new(self.context.console);
         let context = Context {
             console: &console,
             ..self.context
         };
-        let mut holds = self.first_holds()?;
-        while holds.may_end() && context.until.is_some() && !context.stopping() {
-            for dependent in &holds.dependents {
+        let mut reasons = self.initial_reasons_to_stay_up()?;
+        while reasons.may_end_by_waiting() && context.deadline.is_some() && !context.should_stop() {
+            for dependent in &reasons.dependents {
                 let what = dependent.note().what;
                 context.warn(msg!(
                     "Waiting until the deadline: {} {}",
@@ -132,31 +135,36 @@ impl Run<'_> {
                     what
                 ));
             }
-            if context.sleep(PAUSE) == SleepEnd::Stopped {
+            if context.sleep(INSPECTION_INTERVAL) == SleepEnd::Interrupted {
                 break;
             }
-            // Keep the earlier holds if the inspection fails: that does not show that the domUs
+            // Keep the earlier reasons if the inspection fails: that does not show that the domUs
             // have stopped needing this host.
-            match self.inspect_here_again().and_then(|()| self.holds_now()) {
-                Ok(now) if now.can_replace(&holds) => holds = now,
+            match self
+                .inspect_here_again()
+                .and_then(|()| self.current_reasons_to_stay_up())
+            {
+                Ok(now) if now.can_replace(&reasons) => reasons = now,
                 Ok(_) => {}
                 Err(failure) => context.warn(msg!("Warning: {}", failure.text())),
             }
         }
-        Ok(holds)
+        Ok(reasons)
     }
 
-    /// Finds the holds at the beginning of the wait. It retries, so that one failed inspection does
-    /// not end the wait before it has begun.
-    fn first_holds(&mut self) -> CommandResult<Holds> {
-        let is_seen = |holds: &Holds| holds.read_errors.is_empty();
-        let first = self.holds_now();
+    /// Finds the reasons to stay up at the beginning of the wait. It retries, so that one failed
+    /// inspection does not end the wait before it has begun.
+    fn initial_reasons_to_stay_up(&mut self) -> CommandResult<ReasonsToStayUp> {
+        let is_seen = |reasons: &ReasonsToStayUp| reasons.read_errors.is_empty();
+        let first = self.current_reasons_to_stay_up();
         if first.as_ref().is_ok_and(is_seen) {
             return first;
         }
         let later = retry_inspection(self.context, || {
-            let holds = self.inspect_here_again().and_then(|()| self.holds_now());
-            holds.ok().filter(is_seen).ok_or(())
+            let reasons = self
+                .inspect_here_again()
+                .and_then(|()| self.current_reasons_to_stay_up());
+            reasons.ok().filter(is_seen).ok_or(())
         });
         later.or(first)
     }
@@ -175,31 +183,35 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn print_holds(&self, holds: &Holds) {
+    pub(super) fn print_reasons_to_stay_up(&self, reasons: &ReasonsToStayUp) {
         let (context, us) = (self.context, &self.here.host);
-        for dependent in &holds.doubts {
+        for dependent in &reasons.possible_dependents {
             let note = dependent.note();
             let text = msg!("Warning: {} {}", dependent.name, note.what);
-            context.console.advise(To::Warning, &text, &note.advice, 2);
+            context
+                .console
+                .print_with_advice(To::Warning, &text, &note.advice, 2);
         }
-        if holds.is_empty() {
+        if reasons.is_empty() {
             self.warn_of_resyncs();
         } else {
             context.err(msg!("WARNING: {} must stay up:", us));
         }
-        for what in &holds.read_errors {
+        for what in &reasons.read_errors {
             context.err(msg!("  cannot check whether a domU needs it: {}", what));
         }
-        for dependent in &holds.dependents {
+        for dependent in &reasons.dependents {
             let note = dependent.note();
             let text = msg!("  {} {}", dependent.name, note.what);
-            context.console.advise(To::Err, &text, &note.advice, 4);
+            context
+                .console
+                .print_with_advice(To::Err, &text, &note.advice, 4);
         }
-        let will_end = holds
+        let will_end = reasons
             .dependents
             .iter()
             .any(|dependent| dependent.need == Dependency::Resync);
-        if will_end && self.request.wait().is_none() && !self.request.is_shutdown() {
+        if will_end && self.request.retry_time().is_none() && !self.request.is_shutdown() {
             context.err(msg!("To wait for that, add: --wait TIME"));
         }
     }

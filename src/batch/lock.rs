@@ -10,7 +10,7 @@ use crate::system::{LockError, LockGuard, SleepEnd};
 use std::time::Duration;
 
 /// How long a shutdown waits for another command.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SHUTDOWN_LOCK_WAIT: Duration = Duration::from_secs(10);
 
 /// Takes the lock, or refuses. `None`: the command goes on without it. A dry run always does, and a
 /// shutdown does if the lock cannot be created. `migrate --shutdown --deadline` waits for another
@@ -24,13 +24,13 @@ pub(super) fn take<'a>(
         return Ok(None);
     }
     let why = if request.is_shutdown() {
-        format!(", {}", lock_holder::SHUTDOWN)
+        format!(", {}", lock_holder::SHUTDOWN_PURPOSE_SUFFIX)
     } else {
         String::new()
     };
     let purpose = format!("xen-migrate {} of several domUs{why}", request.verb());
-    let waits = request.is_shutdown() && request.selection().deadline.is_some();
-    let until = context.system.clock() + PATIENCE;
+    let may_wait = request.is_shutdown() && request.selection().deadline.is_some();
+    let until = context.system.clock() + SHUTDOWN_LOCK_WAIT;
     let mut reported = false;
     loop {
         match context.system.lock(shutdown_mark::BATCH_LOCK, &purpose) {
@@ -40,10 +40,10 @@ pub(super) fn take<'a>(
                 return Err(Failure::new(Exit::Failed, msg!("Cannot lock: {}", why)));
             }
             Err(LockError::Held(holder)) => {
-                if waits && !holder.shuts_down() && context.system.clock() >= until {
+                if may_wait && !holder.evacuates_for_shutdown() && context.system.clock() >= until {
                     return Ok(None);
                 }
-                if !waits || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
+                if !may_wait || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
                     let text = msg!("Locked by {}.\nNo changes made.", holder);
                     return Err(Failure::new(Exit::Refused, text));
                 }

@@ -29,4 +29,4 @@ mod workers;
 
 pub(crate) use command::run;
 pub(crate) use request::BatchRequest;
-pub(crate) use retry::{attempt_one, retry_for};
+pub(crate) use retry::{attempt_one, run_with_retries};

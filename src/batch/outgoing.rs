@@ -1,31 +1,31 @@
 //! Inspects the domUs that are to leave this host, and the hosts that they may migrate to.
 
-use crate::batch::candidates::{Candidates, Delay, left};
+use crate::batch::candidates::{Candidates, DelayedMigration, blocked_by};
 use crate::batch::remaining;
-use crate::batch::run::Run;
+use crate::batch::run::BatchRun;
 use crate::batch::targets;
-use crate::cli::migrate::Migrate;
+use crate::cli::migrate::MigrateArgs;
 use crate::core::advice::Advice;
-use crate::core::batch::Choice;
+use crate::core::batch::TargetOption;
 use crate::core::batch::planner::Planner;
-use crate::core::migrate_options::Checked;
+use crate::core::migrate_options::CheckedOptions;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{InspectError, Purpose};
+use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::{Peers, signs_of_life};
 use crate::migration::{route, send};
 use crate::msg;
 
 /// The hosts that a domU may migrate to, and the options of `xl migrate`.
-type DomuRoute = (Vec<HostName>, Checked);
+type DomuRoute = (Vec<HostName>, CheckedOptions);
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// The objection to a host on which a domU has crashed. No more domUs are sent there. The
     /// likely cause is a CPU that differs.
-    fn crash_on(&self, host: &HostName) -> Option<Objection> {
+    fn objection_after_crash(&self, host: &HostName) -> Option<Objection> {
         let (_, domu) = self.crashes.iter().find(|(target, _)| target == host)?;
         let what = msg!("{} crashed when it arrived on {}", domu, host);
         let see = Advice::See(format!("{} dmesg", self.here.toolstack)).on(host);
@@ -37,24 +37,25 @@ impl Run<'_> {
     pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],
-        args: &Migrate,
+        args: &MigrateArgs,
     ) -> Result<Candidates, InspectError> {
         let (context, here, us) = (self.context, &self.here, &self.here.host);
         let mut candidates = Candidates::default();
         let mut leaving: Vec<(DomuSnapshot, DomuRoute)> = Vec::new();
         for domu in domus {
-            let source = here.snapshot(context.system, domu, &[], Purpose::General)?;
-            if let Some(why) = nothing_to_do(&source, args.which.all()) {
+            let source = here.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
+            if let Some(why) = nothing_to_do(&source, args.which.is_all()) {
                 candidates.nothing_to_do.push((domu.clone(), why));
                 continue;
             }
-            match route::of(context, here, domu, args) {
+            match route::targets_and_options(context, here, domu, args) {
                 Ok(route) => leaving.push((source, route)),
-                Err(o) => candidates.no_route.push(left(domu, us, o)),
+                Err(objection) => candidates.no_route.push(blocked_by(domu, us, objection)),
             }
         }
-        if args.which.all() {
-            candidates.staying = remaining::not_selected(context.system, here, &args.which.except);
+        if args.which.is_all() {
+            candidates.unselected_domains =
+                remaining::unselected_domains(context.system, here, &args.which.except);
             let excepted = args.which.except.iter();
             let excepted = excepted.filter(|domu| here.has_domain(domu));
             let notes = excepted.map(|domu| format!("{domu} stays (--except)."));
@@ -71,7 +72,7 @@ impl Run<'_> {
         let mut peers = Peers::new(context.system, us);
         peers.ask_each(context.system, wanted);
         let declared = signs_of_life::end_declarations_by_drbd(context.system, &here.drbd);
-        let dead = targets::called_dead(&peers, &declared);
+        let dead = targets::hosts_declared_dead(&peers, &declared);
         // Some checks need details that only the snapshots show to matter, such as CPUID.
         let mut inquiries = Inquiries::default();
         for (source, (hosts, _)) in &leaving {
@@ -86,22 +87,29 @@ impl Run<'_> {
         for (source, (hosts, options)) in leaving {
             let mut choices = Vec::new();
             for host in &hosts {
-                choices.push(match targets::snapshot(&peers, host, &source.domu) {
-                    _ if host.same_host(us) => {
-                        planner.ruled_out(&source, host, precheck::target_is_this_host(host))
-                    }
-                    Ok(mut there) => {
-                        let mut source = source.clone();
-                        answers.fill(&mut source, &mut there);
-                        let mut migration = send::planned(context, &source, None, host, &args.how)
-                            .with_options(&options);
-                        migration.empties_source |= args.which.all() && !args.shutdown;
-                        let mut choice = planner.choice(&source, &there, &migration);
-                        choice.objections.extend(self.crash_on(&there.host));
-                        choice
-                    }
-                    Err(why) => planner.ruled_out(&source, host, why),
-                });
+                choices.push(
+                    match targets::snapshot_or_objection(&peers, host, &source.domu) {
+                        _ if host.same_host(us) => planner.ruled_out_target(
+                            &source,
+                            host,
+                            precheck::target_is_this_host(host),
+                        ),
+                        Ok(mut there) => {
+                            let mut source = source.clone();
+                            answers.add_to_snapshots(&mut source, &mut there);
+                            let mut migration =
+                                send::planned_migration(context, &source, None, host, &args.how)
+                                    .with_options(&options);
+                            migration.empties_source |= args.which.is_all() && !args.shutdown;
+                            let mut choice = planner.check_target(&source, &there, &migration);
+                            choice
+                                .objections
+                                .extend(self.objection_after_crash(&there.host));
+                            choice
+                        }
+                        Err(why) => planner.ruled_out_target(&source, host, why),
+                    },
+                );
             }
             if args.shutdown {
                 let delays = delays(&source, &choices, &peers, &dead);
@@ -117,16 +125,16 @@ impl Run<'_> {
 /// The migrations of a domU whose objections may all go away by themselves.
 fn delays(
     source: &DomuSnapshot,
-    choices: &[Choice],
+    choices: &[TargetOption],
     peers: &Peers,
     dead: &[HostName],
-) -> Vec<Delay> {
+) -> Vec<DelayedMigration> {
     let mut delays = Vec::new();
     for choice in choices {
         if let Some(objection) = choice.objections.first()
             && targets::is_worth_waiting(peers, dead, source, choice)
         {
-            delays.push(Delay {
+            delays.push(DelayedMigration {
                 domu: source.domu.clone(),
                 host: choice.host.clone(),
                 why: objection.what.clone(),
@@ -141,11 +149,11 @@ fn delays(
 /// none with `ALL` (`is_all`); if it was named, its objections are printed instead.
 fn nothing_to_do(source: &DomuSnapshot, is_all: bool) -> Option<String> {
     match &source.state_entry {
-        _ if !source.copies.is_empty() => None,
+        _ if !source.domains.is_empty() => None,
         Some(entry) if entry.state == MigrationState::Away => {
             Some(format!("is already on {}", entry.host))
         }
-        Some(entry) if entry.state.in_flight() => None,
+        Some(entry) if entry.state.is_in_flight() => None,
         _ => is_all.then(|| "is not running here".to_string()),
     }
 }

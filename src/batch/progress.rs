@@ -2,7 +2,7 @@
 
 use crate::batch::result::BatchResult;
 use crate::core::advice::Advice;
-use crate::core::batch::{Left, Move};
+use crate::core::batch::{BlockedDomu, PlannedMigration};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
 use crate::core::names::DomuName;
@@ -19,16 +19,16 @@ pub(super) struct BatchProgress<'a> {
     /// How many migrations are planned.
     planned_count: usize,
     ended: usize,
-    pub began: Duration,
+    pub started_at: Duration,
     running: Vec<Worker>,
     /// The memory of the domUs that have migrated, in MiB.
     moved_mib: u64,
     pub result: BatchResult,
     /// What the failed migrations have printed, for the summary.
-    pub failed: Vec<(DomuName, String)>,
+    pub failure_lines: Vec<(DomuName, String)>,
     /// Hidden without a terminal.
     bars: MultiProgress,
-    total: ProgressBar,
+    total_bar: ProgressBar,
 }
 
 /// A process that migrates a domU.
@@ -46,22 +46,22 @@ impl<'a> BatchProgress<'a> {
     pub(super) fn new(
         context: Context<'a>,
         planned_count: usize,
-        not_tried: Vec<Left>,
+        not_tried: Vec<BlockedDomu>,
     ) -> BatchProgress<'a> {
         let bars = MultiProgress::with_draw_target(context.draw_target());
         // The first bar, so that it stays visible on a terminal with few lines.
-        let total = bars.add(progress_bar::total());
+        let total = bars.add(progress_bar::total_bar());
         BatchProgress {
             context,
             planned_count,
             ended: 0,
-            began: context.system.clock(),
+            started_at: context.system.clock(),
             running: vec![],
             moved_mib: 0,
             result: BatchResult::new(not_tried),
-            failed: vec![],
+            failure_lines: vec![],
             bars,
-            total,
+            total_bar: total,
         }
     }
 
@@ -69,9 +69,9 @@ impl<'a> BatchProgress<'a> {
         self.planned_count += count;
     }
 
-    pub(super) fn begin(&mut self, planned: &Move) {
-        let (domu, memory) = (planned.domu.clone(), planned.memory << 20);
-        let bar = progress_bar::bar(domu.as_str(), memory);
+    pub(super) fn on_migration_begun(&mut self, planned: &PlannedMigration) {
+        let (domu, memory) = (planned.domu.clone(), planned.needed_mib << 20);
+        let bar = progress_bar::migration_bar(domu.as_str(), memory);
         if let Some(events) = self.context.events {
             let (from, to) = (planned.from.clone(), planned.to.clone());
             events(&Event::Begin { domu, from, to });
@@ -88,8 +88,8 @@ impl<'a> BatchProgress<'a> {
 
     /// Takes a line that the process of a migration has printed. With `--json` it is passed on.
     /// Otherwise it moves the bar, or is kept until the migration ends.
-    pub(super) fn line(&mut self, planned: &Move, to: To, line: &str) {
-        let event = Event::of_line(line);
+    pub(super) fn on_worker_line(&mut self, planned: &PlannedMigration, to: To, line: &str) {
+        let event = Event::parse_line(line);
         // Drop the worker's events about its plan, begin and end: this run reports those itself.
         if let Some(
             Event::Plan { .. } | Event::Begin { .. } | Event::End { .. } | Event::Done { .. },
@@ -111,13 +111,13 @@ impl<'a> BatchProgress<'a> {
                 memory_bytes,
                 ..
             } => (worker.sent, worker.memory) = (sent_bytes, memory_bytes),
-            Event::Handed { .. } => worker.sent = worker.sent.max(worker.memory),
-            event => worker.lines.extend(json::printed(event)),
+            Event::HandedOver { .. } => worker.sent = worker.sent.max(worker.memory),
+            event => worker.lines.extend(json::line_of_event(event)),
         }
         self.draw();
     }
 
-    pub(super) fn ended(&mut self, planned: &Move, exit: Exit, was_killed: bool) {
+    pub(super) fn ended(&mut self, planned: &PlannedMigration, exit: Exit, was_killed: bool) {
         self.ended += 1;
         let domu = &planned.domu;
         if let Some(events) = self.context.events {
@@ -145,13 +145,13 @@ impl<'a> BatchProgress<'a> {
         }
         // Keep the lines only if they say something new: several attempts often fail in the same
         // way.
-        if !failure.iter().all(|line| self.failed.contains(line)) {
-            self.failed.extend(failure);
+        if !failure.iter().all(|line| self.failure_lines.contains(line)) {
+            self.failure_lines.extend(failure);
         }
         if exit == Exit::Done {
-            self.moved_mib += planned.memory;
+            self.moved_mib += planned.needed_mib;
             // Forget what an earlier, failed attempt has printed.
-            self.failed.retain(|(failed, _)| failed != domu);
+            self.failure_lines.retain(|(failed, _)| failed != domu);
         } else if matches!(exit, Exit::Failed | Exit::Undecided) {
             // Do not say "not migrated": it may have arrived all the same, and crashed there.
             self.say(To::Err, &format!("{domu}: failed"));
@@ -165,13 +165,13 @@ impl<'a> BatchProgress<'a> {
                 Advice::recover(domu)
             );
             let text = self.context.console.language().text(&text);
-            self.failed.push((domu.clone(), text));
+            self.failure_lines.push((domu.clone(), text));
         }
         self.draw();
     }
 
     /// Removes the bars until the next migration begins.
-    pub(super) fn clear(&self) {
+    pub(super) fn clear_bars(&self) {
         let _ = self.bars.clear();
     }
 
@@ -197,8 +197,8 @@ impl<'a> BatchProgress<'a> {
         let share = ((self.moved_mib << 20) + under_way).saturating_mul(1000) / total_bytes;
         let count = msg!("{} of {}", self.ended, self.planned_count);
         let count = self.context.console.language().text(&count);
-        self.total.set_prefix(count);
-        let position = share.min(1000).max(self.total.position());
-        self.total.set_position(position);
+        self.total_bar.set_prefix(count);
+        let position = share.min(1000).max(self.total_bar.position());
+        self.total_bar.set_position(position);
     }
 }

@@ -7,12 +7,12 @@ use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, Problem, Reach, is_resyncing};
+use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Fleet, Location, Problem, is_resyncing};
 use crate::core::names::{DomuName, HostName};
 use crate::core::status_file::MigrationState;
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::lifecycle::marks;
 use crate::migration::remote::run_on;
 use crate::migration::replicas::LONGEST_RESYNC;
@@ -24,19 +24,19 @@ use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
 
 pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
-    verbosity::with(context, args.verbosity, &|context| rebalance(context, args))
+    verbosity::run_with(context, args.verbosity, &|context| rebalance(context, args))
 }
 
 fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     let fleet = fleet::ask_all(context, &[])?;
     let us = &fleet.here.host;
-    fleet::check_except(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
+    fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
         away_from_home(&fleet.domu(domu)).is_some()
     })?;
     if !args.dry_run {
-        marks::repeat_marks_in(context, &fleet);
+        marks::resend_missed_in_fleet(context, &fleet);
     }
-    let unsettled = unsettled(context, &fleet, args);
+    let unsettled = domus_to_recover(context, &fleet, args);
     for (domu, host) in &unsettled {
         context.out(msg!("{}: to be recovered first, on {}", domu, host));
     }
@@ -44,7 +44,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         return migrate_all(context, &fleet, args, !args.yes, &[]);
     }
     if unsettled.is_empty() {
-        let fleet = after_resyncs(context, args)?;
+        let fleet = wait_for_resyncs(context, args)?;
         return migrate_all(context, &fleet, args, !args.yes, &[]);
     }
     if !args.yes {
@@ -52,7 +52,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     }
     let mut recovered = Vec::new();
     for (domu, host) in unsettled {
-        if context.stopping() {
+        if context.should_stop() {
             return Ok(Exit::Failed);
         }
         let exit = recover_on(context, us, &domu, &host);
@@ -60,7 +60,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     }
     migrate_all(
         context,
-        &after_resyncs(context, args)?,
+        &wait_for_resyncs(context, args)?,
         args,
         false,
         &recovered,
@@ -76,10 +76,10 @@ fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostN
 
 /// The domUs whose replicas `recover` can make agree, each with the host to run it on. DRBD leaves
 /// such replicas when the resyncs after the return of a host end.
-fn repairs(
+fn repairable_domus(
     fleet: &Fleet,
     args: &RebalanceArgs,
-    cluster: &ClusterDomus,
+    cluster: &ExternallyManagedDomus,
 ) -> Vec<(DomuName, HostName)> {
     let mut repairs = Vec::new();
     for domu in fleet.domus() {
@@ -93,7 +93,7 @@ fn repairs(
         let has_obstacle = domu
             .problems()
             .iter()
-            .any(|found| needs_a_person(&found.problem) || found.problem.is_for_recover());
+            .any(|found| needs_a_person(&found.problem) || found.problem.needs_recover());
         if !has_obstacle
             && !args.except.contains(&domu.name)
             && cluster.refusal(&domu.name).is_none()
@@ -107,7 +107,7 @@ fn repairs(
 /// Names the replicas of running domUs that disagree, and that are not among the `repairs`.
 fn print_mismatches(context: Context<'_>, fleet: &Fleet, repairs: &[(DomuName, HostName)]) {
     for domu in fleet.domus() {
-        if domu.runner().is_some() && repairs.iter().all(|(name, _)| *name != domu.name) {
+        if domu.current_host().is_some() && repairs.iter().all(|(name, _)| *name != domu.name) {
             for found in domu.mismatch_problems() {
                 session::print_note(context, &domu.name, &found.note(&fleet.here.host));
             }
@@ -116,12 +116,12 @@ fn print_mismatches(context: Context<'_>, fleet: &Fleet, repairs: &[(DomuName, H
 }
 
 /// The domUs for which `status` advises `recover`, each with the host to run it on.
-fn unsettled(
+fn domus_to_recover(
     context: Context<'_>,
     fleet: &Fleet,
     args: &RebalanceArgs,
 ) -> Vec<(DomuName, HostName)> {
-    let cluster = ClusterDomus::read(context.system);
+    let cluster = ExternallyManagedDomus::read(context.system);
     let mut unsettled = Vec::new();
     let mut split_resources = Vec::new();
     for domu in fleet.domus() {
@@ -134,7 +134,7 @@ fn unsettled(
         {
             continue;
         }
-        let Some(found) = problems.iter().find(|found| found.problem.is_for_recover()) else {
+        let Some(found) = problems.iter().find(|found| found.problem.needs_recover()) else {
             continue;
         };
         // All domUs of a shared resource have its split brain, and it is reported once.
@@ -156,7 +156,7 @@ fn unsettled(
 /// still have one. Those come first, then `reporter`, then perhaps the host that runs the domU.
 fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'a HostName> {
     let mut hosts = Vec::new();
-    let Some(runner) = domu.runner() else {
+    let Some(runner) = domu.current_host() else {
         return vec![reporter];
     };
     let is_between_others = |on: &DomuOnHost<'_>| {
@@ -199,19 +199,19 @@ fn needs_a_person(problem: &Problem) -> bool {
 
 /// Waits until no domU that is to migrate has a resync any more, or that takes too long, and
 /// returns the fleet as it is then.
-fn after_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fleet> {
+fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fleet> {
     let until = context.system.clock() + LONGEST_RESYNC;
-    let mut is_told = false;
+    let mut has_announced_wait = false;
     loop {
         let fleet = fleet::ask_all(context, &[])?;
         if !has_resync(&fleet, args) || context.system.clock() >= until {
             return Ok(fleet);
         }
-        if !std::mem::replace(&mut is_told, true) {
+        if !std::mem::replace(&mut has_announced_wait, true) {
             let minutes = LONGEST_RESYNC.as_secs() / 60;
             context.warn(msg!("Waiting up to {} min for the resync ...", minutes));
         }
-        if context.sleep(Duration::from_secs(5)) == SleepEnd::Stopped {
+        if context.sleep(Duration::from_secs(5)) == SleepEnd::Interrupted {
             return Ok(fleet);
         }
     }
@@ -237,13 +237,13 @@ fn migrate_all(
 ) -> CommandResult {
     let us = &fleet.here.host;
     let mut exits: Vec<Exit> = Vec::new();
-    for (host, no_answer) in fleet.missing() {
+    for (host, no_answer) in fleet.unanswered_hosts() {
         let text = msg!("{}: {}", host, no_answer.describe());
         let advice = no_answer.advice.as_slice();
-        context.console.advise(To::Err, &text, advice, 2);
+        context.console.print_with_advice(To::Err, &text, advice, 2);
         exits.push(Exit::Unreachable);
     }
-    let cluster = ClusterDomus::read(context.system);
+    let cluster = ExternallyManagedDomus::read(context.system);
     let mut visitors: Vec<Visitor> = Vec::new();
     for domu in fleet.domus() {
         // Skip a domU whose recovery has failed: `recover` has said what is left to do.
@@ -253,24 +253,26 @@ fn migrate_all(
             exits.push(if is_undecided { *exit } else { Exit::Refused });
             continue;
         }
-        let obstacles = obstacles(context, &domu, us);
+        let obstacles = report_obstacles(context, &domu, us);
         if obstacles.is_empty() && !args.except.contains(&domu.name) {
             if let Some((_, home)) = away_from_home(&domu)
-                && domu.on(home).is_some_and(|on| on.listed.is_none())
-                && let Some(note) = fleet.lost_entry(home, &domu.name, None)
+                && domu.on(home).is_some_and(|on| on.table_hosts.is_none())
+                && let Some(note) = fleet.lost_entry_note(home, &domu.name, None)
             {
-                context.console.advise(To::Err, &note.what, &note.advice, 2);
+                context
+                    .console
+                    .print_with_advice(To::Err, &note.what, &note.advice, 2);
                 exits.push(Exit::Usage);
                 continue;
             }
-            visitors.extend(visitor(context, &cluster, &domu));
+            visitors.extend(announce_visitor(context, &cluster, &domu));
             if cluster.refusal(&domu.name).is_none() {
                 exits.extend(report_if_down(context, &domu, us));
             }
         }
         exits.extend(obstacles);
     }
-    let repairs = repairs(fleet, args, &cluster);
+    let repairs = repairable_domus(fleet, args, &cluster);
     for (domu, host) in &repairs {
         context.out(msg!("{}: to be recovered first, on {}", domu, host));
     }
@@ -281,23 +283,23 @@ fn migrate_all(
         if !exits.iter().any(leaves_work_undone) {
             context.out(msg!("Nothing to migrate."));
         }
-        return Ok(recover::of_several(&exits));
+        return Ok(recover::combined_exit(&exits));
     }
     if args.dry_run {
-        exits.extend(forecast::of_all(context, us, &visitors));
+        exits.extend(forecast::check_migrations_home(context, us, &visitors));
         context.out(msg!("No changes made (dry run)."));
-        return Ok(recover::of_several(&exits));
+        return Ok(recover::combined_exit(&exits));
     }
     if must_confirm && repairs.is_empty() {
         context.confirm(&msg!("Migrate them? [y/N]"))?;
     } else if must_confirm {
         context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
     }
-    for (domu, host) in repairs.iter().take_while(|_| !context.stopping()) {
+    for (domu, host) in repairs.iter().take_while(|_| !context.should_stop()) {
         exits.push(recover_on(context, us, domu, host));
     }
     for Visitor { domu, home, .. } in &visitors {
-        if context.stopping() {
+        if context.should_stop() {
             exits.push(Exit::Failed);
             break;
         }
@@ -308,11 +310,11 @@ fn migrate_all(
             }),
         );
     }
-    Ok(recover::of_several(&exits))
+    Ok(recover::combined_exit(&exits))
 }
 
 /// Prints the problems for which `reverse` would refuse the domU, and returns their exit codes.
-fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> {
+fn report_obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> {
     let mut exits = Vec::new();
     let mut problems = domu.problems();
     if let Some((standby, resource)) = domu.disconnected_standby() {
@@ -321,10 +323,11 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
             resource,
             standby
         );
-        let recover = OwnCommand::Recover(&domu.name).when(msg!("you do not keep it as a backup"));
-        let found = problems.iter().find(|found| found.problem.is_for_recover());
+        let recover =
+            OwnCommand::Recover(&domu.name).as_fix_if(msg!("you do not keep it as a backup"));
+        let found = problems.iter().find(|found| found.problem.needs_recover());
         let recover = recover
-            .on(found.map_or(standby, |it| &it.host))
+            .on(found.map_or(standby, |found| &found.host))
             .as_seen_from(us);
         session::print_note(context, &domu.name, &Note::new(what, [recover]));
         problems.retain(|found| found.problem != Problem::StandAlone);
@@ -335,7 +338,7 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         }
         let away = away_from_home(domu);
         if let Some((host, home)) = away {
-            let reverse = OwnCommand::Reverse(&domu.name).when(msg!("it should go home"));
+            let reverse = OwnCommand::Reverse(&domu.name).as_fix_if(msg!("it should go home"));
             let note = Note::new(
                 msg!("stays on {}", host),
                 [reverse.on(home).as_seen_from(us)],
@@ -350,7 +353,7 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
         let problem = &found.problem;
         if needs_a_person(problem) {
             exits.push(Exit::Undecided);
-        } else if problem.is_for_recover() {
+        } else if problem.needs_recover() {
             exits.push(Exit::Refused);
         } else {
             continue;
@@ -363,9 +366,9 @@ fn obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> 
 /// Reports a domU that is down, because "nothing to migrate" must not pass for "all is well".
 /// Returns an exit code if it has ended away from its home, and so was not brought there.
 fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
-    let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.executes());
+    let is_up = matches!(domu.location, Location::On(_, domain) if domain.state.is_executing());
     let mut problems = domu.problems();
-    // `obstacles` has reported a disconnected standby already.
+    // `report_obstacles` has reported a disconnected standby already.
     problems.retain(|found| found.problem != Problem::StandAlone);
     problems.retain(|found| !is_up || found.problem.is_hang());
     let mut exit = None;
@@ -387,16 +390,22 @@ fn away_from_home<'a>(domu: &'a Domu<'_>) -> Option<(&'a HostName, &'a HostName)
         return None;
     };
     let home = domu.home()?;
-    let is_away = domain.state.executes() && !home.same_host(host);
-    (is_away && domu.reach(home) == Reach::Answered).then_some((host, home))
+    let is_away = domain.state.is_executing() && !home.same_host(host);
+    (is_away && domu.reach(home) == AnswerStatus::Answered).then_some((host, home))
 }
 
 /// Returns the domU as a visitor if it is away from its home, and prints where it will migrate. For
 /// one that Pacemaker runs it prints why it stays.
-fn visitor(context: Context<'_>, cluster: &ClusterDomus, domu: &Domu<'_>) -> Option<Visitor> {
+fn announce_visitor(
+    context: Context<'_>,
+    cluster: &ExternallyManagedDomus,
+    domu: &Domu<'_>,
+) -> Option<Visitor> {
     let (host, home) = away_from_home(domu)?;
     if let Some((why, advice)) = cluster.refusal(&domu.name) {
-        context.console.advise(To::Out, &why, &[advice], 2);
+        context
+            .console
+            .print_with_advice(To::Out, &why, &[advice], 2);
         return None;
     }
     context.out(msg!("{}: {} -> {}", domu.name, host, home));
@@ -419,5 +428,5 @@ fn bring_home(
     }
     let peer = RemoteHost::new(context.system, us, home);
     let request = |console: &dyn Console| peer.reverse(console, domu);
-    run_on(context, home, OwnCommand::Reverse(domu).fix(), request)
+    run_on(context, home, OwnCommand::Reverse(domu).as_fix(), request)
 }

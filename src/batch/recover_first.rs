@@ -1,9 +1,9 @@
 //! Recovers interrupted migrations before new ones begin.
 
-use crate::batch::candidates::left;
-use crate::batch::run::Run;
+use crate::batch::candidates::blocked_by;
+use crate::batch::run::BatchRun;
 use crate::core::advice::Advice;
-use crate::core::batch::Left;
+use crate::core::batch::BlockedDomu;
 use crate::core::exit::Exit;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Objection};
@@ -24,32 +24,32 @@ const LONGEST_MIGRATION: Duration = Duration::from_secs(3600);
 #[derive(Default)]
 pub(super) struct Recovery {
     /// There were interrupted migrations.
-    pub any: bool,
+    pub found_interrupted: bool,
     /// At least one recovery was begun, so "no changes made" would be false.
     pub was_tried: bool,
     /// A person must decide about these domUs.
-    pub undecided: Vec<DomuName>,
+    pub undecided_domus: Vec<DomuName>,
     /// The domUs that are not recovered, and do not migrate in this run.
-    pub domus: Vec<DomuName>,
+    pub unrecovered_domus: Vec<DomuName>,
     /// Why they could not be recovered. Empty in a dry run.
-    pub left: Vec<Left>,
+    pub blocked_domus: Vec<BlockedDomu>,
     /// What `--dry-run` prints of them.
     pub notes: Vec<String>,
 }
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// Recovers the interrupted migrations of the selected domUs, as `xen-migrate recover` does.
     pub(crate) fn recover_interrupted(&self, context: Context<'_>) -> Recovery {
         let mut recovery = Recovery::default();
-        for entry in self.interrupted() {
+        for entry in self.interrupted_entries() {
             let domu = &entry.domu;
-            recovery.any = true;
+            recovery.found_interrupted = true;
             if self.request.is_dry_run() {
                 let entry = entry.describe().english();
                 recovery.notes.push(format!(
                     "{domu}: interrupted migration ({entry}), would be recovered first."
                 ));
-                recovery.domus.push(domu.clone());
+                recovery.unrecovered_domus.push(domu.clone());
                 continue;
             }
             let ended = self.recover(context, entry);
@@ -57,30 +57,33 @@ impl Run<'_> {
             let (what, advice) = match ended {
                 Ok(Exit::Done) => continue,
                 Ok(exit) => {
-                    let undecided = (exit == Exit::Undecided).then(|| domu.clone());
-                    recovery.undecided.extend(undecided);
+                    if exit == Exit::Undecided {
+                        recovery.undecided_domus.push(domu.clone());
+                    }
                     let what = msg!("its interrupted migration could not be recovered");
                     (what, Advice::recover(domu))
                 }
                 Err(holder) => (holder, Advice::Do(msg!("Try again later."))),
             };
-            let o = Objection::new(Check::Interrupted, what, advice);
-            recovery.left.push(left(domu, &self.here.host, o));
-            recovery.domus.push(domu.clone());
+            let objection = Objection::new(Check::Interrupted, what, advice);
+            recovery
+                .blocked_domus
+                .push(blocked_by(domu, &self.here.host, objection));
+            recovery.unrecovered_domus.push(domu.clone());
         }
         recovery
     }
 
-    fn interrupted(&self) -> Vec<&StateEntry> {
-        let domus = self.domus();
+    fn interrupted_entries(&self) -> Vec<&StateEntry> {
+        let domus = self.domus_to_migrate();
         let mut entries: Vec<&StateEntry> = self.here.status_file.state_entries.iter().collect();
         entries.retain(|entry| domus.contains(&entry.domu));
-        let untold = if self.request.is_dry_run() {
+        let unnotified = if self.request.is_dry_run() {
             vec![]
         } else {
             with_unnotified_target(self.context, &self.here.host, &entries)
         };
-        entries.retain(|entry| entry.is_unfinished() || untold.contains(&entry.domu));
+        entries.retain(|entry| entry.is_unfinished() || unnotified.contains(&entry.domu));
         entries
     }
 
@@ -90,28 +93,31 @@ impl Run<'_> {
     fn recover(&self, context: Context<'_>, entry: &StateEntry) -> Result<Exit, Message> {
         // A host that shuts down does not wait here. It migrates the other domUs first, and comes
         // back to this one later.
-        let patience = if self.request.is_shutdown() {
+        let longest_wait = if self.request.is_shutdown() {
             Duration::ZERO
         } else {
             LONGEST_MIGRATION
         };
-        let deadline = self.request.selection().deadline.unwrap_or(patience);
-        let until = context.system.clock() + deadline.min(patience);
+        let deadline = self.request.selection().deadline.unwrap_or(longest_wait);
+        let until = context.system.clock() + deadline.min(longest_wait);
         let mut reported = false;
         loop {
             // `Err`: another process is at work. `Ok`: the recovery was tried, and has not worked.
-            let setback = match holder(context, entry) {
+            let setback = match describe_lock_holder(context, entry) {
                 Some(holder) => Err(holder),
-                None => match recover::interrupted(context, &entry.domu) {
+                None => match recover::end_interrupted_migration(context, &entry.domu) {
                     Ok(exit) => return Ok(exit),
                     Err(failure) => Ok(failure),
                 },
             };
             // Waiting helps only if another process is at work, or the recovery was refused.
-            let may_pass = setback.as_ref().map_or(true, |it| it.exit == Exit::Refused);
+            let may_pass = match &setback {
+                Err(_holder) => true,
+                Ok(failure) => failure.exit == Exit::Refused,
+            };
             if !may_pass
                 || context.system.clock() >= until
-                || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
+                || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
             {
                 let failure = setback?;
                 context.err(failure.text());
@@ -125,8 +131,8 @@ impl Run<'_> {
 }
 
 /// Describes the process that is working on this migration, here or on its source.
-fn holder(context: Context<'_>, entry: &StateEntry) -> Option<Message> {
-    let (holder, source) = shutdown_mark::at_work(context, entry)?;
+fn describe_lock_holder(context: Context<'_>, entry: &StateEntry) -> Option<Message> {
+    let (holder, source) = shutdown_mark::lock_holder_and_source(context, entry)?;
     Some(match source {
         Some(source) => msg!("migrating from {}: {}", source, holder),
         None => msg!("locked by {}", holder),
@@ -141,7 +147,9 @@ fn with_unnotified_target(
     entries: &[&StateEntry],
 ) -> Vec<DomuName> {
     let mut away = entries.to_vec();
-    away.retain(|entry| entry.state == MigrationState::Away && entry.open.is_empty());
+    away.retain(|entry| {
+        entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()
+    });
     let wanted = away.iter();
     let wanted = wanted.map(|entry| (entry.host.clone(), (entry.domu.clone(), vec![])));
     let mut peers = Peers::new(context.system, us);

@@ -2,40 +2,40 @@
 
 use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
-use crate::batch::remaining::Here;
+use crate::batch::remaining::RemainingDomain;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchResult;
-use crate::batch::run::Run;
+use crate::batch::run::BatchRun;
 use crate::core::advice::Advice;
-use crate::core::batch::{Left, Plan, emptied_target_warning};
+use crate::core::batch::{BatchPlan, BlockedDomu, emptied_target_warning};
 use crate::core::command::OwnCommand;
-use crate::core::event::{Event, PlannedMove, SkippedDomu, Stays};
+use crate::core::event::{Event, PlannedMove, SkippedDomu, StayingDomain};
 use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::names::{HostName, join, unique};
 use crate::migration::checks;
 use crate::migration::checks::exit_of_refusal;
-use crate::migration::events::refused;
+use crate::migration::events::describe_refused;
 use crate::migration::{progress, session};
 use crate::msg;
 use crate::system::To;
 
 /// A number of domUs: `1 domU`, `4 domUs`.
-fn domus(count: usize) -> Message {
+fn domu_count(count: usize) -> Message {
     match count {
         1 => msg!("1 domU"),
         _ => msg!("{} domUs", count),
     }
 }
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// Prints the plan in a few lines; each domU only with `--verbose` and `--dry-run`.
-    pub(crate) fn print_plan(&self, candidates: &Candidates, plan: &Plan) {
+    pub(crate) fn print_plan(&self, candidates: &Candidates, plan: &BatchPlan) {
         let (context, request) = (self.context, self.request);
         let queues = plan.queues(request.jobs());
         let jobs = queues.jobs().min(plan.moves.len().max(1));
         if let Some(events) = context.events {
-            events(&as_event(candidates, plan, jobs));
+            events(&plan_event(candidates, plan, jobs));
             return self.print_steps(plan);
         }
         self.print_totals(plan, jobs);
@@ -47,7 +47,7 @@ impl Run<'_> {
         let print = |line: Message| context.console.print_message(detail, &line);
         for m in &plan.moves {
             print(msg!("  {}: {} -> {}", m.domu, m.from, m.to));
-            let passed_over = m.passed_over.iter();
+            let passed_over = m.rejected_hosts.iter();
             passed_over.for_each(|(_, why)| print(msg!("    {}", why)));
         }
         for (domu, why) in &candidates.nothing_to_do {
@@ -58,10 +58,10 @@ impl Run<'_> {
             .moves
             .iter()
             .filter(|planned| planned.drawbacks.may_go_down);
-        for host in unique(to_emptied.map(|it| &it.to)) {
+        for host in unique(to_emptied.map(|planned| &planned.to)) {
             context.warn(emptied_target_warning(host));
         }
-        let staying = candidates.staying.iter().map(|(_, why)| why);
+        let staying = candidates.unselected_domains.iter().map(|(_, why)| why);
         for line in staying.chain(&candidates.notes) {
             context.console.say(detail, line);
         }
@@ -69,18 +69,18 @@ impl Run<'_> {
     }
 
     /// Prints the steps of each migration, with `--dry-run --verbose`.
-    fn print_steps(&self, plan: &Plan) {
+    fn print_steps(&self, plan: &BatchPlan) {
         for m in plan.moves.iter().filter(|_| self.request.is_dry_run()) {
             self.context.step(msg!("{}:", m.domu));
             let lines = m.steps.iter();
-            let lines = lines.map(|step| session::line(step, &m.from, &m.to));
+            let lines = lines.map(|step| session::step_line(step, &m.from, &m.to));
             lines.for_each(|line| self.context.step(line));
         }
     }
 
     /// Prints how many domUs migrate, and the memory that they need on each target.
-    fn print_totals(&self, plan: &Plan, jobs: usize) {
-        let (context, us, count) = (self.context, &self.here.host, domus(plan.moves.len()));
+    fn print_totals(&self, plan: &BatchPlan, jobs: usize) {
+        let (context, us, count) = (self.context, &self.here.host, domu_count(plan.moves.len()));
         let manner = match (plan.moves.len(), jobs) {
             (0, _) => return,
             _ if self.request.flags().cold => msg!(", cold: each is shut down and started again"),
@@ -92,12 +92,12 @@ impl Run<'_> {
             return context.out(msg!("Migrating {} to {}{}", count, us, manner));
         }
         context.out(msg!("Migrating {} from {}{}", count, us, manner));
-        for (target, count, memory) in plan.loads() {
-            if let Some(free) = target.free {
+        for (target, count, memory) in plan.load_per_target() {
+            if let Some(free) = target.free_mib {
                 context.out(msg!(
                     "  {}: {}, {} MiB needed, {} MiB free",
                     target.host,
-                    domus(count),
+                    domu_count(count),
                     memory,
                     free
                 ));
@@ -106,11 +106,14 @@ impl Run<'_> {
     }
 
     /// Warns of the unreachable hosts, without those that a refusal of a domU names.
-    fn warn_of_unreachable_hosts(&self, candidates: &Candidates, plan: &Plan) {
-        let refused = plan.left.iter().flat_map(|left| &left.objections);
+    fn warn_of_unreachable_hosts(&self, candidates: &Candidates, plan: &BatchPlan) {
+        let refused = plan
+            .blocked_domus
+            .iter()
+            .flat_map(|blocked| &blocked.objections);
         let mut reported: Vec<&HostName> = refused.map(|(host, _)| host).collect();
         let requests = &candidates.planner.requests;
-        for choice in requests.iter().flat_map(|request| &request.hosts) {
+        for choice in requests.iter().flat_map(|request| &request.target_options) {
             if let Some(o) = choice.objections.iter().find(|o| o.unreachable)
                 && !reported.contains(&&choice.host)
             {
@@ -123,19 +126,28 @@ impl Run<'_> {
 
     /// Prints how many domUs have migrated, then what has failed, and last the domUs that are still
     /// here after `migrate ALL`.
-    pub(super) fn summary(&self, progress: &BatchProgress<'_>, still_here: &[Here]) {
+    pub(super) fn print_summary(
+        &self,
+        progress: &BatchProgress<'_>,
+        still_here: &[RemainingDomain],
+    ) {
         let (context, us, result) = (self.context, &self.here.host, &progress.result);
         if context.events.is_some() {
             return;
         }
-        let total = result.ends.len() + result.not_begun.len();
-        let migrated = result.ends.iter().filter(|(_, e)| *e == Exit::Done).count();
+        let total = result.exits.len() + result.not_begun.len();
+        let migrated = result
+            .exits
+            .iter()
+            .filter(|(_, e)| *e == Exit::Done)
+            .count();
         let count = if migrated == total {
-            domus(total)
+            domu_count(total)
         } else {
-            msg!("{} of {}", migrated, domus(total))
+            msg!("{} of {}", migrated, domu_count(total))
         };
-        let time = progress::time(context.system.clock().saturating_sub(progress.began));
+        let time =
+            progress::format_duration(context.system.clock().saturating_sub(progress.started_at));
         context.out(match self.request {
             _ if total == 0 => msg!("Nothing to migrate."),
             _ if migrated == 0 && result.may_have_moved_any(still_here) => {
@@ -145,17 +157,17 @@ impl Run<'_> {
             BatchRequest::Migrate(_) => msg!("{} migrated from {} in {}.", count, us, time),
             BatchRequest::Reverse(_) => msg!("{} migrated to {} in {}.", count, us, time),
         });
-        let failed = progress.failed.iter();
+        let failed = progress.failure_lines.iter();
         failed.for_each(|(_, line)| context.console.say(To::Err, line));
         if !result.not_begun.is_empty() {
             let names = join(&result.not_begun, ", ");
             context.err(msg!("Not started: {}", names));
         }
         self.print_if_out_of_time(result, still_here);
-        self.not_migrated(&result.not_tried);
-        let (arriving, staying): (Vec<&Here>, Vec<&Here>) =
+        self.print_not_migrated(&result.blocked_domus);
+        let (arriving, staying): (Vec<&RemainingDomain>, Vec<&RemainingDomain>) =
             still_here.iter().partition(|here| here.is_arriving);
-        let names = |list: &[&Here]| join(list.iter().map(|here| here.describe()), ", ");
+        let names = |list: &[&RemainingDomain]| join(list.iter().map(|here| here.describe()), ", ");
         if !arriving.is_empty() {
             let names = names(&arriving);
             context.err(msg!("WARNING: migrating to {}: {}", us, names));
@@ -164,28 +176,30 @@ impl Run<'_> {
         if !staying.is_empty() {
             let names = names(&staying);
             context.err(msg!("WARNING: still on {}: {}", us, names));
-            let is_explained = !result.not_tried.is_empty()
+            let is_explained = !result.blocked_domus.is_empty()
                 || !result.not_begun.is_empty()
-                || !progress.failed.is_empty();
+                || !progress.failure_lines.is_empty();
             if !is_explained {
-                let see = OwnCommand::Check.see();
+                let see = OwnCommand::Check.as_see();
                 context.err(msg!("  {}", see));
             }
         }
     }
 
     /// Names the domUs that are left when `--deadline` is over. A shutdown is not repeated.
-    fn print_if_out_of_time(&self, result: &BatchResult, still_here: &[Here]) {
+    fn print_if_out_of_time(&self, result: &BatchResult, still_here: &[RemainingDomain]) {
         let context = self.context;
         let is_over = context
-            .until
+            .deadline
             .is_some_and(|until| context.system.clock() >= until);
         let mut late = result.failed_in_place(still_here);
         late.extend(&result.not_begun);
         if is_over && !late.is_empty() && !self.request.is_shutdown() {
             let text = msg!("Not migrated within the deadline: {}", join(late, ", "));
             let repeat = Advice::Do(msg!("Repeat the command with a longer --deadline."));
-            context.console.advise(To::Err, &text, &[repeat], 2);
+            context
+                .console
+                .print_with_advice(To::Err, &text, &[repeat], 2);
         }
     }
 
@@ -194,7 +208,7 @@ impl Run<'_> {
     fn warn_of_excepted(&self) {
         let mut excepted = self.request.selection().except.clone();
         excepted.retain(|domu| self.here.has_domain(domu));
-        let is_all = self.request.selection().all();
+        let is_all = self.request.selection().is_all();
         if is_all && matches!(self.request, BatchRequest::Migrate(_)) && !excepted.is_empty() {
             self.context.warn(msg!(
                 "WARNING: left on {} (--except), and would go down with it: {}",
@@ -205,8 +219,8 @@ impl Run<'_> {
     }
 
     /// Prints the domUs that were selected and are not in the plan.
-    pub(crate) fn not_migrated(&self, not_tried: &[Left]) {
-        let text = self.objections(not_tried);
+    pub(crate) fn print_not_migrated(&self, not_tried: &[BlockedDomu]) {
+        let text = self.describe_objections(not_tried);
         if !text.is_empty() && self.context.events.is_none() {
             self.context.err(msg!("Not migrated:{}", text));
         }
@@ -214,25 +228,25 @@ impl Run<'_> {
 
     /// Why nothing migrates: all objections to each domU that cannot. `recovered`: interrupted
     /// migrations were recovered before.
-    pub(super) fn refusal(&self, plan: &Plan, recovered: bool) -> Failure {
+    pub(super) fn refusal(&self, plan: &BatchPlan, recovered: bool) -> Failure {
         let so_far = if recovered {
             msg!("no changes after the recovery above")
         } else {
             msg!("no changes made")
         };
-        let (refused, others) = (plan.left.len(), plan.moves.len());
-        let mut text = match (&plan.left[..], others) {
+        let (refused, others) = (plan.blocked_domus.len(), plan.moves.len());
+        let mut text = match (&plan.blocked_domus[..], others) {
             ([one], 0) => msg!("Cannot migrate {} ({}):", one.domu, so_far),
             _ => {
-                let total = domus(refused + others);
+                let total = domu_count(refused + others);
                 msg!("Cannot migrate {} of {} ({}):", refused, total, so_far)
             }
         };
-        text += self.objections(&plan.left);
+        text += self.describe_objections(&plan.blocked_domus);
         if others > 0 {
             text += msg!("\nTo migrate the others, add: --partial");
         }
-        let mut ends = plan.left.iter().map(exit_of_refusal);
+        let mut ends = plan.blocked_domus.iter().map(exit_of_refusal);
         let exit = match ends.all(|exit| exit == Exit::Unreachable) {
             _ if recovered => Exit::Failed,
             true => Exit::Unreachable,
@@ -241,38 +255,40 @@ impl Run<'_> {
         Failure::new(exit, text)
     }
 
-    fn objections(&self, left: &[Left]) -> Message {
-        checks::of_several(self.context, &self.here.host, self.request.verb(), left)
+    fn describe_objections(&self, blocked: &[BlockedDomu]) -> Message {
+        checks::describe_refusals(self.context, &self.here.host, self.request.verb(), blocked)
     }
 }
 
-pub(super) fn as_event(candidates: &Candidates, plan: &Plan, jobs: usize) -> Event {
+pub(super) fn plan_event(candidates: &Candidates, plan: &BatchPlan, jobs: usize) -> Event {
     let moves = plan.moves.iter().map(|m| {
-        let passed_over = m.passed_over.iter();
+        let passed_over = m.rejected_hosts.iter();
         let passed_over = passed_over.map(|(host, why)| format!("{host}: {}", why.english()));
         PlannedMove {
             domu: m.domu.clone(),
             from: m.from.clone(),
             to: m.to.clone(),
-            memory_mib: m.memory,
+            memory_mib: m.needed_mib,
             passed_over: passed_over.collect(),
         }
     });
-    let left = plan.left.iter();
-    let left = left.map(|left| refused(&left.domu, &left.objections));
-    let by_hand = candidates.skipped.iter().flat_map(|left| {
-        let objections = left.objections.iter().flat_map(|(_, list)| list);
-        objections.map(|o| (left.domu.clone(), o.what.english()))
+    let blocked = plan.blocked_domus.iter();
+    let blocked = blocked.map(|blocked| describe_refused(&blocked.domu, &blocked.objections));
+    let by_hand = candidates.skipped.iter().flat_map(|blocked| {
+        let objections = blocked.objections.iter().flat_map(|(_, list)| list);
+        objections.map(|o| (blocked.domu.clone(), o.what.english()))
     });
     let skipped = candidates.nothing_to_do.iter().cloned().chain(by_hand);
-    let stays = candidates.staying.iter().cloned();
+    let stays = candidates.unselected_domains.iter().cloned();
     Event::Plan {
         moves: moves.collect(),
-        left: left.collect(),
+        refused: blocked.collect(),
         skipped: skipped
             .map(|(domu, why)| SkippedDomu { domu, why })
             .collect(),
-        stays: stays.map(|(name, why)| Stays { name, why }).collect(),
+        staying_domains: stays
+            .map(|(name, why)| StayingDomain { name, why })
+            .collect(),
         jobs,
     }
 }

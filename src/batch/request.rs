@@ -1,7 +1,8 @@
-//! What a person has asked for, with `migrate` or with `reverse`.
+//! One view of the arguments of `migrate` and `reverse`, so that a run for several domUs can treat
+//! both commands alike.
 
-use crate::batch::remaining::Here;
-use crate::cli::migrate::{DomuSelection, Migrate, Reverse};
+use crate::batch::remaining::RemainingDomain;
+use crate::cli::migrate::{DomuSelection, MigrateArgs, ReverseArgs};
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
@@ -9,8 +10,8 @@ use std::time::Duration;
 
 /// The arguments of `migrate` or `reverse`.
 pub(crate) enum BatchRequest<'a> {
-    Migrate(&'a Migrate),
-    Reverse(&'a Reverse),
+    Migrate(&'a MigrateArgs),
+    Reverse(&'a ReverseArgs),
 }
 
 impl BatchRequest<'_> {
@@ -65,10 +66,10 @@ impl BatchRequest<'_> {
 
     /// Whether this is `migrate ALL`, after whose success a person switches this host off.
     pub(super) fn empties_host(&self) -> bool {
-        matches!(self, BatchRequest::Migrate(args) if args.which.all())
+        matches!(self, BatchRequest::Migrate(args) if args.which.is_all())
     }
 
-    pub(super) fn wait(&self) -> Option<Duration> {
+    pub(super) fn retry_time(&self) -> Option<Duration> {
         match self {
             BatchRequest::Migrate(args) => args.wait,
             BatchRequest::Reverse(args) => args.wait,
@@ -77,18 +78,18 @@ impl BatchRequest<'_> {
 
     /// Whether this is `reverse --evacuated`, which fetches only what `migrate --shutdown` has
     /// sent.
-    pub(crate) fn only_evacuated(&self) -> bool {
+    pub(crate) fn is_reverse_evacuated(&self) -> bool {
         matches!(self, BatchRequest::Reverse(args) if args.evacuated)
     }
 
     /// Whether the other domUs migrate if some of them cannot.
     pub(crate) fn allows_partial(&self) -> bool {
-        self.selection().partial || self.is_shutdown() || self.only_evacuated()
+        self.selection().partial || self.is_shutdown() || self.is_reverse_evacuated()
     }
 
-    /// Whether a domU that is still here makes the exit code [`crate::core::exit::Exit::Partly`].
+    /// Whether a domU that is still here makes the exit code [`crate::core::exit::Exit::PartlyFailed`].
     /// At a shutdown, one that was not selected does not: `xendomains` stops it.
-    pub(super) fn is_failure(&self, here: &Here) -> bool {
+    pub(super) fn is_failure_if_remaining(&self, here: &RemainingDomain) -> bool {
         here.is_selected || !self.is_shutdown()
     }
 }

@@ -1,9 +1,9 @@
 //! How the migrations of one run have ended.
 
-use crate::batch::remaining::Here;
-use crate::batch::setbacks::Setbacks;
-use crate::core::batch::Left;
-use crate::core::event::{Done, Event};
+use crate::batch::remaining::RemainingDomain;
+use crate::batch::setbacks::RetryHistory;
+use crate::core::batch::BlockedDomu;
+use crate::core::event::{Event, RunSummary};
 use crate::core::exit::Exit;
 use crate::core::fleet::Dependent;
 use crate::core::names::{DomuName, HostName};
@@ -20,7 +20,7 @@ pub(crate) struct BatchEnd {
 
 impl BatchEnd {
     /// The end of a command for a single domU.
-    pub(crate) fn of_one(exit: Exit) -> BatchEnd {
+    pub(crate) fn from_exit(exit: Exit) -> BatchEnd {
         BatchEnd {
             exit,
             may_succeed_later: false,
@@ -32,77 +32,77 @@ impl BatchEnd {
 #[derive(Default)]
 pub(super) struct BatchResult {
     /// The domUs that were selected and cannot migrate.
-    pub not_tried: Vec<Left>,
+    pub blocked_domus: Vec<BlockedDomu>,
     /// The exit code for each domU, in the order in which they ended.
-    pub ends: Vec<(DomuName, Exit)>,
+    pub exits: Vec<(DomuName, Exit)>,
     /// What was planned and not begun.
     pub not_begun: Vec<DomuName>,
     /// The domUs to plan again for another host: those whose target refused them or was
     /// unreachable, and those that were not begun.
-    pub again: Vec<DomuName>,
+    pub to_replan: Vec<DomuName>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
     /// A cold move has failed and may have left its guest down, so no other is begun.
-    pub is_given_up: bool,
+    pub is_aborted: bool,
     /// The domUs whose migration was cancelled, by a limit or on request.
     pub cancelled: BTreeSet<DomuName>,
 }
 
 impl BatchResult {
     /// A result in which only the domUs that cannot migrate have ended, as failed.
-    pub(super) fn new(not_tried: Vec<Left>) -> BatchResult {
+    pub(super) fn new(not_tried: Vec<BlockedDomu>) -> BatchResult {
         let ends = not_tried.iter();
-        let ends = ends.map(|left| (left.domu.clone(), exit_of_refusal(left)));
+        let ends = ends.map(|blocked| (blocked.domu.clone(), exit_of_refusal(blocked)));
         BatchResult {
-            ends: ends.collect(),
-            not_tried,
+            exits: ends.collect(),
+            blocked_domus: not_tried,
             ..BatchResult::default()
         }
     }
 
     /// Forgets how a domU has ended, because it is tried again.
     pub(super) fn forget(&mut self, domu: &DomuName) {
-        self.ends.retain(|(name, _)| name != domu);
-        self.not_tried.retain(|left| left.domu != *domu);
+        self.exits.retain(|(name, _)| name != domu);
+        self.blocked_domus.retain(|blocked| blocked.domu != *domu);
         self.not_begun.retain(|name| name != domu);
-        self.again.retain(|name| name != domu);
+        self.to_replan.retain(|name| name != domu);
     }
 
     /// Forgets that a domU has failed, because it no longer has to migrate.
     pub(crate) fn forget_failure(&mut self, domu: &DomuName) {
-        self.not_tried.retain(|left| left.domu != *domu);
-        self.ends
+        self.blocked_domus.retain(|blocked| blocked.domu != *domu);
+        self.exits
             .retain(|(name, exit)| name != domu || *exit == Exit::Done);
     }
 
     /// The exit code for a domU. `None` if its migration was not begun.
     pub(crate) fn exit_of(&self, domu: &DomuName) -> Option<Exit> {
-        let (_, exit) = self.ends.iter().find(|(name, _)| name == domu)?;
+        let (_, exit) = self.exits.iter().find(|(name, _)| name == domu)?;
         Some(*exit)
     }
 
     /// Notes why these domUs cannot migrate now, unless a failed migration has said it.
-    pub(crate) fn update_reasons(&mut self, refused: &[Left]) {
-        for left in refused {
+    pub(crate) fn update_reasons(&mut self, refused: &[BlockedDomu]) {
+        for blocked in refused {
             if let Some(older) = self
-                .not_tried
+                .blocked_domus
                 .iter_mut()
-                .find(|earlier| earlier.domu == left.domu)
+                .find(|earlier| earlier.domu == blocked.domu)
             {
-                *older = left.clone();
-            } else if self.exit_of(&left.domu).is_none() {
-                self.not_tried.push(left.clone());
+                *older = blocked.clone();
+            } else if self.exit_of(&blocked.domu).is_none() {
+                self.blocked_domus.push(blocked.clone());
             }
         }
     }
 
     /// Adds the ends of this run to what `--wait` remembers for its next attempt.
-    pub(super) fn add_to_setbacks(&self, setbacks: &mut Setbacks) {
-        for (domu, exit) in &self.ends {
-            setbacks.note_end(domu, *exit);
+    pub(super) fn add_to_setbacks(&self, setbacks: &mut RetryHistory) {
+        for (domu, exit) in &self.exits {
+            setbacks.record_exit(domu, *exit);
             if *exit == Exit::Failed {
-                let has_crashed = self.crashes.iter().any(|(_, it)| it == domu);
-                setbacks.add(domu, has_crashed || self.cancelled.contains(domu));
+                let has_crashed = self.crashes.iter().any(|(_, crashed)| crashed == domu);
+                setbacks.count_failure(domu, has_crashed || self.cancelled.contains(domu));
             }
         }
     }
@@ -112,27 +112,27 @@ impl BatchResult {
         let can_pass = |(domu, exit): &(DomuName, Exit)| {
             !matches!(exit, Exit::Done | Exit::Undecided) && !hopeless.contains(domu)
         };
-        self.crashes.is_empty() && (!self.not_begun.is_empty() || self.ends.iter().any(can_pass))
+        self.crashes.is_empty() && (!self.not_begun.is_empty() || self.exits.iter().any(can_pass))
     }
 
     /// Whether any domU may have moved. One can arrive although its migration has failed, as when
     /// the cleanup is pending.
-    pub(super) fn may_have_moved_any(&self, still_here: &[Here]) -> bool {
+    pub(super) fn may_have_moved_any(&self, still_here: &[RemainingDomain]) -> bool {
         let unmoved = self.failed_in_place(still_here);
-        self.ends.iter().any(|(domu, exit)| {
+        self.exits.iter().any(|(domu, exit)| {
             matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided) && !unmoved.contains(&domu)
         })
     }
 
     /// The domUs whose migration has failed, and that are known to run where they were.
-    pub(super) fn failed_in_place(&self, still_here: &[Here]) -> Vec<&DomuName> {
+    pub(super) fn failed_in_place(&self, still_here: &[RemainingDomain]) -> Vec<&DomuName> {
         let mut domus = Vec::new();
-        for (domu, exit) in &self.ends {
-            let is_it = |here: &Here| {
-                here.name == domu.as_str() && here.state.is_none() && !here.is_arriving
+        for (domu, exit) in &self.exits {
+            let runs_here = |here: &RemainingDomain| {
+                here.name == domu.as_str() && here.abnormal_state.is_none() && !here.is_arriving
             };
             if *exit == Exit::Failed
-                && (self.cancelled.contains(domu) || still_here.iter().any(is_it))
+                && (self.cancelled.contains(domu) || still_here.iter().any(runs_here))
             {
                 domus.push(domu);
             }
@@ -142,25 +142,30 @@ impl BatchResult {
 
     /// The exit code of the run.
     pub(super) fn exit(&self) -> Exit {
-        let mut ends: Vec<Exit> = self.ends.iter().map(|(_, exit)| *exit).collect();
+        let mut ends: Vec<Exit> = self.exits.iter().map(|(_, exit)| *exit).collect();
         ends.extend(self.not_begun.iter().map(|_| Exit::Failed));
-        match recover::of_several(&ends) {
+        match recover::combined_exit(&ends) {
             // A domU that crashed on its target has left this host all the same. So if there were
             // other domUs too, the run counts as partly done.
             Exit::Failed if ends.len() > self.crashes.len() && !self.crashes.is_empty() => {
-                Exit::Partly
+                Exit::PartlyFailed
             }
             exit => exit,
         }
     }
 
     /// The last event of `--json`.
-    pub(super) fn event(&self, exit: Exit, still_here: &[Here], dependents: &[Dependent]) -> Event {
+    pub(super) fn done_event(
+        &self,
+        exit: Exit,
+        still_here: &[RemainingDomain],
+        dependents: &[Dependent],
+    ) -> Event {
         let (moved, failed): (Vec<_>, Vec<_>) =
-            self.ends.iter().partition(|(_, exit)| *exit == Exit::Done);
+            self.exits.iter().partition(|(_, exit)| *exit == Exit::Done);
         let names =
             |ends: Vec<&(DomuName, Exit)>| ends.iter().map(|(domu, _)| domu.clone()).collect();
-        Event::Done(Done {
+        Event::Done(RunSummary {
             exit: exit.code(),
             moved: names(moved),
             failed: names(failed),
@@ -185,13 +190,13 @@ mod tests {
     #[test]
     fn what_was_not_begun_did_not_succeed() {
         let mut result = BatchResult {
-            ends: vec![(domu("a"), Exit::Done)],
+            exits: vec![(domu("a"), Exit::Done)],
             ..BatchResult::default()
         };
         assert_eq!(result.exit(), Exit::Done);
         result.not_begun.push(domu("b"));
-        assert_eq!(result.exit(), Exit::Partly);
-        result.ends.clear();
+        assert_eq!(result.exit(), Exit::PartlyFailed);
+        result.exits.clear();
         assert_eq!(result.exit(), Exit::Failed);
         result.forget(&domu("b"));
         assert_eq!(result.exit(), Exit::Done);

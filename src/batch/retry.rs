@@ -2,7 +2,7 @@
 
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
-use crate::batch::setbacks::Setbacks;
+use crate::batch::setbacks::RetryHistory;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::names::DomuName;
 use crate::host::context::Context;
@@ -10,14 +10,14 @@ use crate::host::store::maintenance;
 use crate::messages::Language;
 use crate::migration::session;
 use crate::msg;
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 use crate::system::{Console, SleepEnd, To};
 use indicatif::ProgressDrawTarget;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-const PAUSE: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A console for repeated attempts: it prints no text twice.
 pub(super) struct PrintOnce<'a> {
@@ -52,13 +52,13 @@ impl Console for PrintOnce<'_> {
 
 /// Calls `attempt` until it succeeds, a retry is pointless, or the time of `--wait` has passed. No
 /// lock is held during the pauses. A line that was printed once is not printed again.
-pub(crate) fn retry_for(
+pub(crate) fn run_with_retries(
     context: Context<'_>,
     request: &BatchRequest<'_>,
-    attempt: impl Fn(Context<'_>, &mut Setbacks) -> CommandResult<BatchEnd>,
+    attempt: impl Fn(Context<'_>, &mut RetryHistory) -> CommandResult<BatchEnd>,
 ) -> CommandResult {
-    let mut setbacks = Setbacks::default();
-    let Some(time) = request.wait() else {
+    let mut setbacks = RetryHistory::default();
+    let Some(time) = request.retry_time() else {
         return attempt(context, &mut setbacks).map(|end| end.exit);
     };
     let until = context.system.clock() + time;
@@ -70,10 +70,10 @@ pub(crate) fn retry_for(
     loop {
         let end = attempt(context, &mut setbacks);
         if end.as_ref().is_ok_and(|end| end.exit == Exit::Done) {
-            return setbacks.check_healed(context);
+            return setbacks.check_earlier_failures(context);
         }
         let time_left = until.saturating_sub(context.system.clock());
-        if !is_worth_a_retry(&end, &setbacks) || time_left.is_zero() || context.stopping() {
+        if !is_worth_a_retry(&end, &setbacks) || time_left.is_zero() || context.should_stop() {
             return result_of_all_attempts(end, &setbacks);
         }
         if let Err(failure) = &end {
@@ -82,21 +82,21 @@ pub(crate) fn retry_for(
         let time = humantime::format_duration(time);
         context.warn(msg!("Retrying every minute for {} ...", time));
         let is_reverse = matches!(request, BatchRequest::Reverse(_));
-        if is_reverse && maintenance::outlasts(context.system, time_left) {
+        if is_reverse && maintenance::lasts_longer_than(context.system, time_left) {
             context.warn(msg!("The maintenance of this host lasts longer than that."));
         }
-        if context.sleep(PAUSE.min(time_left)) == SleepEnd::Stopped {
+        if context.sleep(RETRY_INTERVAL.min(time_left)) == SleepEnd::Interrupted {
             let cancelled = |failure: Failure| Failure::new(failure.exit, msg!("Cancelled."));
             return result_of_all_attempts(end, &setbacks).map_err(cancelled);
         }
     }
 }
 
-fn result_of_all_attempts(last: CommandResult<BatchEnd>, setbacks: &Setbacks) -> CommandResult {
+fn result_of_all_attempts(last: CommandResult<BatchEnd>, setbacks: &RetryHistory) -> CommandResult {
     match last {
-        Ok(end) => Ok(setbacks.exit_after(end.exit)),
+        Ok(end) => Ok(setbacks.overall_exit(end.exit)),
         Err(failure) => Err(Failure::new(
-            setbacks.exit_after(failure.exit),
+            setbacks.overall_exit(failure.exit),
             failure.text(),
         )),
     }
@@ -107,7 +107,7 @@ pub(crate) fn attempt_one(
     context: Context<'_>,
     request: &BatchRequest<'_>,
     domu: &DomuName,
-    setbacks: &mut Setbacks,
+    setbacks: &mut RetryHistory,
     migrate: impl Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult<BatchEnd> {
     let is_cancelled = Cell::new(false);
@@ -115,11 +115,13 @@ pub(crate) fn attempt_one(
         is_cancelled.set(is_cancelled.get() || to == To::Cancelled);
         context.console.say(to, line);
     };
-    let console = &Redirected::new(context.console, &say);
+    let console = &RedirectedConsole::new(context.console, &say);
     let result = migrate(Context { console, ..context });
-    let exit = result.as_ref().map_or_else(|it| it.exit, |exit| *exit);
-    if exit != Exit::Failed || request.wait().is_none() {
-        return result.map(BatchEnd::of_one);
+    let exit = result
+        .as_ref()
+        .map_or_else(|failure| failure.exit, |exit| *exit);
+    if exit != Exit::Failed || request.retry_time().is_none() {
+        return result.map(BatchEnd::from_exit);
     }
     // The attempt has failed, and `--wait` may repeat it. It must not if the domU has moved all the
     // same.
@@ -128,26 +130,26 @@ pub(crate) fn attempt_one(
     let has_moved = here.is_ok_and(|here| here.has_domain(domu) == is_wanted_here);
     match result {
         // An error that has left the domU in place means that no migration was begun, so it does
-        // not count as a setback.
+        // not count as a failed attempt.
         Err(failure) if !has_moved => return Err(failure),
         Err(failure) => context.err(failure.text()),
         Ok(_) => {}
     }
-    setbacks.add(domu, is_cancelled.get() || has_moved);
-    Ok(BatchEnd::of_one(exit))
+    setbacks.count_failure(domu, is_cancelled.get() || has_moved);
+    Ok(BatchEnd::from_exit(exit))
 }
 
 /// Whether another attempt can end differently. An error in a file, and what a person must decide,
 /// stay as they are until a person acts.
-fn is_worth_a_retry(end: &CommandResult<BatchEnd>, setbacks: &Setbacks) -> bool {
+fn is_worth_a_retry(end: &CommandResult<BatchEnd>, setbacks: &RetryHistory) -> bool {
     let may_succeed_later = end.as_ref().is_ok_and(|end| end.may_succeed_later);
     let exit = end
         .as_ref()
         .map_or_else(|failure| failure.exit, |end| end.exit);
     match exit {
         Exit::Done | Exit::Usage => false,
-        Exit::Undecided | Exit::Partly => may_succeed_later,
-        _ if end.is_ok() && !setbacks.given_up().is_empty() => may_succeed_later,
+        Exit::Undecided | Exit::PartlyFailed => may_succeed_later,
+        _ if end.is_ok() && !setbacks.given_up_domus().is_empty() => may_succeed_later,
         _ => true,
     }
 }

@@ -1,21 +1,22 @@
-//! Inspects the domUs that are to come back to this host.
+//! For `reverse` with several domUs: finds the host that has each domU, and checks whether it can
+//! migrate back to this host.
 
-use crate::batch::candidates::{Candidates, left};
-use crate::batch::run::Run;
+use crate::batch::candidates::{Candidates, blocked_by};
+use crate::batch::run::BatchRun;
 use crate::batch::targets;
 use crate::core::advice::Advice;
-use crate::core::batch::Choice;
+use crate::core::batch::TargetOption;
 use crate::core::batch::planner::Planner;
 use crate::core::command::OwnCommand;
-use crate::core::fleet::{DomuOnHost, Leads, Trail};
+use crate::core::fleet::{DomuOnHost, Trail, TrailSources};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, copy_name};
+use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::status_file::{MigrationState, Moment};
 use crate::fleet;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{InspectError, Purpose};
+use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::msg;
 
@@ -26,23 +27,23 @@ struct DomuSearch {
     /// The last host that does not have it.
     last_host: HostName,
     /// The first host that could not be asked.
-    silent: Option<(HostName, Objection)>,
+    first_silent_host: Option<(HostName, Objection)>,
 }
 
 impl DomuSearch {
     fn give_up(self, us: &HostName, candidates: &mut Candidates) {
         let domu = &self.domu;
-        if let Some((host, objection)) = self.silent {
-            candidates.no_route.push(left(domu, &host, objection));
+        if let Some((host, objection)) = self.first_silent_host {
+            candidates.no_route.push(blocked_by(domu, &host, objection));
         } else {
             let what = msg!("no longer on {}", self.last_host);
-            let objection = Objection::new(Check::Host, what, reverse(domu));
-            candidates.skipped.push(left(domu, us, objection));
+            let objection = Objection::new(Check::Host, what, reverse_advice(domu));
+            candidates.skipped.push(blocked_by(domu, us, objection));
         }
     }
 }
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// Finds these domUs, which have migrated from here.
     pub(crate) fn inspect_returning(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
@@ -52,40 +53,43 @@ impl Run<'_> {
         };
         let mut searches = Vec::new();
         for domu in domus {
-            let snapshot = here.snapshot(system, domu, &[], Purpose::General)?;
+            let snapshot = here.snapshot(system, domu, &[], SnapshotPurpose::General)?;
             let entry = snapshot.state_entry.as_ref();
             match entry.filter(|entry| entry.state == MigrationState::Away) {
-                Some(entry) if snapshot.copies.is_empty() => {
+                Some(entry) if snapshot.domains.is_empty() => {
                     searches.push(DomuSearch {
                         domu: domu.clone(),
                         trail: Trail::new(
                             &snapshot,
                             std::slice::from_ref(&entry.host),
-                            Leads::StateFiles,
+                            TrailSources::StateFiles,
                         ),
                         last_host: entry.host.clone(),
-                        silent: None,
+                        first_silent_host: None,
                     });
                 }
                 Some(entry) => {
                     let copies = snapshot.describe_domains();
                     let what = msg!("{}, but saved as away on {}", copies, entry.host);
-                    let o = Objection::new(Check::Domu, what, Advice::recover(domu));
-                    candidates.skipped.push(left(domu, us, o));
+                    let objection = Objection::new(Check::Domu, what, Advice::recover(domu));
+                    candidates.skipped.push(blocked_by(domu, us, objection));
                 }
-                None if snapshot.running().is_some() => {
+                None if snapshot.running_domain().is_some() => {
                     let why = format!("is already running on {us}");
                     candidates.nothing_to_do.push((domu.clone(), why));
                 }
                 None => {
-                    let o =
-                        Objection::new(Check::Domu, msg!("not migrated from here"), where_is(domu));
-                    candidates.no_route.push(left(domu, us, o));
+                    let objection = Objection::new(
+                        Check::Domu,
+                        msg!("not migrated from here"),
+                        where_advice(domu),
+                    );
+                    candidates.no_route.push(blocked_by(domu, us, objection));
                 }
             }
         }
         let sources = self.find_sources(searches, &mut candidates);
-        for (source, choice) in self.ways_back(sources, &mut candidates.planner)? {
+        for (source, choice) in self.check_migrations_back(sources, &mut candidates.planner)? {
             candidates.planner.add(&source, vec![choice]);
         }
         Ok(candidates)
@@ -114,8 +118,8 @@ impl Run<'_> {
             let mut peers = Peers::new(self.context.system, us);
             peers.ask_each(self.context.system, wanted);
             for (host, mut search) in round {
-                match targets::snapshot(&peers, &host, &search.domu) {
-                    Ok(there) if !there.copies.is_empty() => {
+                match targets::snapshot_or_objection(&peers, &host, &search.domu) {
+                    Ok(there) if !there.domains.is_empty() => {
                         sources.push((host, there));
                         continue;
                     }
@@ -124,7 +128,7 @@ impl Run<'_> {
                         search.last_host = host;
                     }
                     Err(objection) => {
-                        search.silent.get_or_insert((host, objection));
+                        search.first_silent_host.get_or_insert((host, objection));
                     }
                 }
                 searches.push(search);
@@ -135,38 +139,38 @@ impl Run<'_> {
 
     /// Checks the migration of each domU to this host. Returns the snapshot of its source, and this
     /// host as its only choice.
-    fn ways_back(
+    fn check_migrations_back(
         &self,
         sources: Vec<(HostName, DomuSnapshot)>,
         planner: &mut Planner,
-    ) -> Result<Vec<(DomuSnapshot, Choice)>, InspectError> {
+    ) -> Result<Vec<(DomuSnapshot, TargetOption)>, InspectError> {
         let (system, us) = (self.context.system, &self.here.host);
         let mut inquiries = Inquiries::default();
         let mut migrations = Vec::new();
         for (peer, source) in sources {
             let resources = self.request.resources_of(&source);
-            let here = self
-                .here
-                .snapshot(system, &source.domu, &resources, Purpose::General)?;
+            let here =
+                self.here
+                    .snapshot(system, &source.domu, &resources, SnapshotPurpose::General)?;
             inquiries.add(&source, &here, &peer);
             migrations.push((source, here));
         }
         let answers = inquiries.ask(system, us, None);
         let (transfer, now) = (self.request.flags().transfer(), Moment::from(system.now()));
-        let mut ways = Vec::new();
+        let mut checked = Vec::new();
         for (mut source, mut here) in migrations {
-            answers.fill(&mut source, &mut here);
+            answers.add_to_snapshots(&mut source, &mut here);
             let migration = Migration::planned(&source, us, true, transfer, now);
-            let mut choice = planner.choice(&source, &here, &migration);
+            let mut choice = planner.check_target(&source, &here, &migration);
             // It is no drawback if this host was emptied: the command is typed here, so the domUs
             // are wanted here.
             choice.drawbacks.may_go_down = false;
             choice
                 .objections
-                .extend(precheck::would_not_send(&source, us));
-            ways.push((source, choice));
+                .extend(precheck::refusal_to_send(&source, us));
+            checked.push((source, choice));
         }
-        Ok(ways)
+        Ok(checked)
     }
 
     /// Adds the domUs of the table that are neither here nor in the state file, and that run on
@@ -182,7 +186,7 @@ impl Run<'_> {
         for entry in &here.table.entries {
             let domu = &entry.domu;
             let mut domains = here.domains.iter();
-            let is_here = domains.any(|domain| copy_name(domu, &domain.name).is_some());
+            let is_here = domains.any(|domain| domain_name_kind(domu, &domain.name).is_some());
             // An entry that names this host as a target was copied from the domU's real home, so
             // the domU does not belong here.
             let is_copied = entry.hosts.iter().any(|host| host.same_host(us));
@@ -190,7 +194,8 @@ impl Run<'_> {
             if is_here || is_copied || has_entry || except.contains(domu) {
                 continue;
             }
-            let snapshot = here.snapshot(self.context.system, domu, &[], Purpose::General)?;
+            let snapshot =
+                here.snapshot(self.context.system, domu, &[], SnapshotPurpose::General)?;
             let is_connected = snapshot.all_replicas().all(|r| r.replica.is_connected());
             if snapshot
                 .replicas
@@ -203,25 +208,31 @@ impl Run<'_> {
                 let fleet = fleet::ask_for_snapshots(self.context, here, &snapshot);
                 let hosts = snapshot.hosts_with_all_disks();
                 match fleet {
-                    Ok(fleet) if fleet.domu(domu).runner().is_some() => elsewhere.push(domu),
+                    Ok(fleet) if fleet.domu(domu).current_host().is_some() => elsewhere.push(domu),
                     Ok(fleet) if hosts.iter().all(|host| fleet.has_answered(host)) => {}
-                    _ => candidates.skipped.push(left(domu, us, not_seen(domu))),
+                    _ => candidates.skipped.push(blocked_by(
+                        domu,
+                        us,
+                        peer_unreachable_objection(domu),
+                    )),
                 }
             } else if !is_connected {
-                candidates.skipped.push(left(domu, us, not_seen(domu)));
+                candidates
+                    .skipped
+                    .push(blocked_by(domu, us, peer_unreachable_objection(domu)));
             }
         }
         let taken_over = self.add_taken_over(&elsewhere, candidates)?;
         elsewhere.retain(|domu| !taken_over.contains(domu));
         let condition = msg!("they should run at home");
         let advice = match &elsewhere[..] {
-            [only] => reverse(only),
+            [only] => reverse_advice(only),
             _ => Advice::If(condition, OwnCommand::Rebalance.to_string()),
         };
         for domu in elsewhere {
             let what = msg!("running elsewhere, but not migrated from here");
-            let o = Objection::new(Check::Domu, what, advice.clone());
-            candidates.skipped.push(left(domu, us, o));
+            let objection = Objection::new(Check::Domu, what, advice.clone());
+            candidates.skipped.push(blocked_by(domu, us, objection));
         }
         Ok(())
     }
@@ -241,11 +252,11 @@ impl Run<'_> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        let meant = wanted
+        let requests = wanted
             .iter()
             .map(|&(host, domu)| (host.clone(), (domu.clone(), vec![])));
         let mut peers = Peers::new(self.context.system, us);
-        peers.ask_each(self.context.system, meant);
+        peers.ask_each(self.context.system, requests);
         let (mut found, mut sources) = (Vec::new(), Vec::new());
         for (host, domu) in wanted {
             if let Some(there) = peers.snapshot(host, domu)
@@ -256,7 +267,7 @@ impl Run<'_> {
                 sources.push((host.clone(), there.clone()));
             }
         }
-        for (source, choice) in self.ways_back(sources, &mut candidates.planner)? {
+        for (source, choice) in self.check_migrations_back(sources, &mut candidates.planner)? {
             let added = candidates.planner.add_if_it_fits(&source, vec![choice]);
             candidates.skipped.extend(added.err());
         }
@@ -264,17 +275,17 @@ impl Run<'_> {
     }
 }
 
-fn not_seen(domu: &DomuName) -> Objection {
+fn peer_unreachable_objection(domu: &DomuName) -> Objection {
     let what = msg!("not here, and its peer is unreachable");
-    Objection::new(Check::Domu, what, where_is(domu))
+    Objection::new(Check::Domu, what, where_advice(domu))
 }
 
-fn where_is(domu: &DomuName) -> Advice {
-    OwnCommand::Where(domu).see()
+fn where_advice(domu: &DomuName) -> Advice {
+    OwnCommand::Where(domu).as_see()
 }
 
 /// The advice to fetch a domU. A person decides, because this host need not be its only home.
-fn reverse(domu: &DomuName) -> Advice {
+fn reverse_advice(domu: &DomuName) -> Advice {
     let command = OwnCommand::Reverse(domu).to_string();
     Advice::If(msg!("it should run here"), command)
 }

@@ -6,53 +6,53 @@ use crate::core::exit::{Failure, failed};
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, InspectError};
-use crate::host::store::shutdown_list::Sent;
+use crate::host::store::shutdown_list::EvacuatedDomus;
 use crate::migration::session;
 use crate::msg;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The pause between two inspections during a shutdown.
-pub(super) const PAUSE: Duration = Duration::from_secs(5);
+pub(super) const INSPECTION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often an inspection is tried during a shutdown.
 const INSPECTION_ATTEMPTS: u32 = 3;
 
 /// One run of `migrate` or `reverse` for several domUs.
-pub(super) struct Run<'a> {
+pub(super) struct BatchRun<'a> {
     pub context: Context<'a>,
     pub request: &'a BatchRequest<'a>,
     /// This host, as last seen.
     pub here: HostState,
     /// What `migrate --shutdown` has migrated, here or in an earlier run.
-    pub evacuated: Sent,
+    pub evacuated: EvacuatedDomus,
     /// Every migration that was begun in this run.
-    pub tried: BTreeSet<(DomuName, HostName)>,
+    pub tried_migrations: BTreeSet<(DomuName, HostName)>,
     /// The domUs that crashed when they arrived, with their targets.
     pub crashes: Vec<(HostName, DomuName)>,
     /// The domUs that `--wait` does not try again.
-    pub given_up: Vec<DomuName>,
+    pub given_up_domus: Vec<DomuName>,
 }
 
-impl<'a> Run<'a> {
+impl<'a> BatchRun<'a> {
     pub(super) fn new(
         context: Context<'a>,
         request: &'a BatchRequest<'a>,
         here: HostState,
-    ) -> Run<'a> {
-        Run {
+    ) -> BatchRun<'a> {
+        BatchRun {
             context,
             request,
-            here: here.for_many(context.system),
-            evacuated: Sent::default(),
-            tried: BTreeSet::new(),
+            here: here.prefetch_for_many_domus(context.system),
+            evacuated: EvacuatedDomus::default(),
+            tried_migrations: BTreeSet::new(),
             crashes: Vec::new(),
-            given_up: Vec::new(),
+            given_up_domus: Vec::new(),
         }
     }
 
     pub(crate) fn inspect_here(&mut self) -> Result<(), Failure> {
-        self.here = session::host_state(self.context)?.for_many(self.context.system);
+        self.here = session::host_state(self.context)?.prefetch_for_many_domus(self.context.system);
         Ok(())
     }
 
@@ -60,7 +60,7 @@ impl<'a> Run<'a> {
     pub(crate) fn inspect_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;
-        self.here = here.for_many(system);
+        self.here = here.prefetch_for_many_domus(system);
         Ok(())
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn retry_inspection<T, E>(
 ) -> Result<T, E> {
     for _ in 1..INSPECTION_ATTEMPTS {
         match inspect() {
-            Err(_) if !context.stopping() => context.sleep(PAUSE),
+            Err(_) if !context.should_stop() => context.sleep(INSPECTION_INTERVAL),
             result => return result,
         };
     }
@@ -82,8 +82,8 @@ pub(super) fn retry_inspection<T, E>(
 
 /// The failure for an inspection that has failed after migrations were begun.
 pub(super) fn inspection_failure(error: InspectError) -> Failure {
-    let why = error.after_a_change();
-    let advice = OwnCommand::Status.see();
+    let why = error.message_after_changes();
+    let advice = OwnCommand::Status.as_see();
     failed(msg!(
         "{}\nSome domUs may have been migrated.\n  {}",
         why,

@@ -1,9 +1,10 @@
-//! Which domUs a request concerns.
+//! Turns the names, `ALL` and `--except` of a `migrate` or `reverse` into a list of domUs, and
+//! refuses unknown names.
 
 use crate::batch::candidates::Candidates;
-use crate::batch::remaining::{self, Here};
+use crate::batch::remaining::{self, RemainingDomain};
 use crate::batch::request::BatchRequest;
-use crate::batch::run::Run;
+use crate::batch::run::BatchRun;
 use crate::core::exit::Failure;
 use crate::core::names::DomuName;
 use crate::core::status_file::{MigrationState, StateEntry};
@@ -11,10 +12,10 @@ use crate::fleet::{self, KnownNames};
 use crate::host::observe::inspect::InspectError;
 use crate::migration::migrate;
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// The selected domUs without those of `--except`.
-    pub(super) fn domus(&self) -> Vec<DomuName> {
-        let mut domus = self.selected();
+    pub(super) fn domus_to_migrate(&self) -> Vec<DomuName> {
+        let mut domus = self.selected_domus();
         domus.retain(|domu| !self.request.selection().except.contains(domu));
         domus
     }
@@ -22,11 +23,11 @@ impl Run<'_> {
     /// The domUs that were named; for `migrate ALL` those of the table, the visiting ones and
     /// those that were taken over; for `reverse ALL` those that are away. `ALL` includes every
     /// interrupted migration.
-    fn selected(&self) -> Vec<DomuName> {
+    fn selected_domus(&self) -> Vec<DomuName> {
         let (table, state_entries) = (&self.here.table, &self.here.status_file.state_entries);
         let in_state = |state: MigrationState| {
             let is = move |state_entry: &&StateEntry| {
-                state_entry.state == state || state_entry.state.in_flight()
+                state_entry.state == state || state_entry.state.is_in_flight()
             };
             state_entries
                 .iter()
@@ -37,26 +38,26 @@ impl Run<'_> {
         match self.request {
             BatchRequest::Migrate(_) => {
                 let entries = table.entries.iter().map(|entry| entry.domu.clone());
-                let listed = entries.chain(table.faulty_domus());
+                let in_table = entries.chain(table.faulty_domus());
                 let taken_over = self.here.taken_over(self.context.system).keys().cloned();
                 let guests = in_state(MigrationState::Visiting).chain(taken_over);
-                which.meant(listed.chain(guests))
+                which.selected_domus(in_table.chain(guests))
             }
-            BatchRequest::Reverse(_) => which.meant(in_state(MigrationState::Away)),
+            BatchRequest::Reverse(_) => which.selected_domus(in_state(MigrationState::Away)),
         }
     }
 
     /// Refuses names that this host does not know.
     pub(crate) fn check_names(&self) -> Result<(), Failure> {
         let (context, which) = (self.context, self.request.selection());
-        let named = which.meant([]);
+        let named = which.selected_domus([]);
         let mut names = named.iter();
-        if let Some(domu) = names.find(|domu| !self.here.knows(context.system, domu)) {
+        if let Some(domu) = names.find(|domu| !self.here.knows_domu(context.system, domu)) {
             // In `migrate web dom0-beta` the unknown name is a DRBD peer, and was meant as the
             // target. If `web` has no entry in the table, report that instead.
-            let listed = |domu: &&DomuName| self.here.table.entry(domu).is_some();
+            let in_table = |domu: &&DomuName| self.here.table.entry(domu).is_some();
             let known = named.iter().find(|domu| self.here.has_domain(domu));
-            return Err(match known.filter(|domu| !listed(domu)) {
+            return Err(match known.filter(|domu| !in_table(domu)) {
                 Some(known)
                     if self
                         .here
@@ -64,23 +65,23 @@ impl Run<'_> {
                         .peer_names()
                         .any(|host| host == domu.as_str()) =>
                 {
-                    migrate::no_entry(context.system, &self.here, known)
+                    migrate::no_entry_failure(context.system, &self.here, known)
                 }
-                _ => fleet::not_found(context, &self.here, domu),
+                _ => fleet::domu_not_found(context, &self.here, domu),
             });
         }
-        let selected = self.selected();
+        let selected = self.selected_domus();
         // `--except` may name the selected domUs, and two more kinds. With `migrate ALL` it may
         // name any domU that runs here, because the command reports each one that stays.
-        let is_all = which.all() && matches!(self.request, BatchRequest::Migrate(_));
+        let is_all = which.is_all() && matches!(self.request, BatchRequest::Migrate(_));
         // With `reverse ALL` it may name any domU of the table that is not here, because the
         // command looks for those.
         let is_sought = |domu: &DomuName| {
-            matches!(self.request, BatchRequest::Reverse(args) if which.all() && !args.evacuated)
+            matches!(self.request, BatchRequest::Reverse(args) if which.is_all() && !args.evacuated)
                 && self.here.table.entry(domu).is_some()
                 && !self.here.has_domain(domu)
         };
-        fleet::check_except(
+        fleet::check_except_option(
             context,
             &which.except,
             KnownNames::Here(&self.here),
@@ -96,7 +97,7 @@ impl Run<'_> {
             BatchRequest::Migrate(args) => self.inspect_leaving(domus, args),
             BatchRequest::Reverse(args) => {
                 let mut candidates = self.inspect_returning(domus)?;
-                if args.which.all() && !args.evacuated {
+                if args.which.is_all() && !args.evacuated {
                     self.add_not_in_state_file(&mut candidates)?;
                 }
                 Ok(candidates)
@@ -105,10 +106,10 @@ impl Run<'_> {
     }
 
     /// The domUs that are still here although `migrate ALL` should have emptied this host.
-    pub(crate) fn remaining(&self) -> Vec<Here> {
+    pub(crate) fn remaining_domains(&self) -> Vec<RemainingDomain> {
         match self.request {
-            BatchRequest::Migrate(args) if args.which.all() => {
-                remaining::all(self.context.system, &self.here, &args.which.except)
+            BatchRequest::Migrate(args) if args.which.is_all() => {
+                remaining::remaining_domains(self.context.system, &self.here, &args.which.except)
             }
             _ => vec![],
         }

@@ -1,6 +1,6 @@
 //! What the answers of the other hosts mean for a plan of migrations.
 
-use crate::core::batch::{Choice, obstacle};
+use crate::core::batch::{TargetOption, obstacle};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::migration::precheck::{self, Objection};
@@ -11,7 +11,7 @@ use crate::msg;
 use crate::peer::{PeerFault, ssh};
 
 /// What a host has answered about a domU, or why the domU cannot migrate there.
-pub(super) fn snapshot(
+pub(super) fn snapshot_or_objection(
     peers: &Peers,
     host: &HostName,
     domu: &DomuName,
@@ -20,17 +20,17 @@ pub(super) fn snapshot(
         return Ok(snapshot.clone());
     }
     Err(match peers.state(host) {
-        PeerState::NoKey => precheck::no_key(host),
+        PeerState::NoKey => precheck::no_key_objection(host),
         PeerState::Failed(error) | PeerState::Silent(error) => error.objection(),
         _ => {
-            let ping = OwnCommand::Ping(host.as_str()).see();
+            let ping = OwnCommand::Ping(host.as_str()).as_see();
             Objection::unreachable(msg!("{} is unreachable", host), ping)
         }
     })
 }
 
 /// The hosts that count as dead, here or on a host that has answered.
-pub(super) fn called_dead(peers: &Peers, declared_here: &[DeadHost]) -> Vec<HostName> {
+pub(super) fn hosts_declared_dead(peers: &Peers, declared_here: &[DeadHost]) -> Vec<HostName> {
     let answers = peers.addresses().flat_map(|host| peers.snapshots(host));
     let declared_there = answers.flat_map(|there| &there.dead_hosts);
     let declared = declared_here.iter().chain(declared_there);
@@ -43,7 +43,7 @@ pub(super) fn is_worth_waiting(
     peers: &Peers,
     dead: &[HostName],
     source: &DomuSnapshot,
-    choice: &Choice,
+    choice: &TargetOption,
 ) -> bool {
     if let Some(target) = peers.snapshot(&choice.host, &source.domu) {
         let mut objections = choice.objections.iter();
@@ -52,7 +52,7 @@ pub(super) fn is_worth_waiting(
     match peers.state(&choice.host) {
         PeerState::Silent(_) if has_host(dead, &choice.host) => false,
         PeerState::Silent(error) | PeerState::Failed(error) => {
-            error.may_pass() || error.fault == PeerFault::Unreachable(ssh::Trouble::Slow)
+            error.is_transient() || error.fault == PeerFault::Unreachable(ssh::SshFailure::SlowSshd)
         }
         _ => false,
     }

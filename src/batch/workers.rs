@@ -3,8 +3,8 @@
 use crate::batch::progress::BatchProgress;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchResult;
-use crate::batch::run::Run;
-use crate::core::batch::{Move, Plan};
+use crate::batch::run::BatchRun;
+use crate::core::batch::{BatchPlan, PlannedMigration};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
 use crate::core::migration::precheck::Check;
@@ -16,28 +16,28 @@ use crate::msg;
 use crate::system::{LockSignal, WorkerEvent};
 use std::collections::BTreeSet;
 
-impl Run<'_> {
+impl BatchRun<'_> {
     /// Runs the plan until all of it is done or the time of `--deadline` is over. A migration that
     /// fails does not stop the others, but nothing more migrates to a target that is unreachable,
     /// or on which a domU has crashed.
-    pub(crate) fn run_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
+    pub(crate) fn run_plan(&mut self, plan: &BatchPlan, progress: &mut BatchProgress<'_>) {
         let (context, request) = (self.context, self.request);
         for planned in &plan.moves {
             progress.result.forget(&planned.domu);
-            self.tried
+            self.tried_migrations
                 .insert((planned.domu.clone(), planned.to.clone()));
         }
         let mut queues = plan.queues(request.jobs());
         let wire = self.wire_options(plan);
-        let deadline = context.until.map(|until| (until, self.speeds()));
+        let deadline = context.deadline.map(|until| (until, self.speeds()));
         // The indices in `plan.moves`, in the order of the workers.
         let mut begun: Vec<usize> = Vec::new();
         // The answer to `Free` is the command line of the next worker, or `None` if no migration
         // may begin now. The other events always get `None`.
         let mut on_event = |event: WorkerEvent<'_>| match event {
-            WorkerEvent::Free => {
-                if context.stopping() {
-                    queues.give_up_all();
+            WorkerEvent::SlotFree => {
+                if context.should_stop() {
+                    queues.drop_all_waiting();
                     return None;
                 }
                 let next = match &deadline {
@@ -45,24 +45,28 @@ impl Run<'_> {
                         let time_left = until.saturating_sub(context.system.clock());
                         queues.begin_smallest(|next| {
                             let planned = &plan.moves[next];
-                            speeds.time_for(&planned.to, planned.size) <= time_left
+                            speeds.estimated_duration(&planned.to, planned.copied_mib) <= time_left
                         })?
                     }
-                    None => queues.begin()?,
+                    None => queues.begin_next()?,
                 };
                 let planned = &plan.moves[next];
-                progress.begin(planned);
+                progress.on_migration_begun(planned);
                 begun.push(next);
                 let mut words = self.command_line(planned);
                 words.extend(wire.arguments());
                 Some(words)
             }
-            WorkerEvent::Line { who, to, line } => {
+            WorkerEvent::Line {
+                worker: who,
+                to,
+                line,
+            } => {
                 let planned = &plan.moves[begun[who]];
-                match Event::of_line(line) {
-                    Some(Event::Handed { .. }) => queues.ended(begun[who]),
+                match Event::parse_line(line) {
+                    Some(Event::HandedOver { .. }) => queues.mark_ended(begun[who]),
                     Some(Event::Crashed { domu, to }) => {
-                        queues.give_up(planned.target);
+                        queues.drop_waiting_for(planned.target_index);
                         let others = begun.iter().map(|index| &plan.moves[*index]);
                         cancel_others(context, planned, others, &progress.result);
                         progress.result.crashes.push((to, domu));
@@ -74,48 +78,48 @@ impl Run<'_> {
                     }
                     _ => {}
                 }
-                progress.line(planned, to, line);
+                progress.on_worker_line(planned, to, line);
                 None
             }
-            WorkerEvent::Ended { who, code } => {
+            WorkerEvent::Ended { worker: who, code } => {
                 let planned = &plan.moves[begun[who]];
-                queues.ended(begun[who]);
+                queues.mark_ended(begun[who]);
                 // A process without an exit code was killed, so where its domU is counts as
                 // undecided. Its entry stays in the state file for `recover`.
-                let exit = code.map_or(Exit::Undecided, Exit::of_code);
+                let exit = code.map_or(Exit::Undecided, Exit::from_code);
                 progress.ended(planned, exit, code.is_none());
                 if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
-                    queues.give_up(planned.target);
+                    queues.drop_waiting_for(planned.target_index);
                 }
                 let result = &mut progress.result;
                 // After a failed cold move, begin no other. This guest may be down, or still be
                 // shutting down, and the next may fare the same.
                 if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
-                    queues.give_up_all();
-                    result.is_given_up = true;
+                    queues.drop_all_waiting();
+                    result.is_aborted = true;
                 }
-                result.ends.push((planned.domu.clone(), exit));
+                result.exits.push((planned.domu.clone(), exit));
                 if matches!(exit, Exit::Unreachable | Exit::Refused) {
-                    result.again.push(planned.domu.clone());
+                    result.to_replan.push(planned.domu.clone());
                 }
                 None
             }
         };
         context.system.run_workers(&mut on_event);
-        progress.clear();
+        progress.clear_bars();
         self.crashes.clone_from(&progress.result.crashes);
         let result = &mut progress.result;
         for planned in &plan.moves {
-            let has_ended = result.ends.iter().any(|(domu, _)| *domu == planned.domu);
+            let has_ended = result.exits.iter().any(|(domu, _)| *domu == planned.domu);
             if !has_ended {
                 result.not_begun.push(planned.domu.clone());
-                result.again.push(planned.domu.clone());
+                result.to_replan.push(planned.domu.clone());
             }
         }
     }
 
     /// Announces and runs a plan for domUs that an earlier one has left here.
-    pub(crate) fn run_further_plan(&mut self, plan: &Plan, progress: &mut BatchProgress<'_>) {
+    pub(crate) fn run_further_plan(&mut self, plan: &BatchPlan, progress: &mut BatchProgress<'_>) {
         for m in &plan.moves {
             self.context.warn(msg!("{}: trying {}", m.domu, m.to));
         }
@@ -125,7 +129,7 @@ impl Run<'_> {
 
     /// The options of the stream for each worker. The migrations from one host share the limit by
     /// themselves. Each of several hosts that send at the same time gets a part of it.
-    fn wire_options(&self, plan: &Plan) -> WireOptions {
+    fn wire_options(&self, plan: &BatchPlan) -> WireOptions {
         let sources: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.from).collect();
         let jobs = self.request.jobs().unwrap_or(u16::MAX);
         let at_once = sources.len().min(jobs.into());
@@ -137,7 +141,7 @@ impl Run<'_> {
     }
 
     /// The command of a worker: the same that a person could type for this domU.
-    fn command_line(&self, planned: &Move) -> Vec<String> {
+    fn command_line(&self, planned: &PlannedMigration) -> Vec<String> {
         let (context, request) = (self.context, self.request);
         let domu = planned.domu.as_str();
         let mut words = ["xen-migrate", request.verb(), domu, "--json"]
@@ -147,7 +151,7 @@ impl Run<'_> {
             words.push("--french".to_string());
         }
         let mut option = |name: &str, value: String| words.extend([name.to_string(), value]);
-        if let Some(until) = context.until {
+        if let Some(until) = context.deadline {
             let time_left = until.saturating_sub(context.system.clock()).as_secs();
             option("--deadline", format!("{}s", time_left.max(1)));
         }
@@ -183,13 +187,13 @@ impl Run<'_> {
 /// on by itself if it is too late for that.
 fn cancel_others<'p>(
     context: Context<'_>,
-    crashed: &Move,
-    begun: impl Iterator<Item = &'p Move>,
+    crashed: &PlannedMigration,
+    begun: impl Iterator<Item = &'p PlannedMigration>,
     result: &BatchResult,
 ) {
     for other in begun {
         let is_under_way = other.domu != crashed.domu && result.exit_of(&other.domu).is_none();
-        if is_under_way && other.target == crashed.target {
+        if is_under_way && other.target_index == crashed.target_index {
             let lock = domu_lock::lock_name(&other.domu);
             let _ = context.system.signal_lock_holder(&lock, LockSignal::Stop);
         }

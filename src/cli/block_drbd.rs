@@ -1,6 +1,6 @@
 //! The command line of `block-drbd`, as Xen calls it.
 
-use crate::cli::common::Everywhere;
+use crate::cli::common::GlobalOptions;
 use crate::core::names::{DomuName, ResourceName};
 use clap::{Parser, Subcommand};
 
@@ -9,7 +9,7 @@ use clap::{Parser, Subcommand};
 #[command(name = "block-drbd", version)]
 pub struct BlockDrbdCli {
     #[command(flatten)]
-    pub everywhere: Everywhere,
+    pub everywhere: GlobalOptions,
     #[command(subcommand)]
     pub verb: BlockDrbdVerb,
 }

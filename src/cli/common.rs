@@ -18,7 +18,7 @@ const EVERYWHERE: &str = "Global options";
 
 // No doc comment: clap would print it as the description of each applet.
 #[derive(Debug, Args)]
-pub struct Everywhere {
+pub struct GlobalOptions {
     /// Prefix for all paths, for tests (also: XEN_DRBD_ROOT)
     #[arg(long, global = true, value_name = "DIR", help_heading = EVERYWHERE)]
     pub root: Option<String>,
@@ -66,7 +66,7 @@ pub(crate) fn time(word: &str) -> Result<Duration, BadValue> {
 }
 
 /// Refuses `ALL` together with names, because it is not clear which of them is a mistake.
-pub(crate) fn all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Failure> {
+pub(crate) fn check_all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Failure> {
     if all && words > 1 {
         Err(Failure::new(
             Exit::Usage,

@@ -1,6 +1,6 @@
 //! The command line of DRBD's handlers, as drbd.conf has it.
 
-use crate::cli::common::Everywhere;
+use crate::cli::common::GlobalOptions;
 use clap::{Parser, ValueEnum};
 
 /// Answers DRBD (handlers in drbd.conf). The resource and the peer come as DRBD_RESOURCE and the like
@@ -8,7 +8,7 @@ use clap::{Parser, ValueEnum};
 #[command(name = "xen-drbd")]
 pub(crate) struct DrbdHandlerCli {
     #[command(flatten)]
-    pub everywhere: Everywhere,
+    pub everywhere: GlobalOptions,
     pub event: DrbdEvent,
 }
 

@@ -1,6 +1,8 @@
 //! The arguments of `migrate` and of `reverse`.
 
-use crate::cli::common::{BadValue, Verbosity, WireFlags, all_or_names, domu, host, jobs, time};
+use crate::cli::common::{
+    BadValue, Verbosity, WireFlags, check_all_or_names, domu, host, jobs, time,
+};
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::Failure;
 use crate::core::names::{DomuName, HostName};
@@ -29,7 +31,7 @@ Examples:
   xen-migrate reverse ALL --evacuated --wait 2h";
 
 #[derive(Debug, Clone, Default, Args)]
-pub struct Migrate {
+pub struct MigrateArgs {
     #[command(flatten)]
     pub which: DomuSelection,
     /// Evacuate this host before it shuts down; it accepts no domUs until it has booted
@@ -46,7 +48,7 @@ pub struct Migrate {
 }
 
 #[derive(Debug, Clone, Default, Args)]
-pub struct Reverse {
+pub struct ReverseArgs {
     #[command(flatten)]
     pub which: DomuSelection,
     /// Only what `migrate --shutdown` has evacuated
@@ -108,12 +110,12 @@ pub(crate) fn word(text: &str) -> Result<DomuArgument, BadValue> {
 }
 
 impl DomuSelection {
-    pub(crate) fn all(&self) -> bool {
+    pub(crate) fn is_all(&self) -> bool {
         self.words.contains(&DomuArgument::All)
     }
 
     /// The domU, if only one was named.
-    pub(crate) fn one(&self) -> Option<&DomuName> {
+    pub(crate) fn single_domu(&self) -> Option<&DomuName> {
         match self.words.as_slice() {
             [DomuArgument::Domu(domu)] if self.except.is_empty() => Some(domu),
             _ => None,
@@ -121,23 +123,30 @@ impl DomuSelection {
     }
 
     pub(crate) fn check_usage(&self) -> Result<(), Failure> {
-        all_or_names(
-            self.all(),
+        check_all_or_names(
+            self.is_all(),
             self.words.len(),
             " (ALL --except DOMU leaves some out)",
         )
     }
 
-    /// The domUs that were named, each once, and with `ALL` those of `every`. Those of `--except`
-    /// are not removed.
-    pub(crate) fn meant(&self, every: impl IntoIterator<Item = DomuName>) -> Vec<DomuName> {
-        let named = self.words.iter().filter_map(|w| match w {
-            DomuArgument::Domu(domu) => Some(domu.clone()),
-            DomuArgument::All => None,
-        });
+    /// The selected domUs, each once: those that were named, and with `ALL` those of `all_domus`.
+    /// The domUs of `--except` are not removed.
+    pub(crate) fn selected_domus(
+        &self,
+        all_domus: impl IntoIterator<Item = DomuName>,
+    ) -> Vec<DomuName> {
+        let mut candidates = Vec::new();
+        for argument in &self.words {
+            if let DomuArgument::Domu(domu) = argument {
+                candidates.push(domu.clone());
+            }
+        }
+        if self.is_all() {
+            candidates.extend(all_domus);
+        }
         let mut domus: Vec<DomuName> = Vec::new();
-        let every = self.all().then_some(every).into_iter().flatten();
-        for domu in named.chain(every) {
+        for domu in candidates {
             if !domus.contains(&domu) {
                 domus.push(domu);
             }

@@ -1,4 +1,5 @@
-//! The command lines: plain data, read by clap.
+//! The command lines of all applets, as plain data that clap fills in. The doc comments of the clap
+//! types are the help texts.
 
 pub mod block_drbd;
 pub(crate) mod common;

@@ -1,6 +1,6 @@
 //! The command line of the transport that `xen-migrate` gives to `xl migrate -s`.
 
-use crate::cli::common::{Everywhere, WireFlags, domu, expected};
+use crate::cli::common::{GlobalOptions, WireFlags, domu, expected};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::pause::MaxPause;
 use clap::Parser;
@@ -12,7 +12,7 @@ pub const VERB: &str = "send-stream";
 #[derive(Debug, Parser)]
 pub struct SendStreamCli {
     #[command(flatten)]
-    pub everywhere: Everywhere,
+    pub everywhere: GlobalOptions,
     #[command(flatten)]
     pub wire: WireFlags,
     /// The target unpacks zstd

@@ -25,7 +25,7 @@ const XEN_DRBD_AUTO: &[VerbGroup] = &[
 ];
 
 /// The groups of an applet, unless it has too few verbs for that.
-pub(crate) fn of(applet: &str) -> Option<&'static [VerbGroup]> {
+pub(crate) fn for_applet(applet: &str) -> Option<&'static [VerbGroup]> {
     match applet {
         "xen-migrate" => Some(XEN_MIGRATE),
         "xen-drbd-auto" => Some(XEN_DRBD_AUTO),
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn every_verb_is_in_one_group() {
         for command in [XenMigrateCli::command(), XenDrbdAutoCli::command()] {
-            let groups = of(command.get_name()).unwrap();
+            let groups = for_applet(command.get_name()).unwrap();
             let mut grouped: Vec<&str> = groups.iter().flat_map(|group| group.1).copied().collect();
             let shown = command.get_subcommands().filter(|verb| !verb.is_hide_set());
             let mut verbs: Vec<&str> = shown.map(|verb| verb.get_name()).collect();

@@ -1,6 +1,6 @@
 //! The command line of xen-drbd-auto.
 
-use crate::cli::common::{Everywhere, domu, jobs};
+use crate::cli::common::{GlobalOptions, domu, jobs};
 use crate::cli::status::ColorOption;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::names::DomuName;
@@ -18,7 +18,7 @@ use std::num::NonZeroU8;
 )]
 pub struct XenDrbdAutoCli {
     #[command(flatten)]
-    pub everywhere: Everywhere,
+    pub everywhere: GlobalOptions,
     #[command(subcommand)]
     pub verb: XenDrbdAutoVerb,
 }

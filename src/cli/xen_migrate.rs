@@ -1,7 +1,7 @@
 //! The command line of xen-migrate.
 
 use crate::cli::common::{
-    BadValue, Everywhere, Verbosity, all_or_names, domu, expected, host, reason, time,
+    BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, expected, host, reason, time,
 };
 use crate::cli::lifecycle::{
     FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
@@ -28,7 +28,7 @@ use std::time::Duration;
 )]
 pub struct XenMigrateCli {
     #[command(flatten)]
-    pub everywhere: Everywhere,
+    pub everywhere: GlobalOptions,
     #[command(subcommand)]
     pub verb: XenMigrateVerb,
 }
@@ -185,10 +185,10 @@ pub enum XenMigrateVerb {
         after_help = migrate::MIGRATE_EXAMPLES,
         override_usage = "xen-migrate migrate [OPTIONS] <ALL|DOMU>... [HOST]"
     )]
-    Migrate(migrate::Migrate),
+    Migrate(migrate::MigrateArgs),
     /// Bring migrated domUs back to this host
     #[command(after_help = migrate::REVERSE_EXAMPLES, visible_alias = "return")]
-    Reverse(migrate::Reverse),
+    Reverse(migrate::ReverseArgs),
     /// Shut a domU down, and keep it off
     #[command(after_help = STOP_HELP)]
     Stop(StopArgs),
@@ -230,7 +230,7 @@ pub enum XenMigrateVerb {
     #[command(
         after_help = "In authorized_keys:\n  from=\"192.0.2.1\",restrict,command=\"/usr/local/bin/xen-migrate migrate2\" ssh-ed25519 …"
     )]
-    Migrate2(Migrate2),
+    Migrate2(Migrate2Args),
     /// Propose the entries that migrate-tab.txt lacks
     #[command(after_help = INIT_HELP)]
     Init(InitArgs),
@@ -238,17 +238,17 @@ pub enum XenMigrateVerb {
     #[command(
         after_help = "Examples:\n  xen-migrate setup dom0-beta\n  xen-migrate setup dom0-beta --install\n  xen-migrate setup dom0-delta --renamed-from dom0-alpha"
     )]
-    Setup(Setup),
+    Setup(SetupArgs),
 }
 
 impl XenMigrateVerb {
     /// Checks what clap cannot.
     pub(crate) fn check_usage(&self) -> Result<(), Failure> {
         match self {
-            XenMigrateVerb::Reverse(migrate::Reverse { which, .. }) => which.check_usage(),
+            XenMigrateVerb::Reverse(migrate::ReverseArgs { which, .. }) => which.check_usage(),
             XenMigrateVerb::Status(StatusArgs { domus, .. })
             | XenMigrateVerb::Check(CheckArgs { domus, .. }) => {
-                all_or_names(domus.iter().any(|word| word == "ALL"), domus.len(), "")
+                check_all_or_names(domus.iter().any(|word| word == "ALL"), domus.len(), "")
             }
             _ => Ok(()),
         }
@@ -300,14 +300,14 @@ impl MigrateFlags {
 
 /// The arguments of the forced command in authorized_keys.
 #[derive(Debug, Clone, Default, Args)]
-pub struct Migrate2 {
+pub struct Migrate2Args {
     /// The Dom0 that this key belongs to; without it, the name it gives must have the address it comes from
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub peer: Option<HostName>,
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct Setup {
+pub struct SetupArgs {
     /// The peer; with --renamed-from, the new name of a host
     #[arg(value_parser = host)]
     pub host: HostName,

@@ -1,4 +1,5 @@
-//! Keeps the proof of [`crate::core::dead_host`] across resyncs between the surviving hosts.
+//! Keeps the proof that a dead host has stayed away valid across resyncs between the surviving
+//! hosts. That proof is the host's bitmap UUID in DRBD's metadata ([`crate::core::dead_host`]).
 //!
 //! On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer with the
 //! target's own last generation. On that host alone, this looks as if the peer had been back. The
@@ -19,11 +20,14 @@ pub struct PeerAbsence {
     pub resource: ResourceName,
     pub host: HostName,
     /// The survivor's current UUID of each volume.
-    pub current: Vec<u64>,
+    #[serde(rename = "current")]
+    pub current_uuids: Vec<u64>,
     /// The generation since which the peer has been away. `None`: the metadata does not show one.
-    pub since: Option<BitmapUuids>,
-    /// An operator has declared the peer dead with this value of `since`.
-    pub is_declared: bool,
+    #[serde(rename = "since")]
+    pub away_since: Option<BitmapUuids>,
+    /// An operator has declared the peer dead with this value of `away_since`.
+    #[serde(rename = "is_declared")]
+    pub is_declared_dead: bool,
 }
 
 /// Bitmap UUIDs that a resync has rewritten on this host, and what they were before.
@@ -42,101 +46,113 @@ pub(crate) struct AbsentPeer {
     pub resource: ResourceName,
     pub host: HostName,
     pub volumes: Vec<VolumeUuids>,
-    pub rewritten: Option<RewrittenUuids>,
+    pub rewritten_uuids: Option<RewrittenUuids>,
 }
 
 impl AbsentPeer {
     /// The generation since which the peer has been away. If a resync has rewritten the bitmap
     /// UUIDs here, these are the original ones from the note.
-    pub(crate) fn since(&self) -> Option<BitmapUuids> {
-        self.original()
+    pub(crate) fn away_since(&self) -> Option<BitmapUuids> {
+        self.original_bitmap_uuids()
             .cloned()
-            .or_else(|| BitmapUuids::of(&self.volumes))
+            .or_else(|| BitmapUuids::if_ahead_of_peer(&self.volumes))
     }
 
     /// What this host knows of the absent peer, for another survivor. `declared` has the UUIDs with
     /// which the peer was declared dead here.
-    pub(crate) fn absence(&self, declared: Option<&BitmapUuids>) -> PeerAbsence {
-        let since = self.since();
+    pub(crate) fn to_peer_absence(&self, declared: Option<&BitmapUuids>) -> PeerAbsence {
+        let since = self.away_since();
         let is_declared_here = declared.is_some() && since.as_ref() == declared;
         PeerAbsence {
             resource: self.resource.clone(),
             host: self.host.clone(),
-            current: self.current(),
-            is_declared: is_declared_here || self.original().is_some(),
-            since,
+            current_uuids: self.current_uuids(),
+            is_declared_dead: is_declared_here || self.original_bitmap_uuids().is_some(),
+            away_since: since,
         }
     }
 
     /// The note to save here after a connected survivor has told its view of the same peer. There
     /// is one only if that view is backed by a declaration, this host lacks the proof, the peer has
     /// not been back here, and both survivors have the same data generation.
-    pub(crate) fn learn(
+    pub(crate) fn note_from_survivor(
         &self,
-        told: &PeerAbsence,
+        survivor_view: &PeerAbsence,
         declared: Option<&BitmapUuids>,
     ) -> Option<RewrittenUuids> {
-        let since = told.since.as_ref()?;
-        let is_proof = told.is_declared || declared == Some(since);
-        let is_needed = !self.absence(declared).is_declared && self.since() != told.since;
-        let has_met_peer = self.bitmap().contains(&0);
-        (is_proof && is_needed && !has_met_peer && told.current == self.current())
-            .then(|| self.standing_for(since))
+        let since = survivor_view.away_since.as_ref()?;
+        let is_proof = survivor_view.is_declared_dead || declared == Some(since);
+        let is_needed = !self.to_peer_absence(declared).is_declared_dead
+            && self.away_since() != survivor_view.away_since;
+        let has_met_peer = self.bitmap_uuids().contains(&0);
+        let has_same_generation = survivor_view.current_uuids == self.current_uuids();
+        if is_proof && is_needed && !has_met_peer && has_same_generation {
+            Some(self.note_standing_for(since))
+        } else {
+            None
+        }
     }
 
     /// The note to save after a promotion that has begun a generation without the peer. `before` is
     /// the metadata from before it. The old note is renewed if only the new generation has made it
     /// invalid.
-    pub(crate) fn carry_over(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
-        let original = before.original()?;
-        (self.original().is_none() && self.bitmap() == before.bitmap())
-            .then(|| self.standing_for(original))
+    pub(crate) fn note_after_promotion(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
+        let original = before.original_bitmap_uuids()?;
+        let is_note_invalid = self.original_bitmap_uuids().is_none();
+        if is_note_invalid && self.bitmap_uuids() == before.bitmap_uuids() {
+            Some(self.note_standing_for(original))
+        } else {
+            None
+        }
     }
 
-    fn current(&self) -> Vec<u64> {
+    fn current_uuids(&self) -> Vec<u64> {
         let volumes = self.volumes.iter();
         volumes.map(|volume| volume.current & !ROLE_BIT).collect()
     }
 
-    fn bitmap(&self) -> Vec<u64> {
+    fn bitmap_uuids(&self) -> Vec<u64> {
         let volumes = self.volumes.iter();
         volumes.map(|volume| volume.bitmap & !ROLE_BIT).collect()
     }
 
     /// The bitmap UUIDs from before a resync rewrote them, if the note about that still applies.
-    fn original(&self) -> Option<&BitmapUuids> {
-        let noted = self.rewritten.as_ref()?;
+    fn original_bitmap_uuids(&self) -> Option<&BitmapUuids> {
+        let noted = self.rewritten_uuids.as_ref()?;
         // A peer that returns and is lost again leaves the generation of that time as its bitmap
         // UUID. So a bitmap UUID that was also the current one proves nothing in a later
         // generation.
         let could_recur = noted.bitmap.iter().any(|uuid| noted.current.contains(uuid));
-        let holds =
-            noted.bitmap == self.bitmap() && (!could_recur || noted.current == self.current());
-        holds.then_some(&noted.original)
+        let still_applies = noted.bitmap == self.bitmap_uuids()
+            && (!could_recur || noted.current == self.current_uuids());
+        still_applies.then_some(&noted.original)
     }
 
     /// A note that the present UUIDs stand for `original`.
-    fn standing_for(&self, original: &BitmapUuids) -> RewrittenUuids {
+    fn note_standing_for(&self, original: &BitmapUuids) -> RewrittenUuids {
         RewrittenUuids {
             resource: self.resource.clone(),
             host: self.host.clone(),
             original: original.clone(),
-            bitmap: self.bitmap(),
-            current: self.current(),
+            bitmap: self.bitmap_uuids(),
+            current: self.current_uuids(),
         }
     }
 }
 
 impl PeerAbsence {
     /// Encodes this as one word of a request: `RESOURCE/HOST/CURRENT,…/SINCE,…/true`.
-    pub(crate) fn word(&self) -> String {
-        let current = join(&self.current, ",");
-        let since = join(self.since.iter().flat_map(|since| &since.0), ",");
+    pub(crate) fn to_request_word(&self) -> String {
+        let current = join(&self.current_uuids, ",");
+        let since = join(self.away_since.iter().flat_map(|since| &since.0), ",");
         let (resource, host) = (&self.resource, &self.host);
-        format!("{resource}/{host}/{current}/{since}/{}", self.is_declared)
+        format!(
+            "{resource}/{host}/{current}/{since}/{}",
+            self.is_declared_dead
+        )
     }
 
-    pub(crate) fn from_word(word: &str) -> Option<PeerAbsence> {
+    pub(crate) fn from_request_word(word: &str) -> Option<PeerAbsence> {
         let fields: Vec<&str> = word.split('/').collect();
         let [resource, host, current, since, is_declared] = fields[..] else {
             return None;
@@ -144,17 +160,17 @@ impl PeerAbsence {
         Some(PeerAbsence {
             resource: resource.parse().ok()?,
             host: host.parse().ok()?,
-            current: numbers(current)?,
-            since: match since {
+            current_uuids: parse_uuids(current)?,
+            away_since: match since {
                 "" => None,
-                list => Some(BitmapUuids(numbers(list)?)),
+                list => Some(BitmapUuids(parse_uuids(list)?)),
             },
-            is_declared: is_declared.parse().ok()?,
+            is_declared_dead: is_declared.parse().ok()?,
         })
     }
 }
 
-fn numbers(list: &str) -> Option<Vec<u64>> {
+fn parse_uuids(list: &str) -> Option<Vec<u64>> {
     list.split(',').map(|number| number.parse().ok()).collect()
 }
 
@@ -171,45 +187,54 @@ mod tests {
             resource: "web".parse().unwrap(),
             host: "alpha".parse().unwrap(),
             volumes: vec![VolumeUuids { current, bitmap }],
-            rewritten,
+            rewritten_uuids: rewritten,
         }
     }
 
     #[test]
     fn two_survivors_vouch_for_each_other_in_turn() {
-        let source = peer(31, 10, None).absence(Some(&declared()));
-        let noted = peer(30, 20, None).learn(&source, None);
-        let former_target = peer(41, 20, noted).absence(None);
-        let noted = peer(40, 30, None).learn(&former_target, Some(&declared()));
-        assert_eq!(peer(40, 30, noted).since(), Some(declared()));
+        let source = peer(31, 10, None).to_peer_absence(Some(&declared()));
+        let noted = peer(30, 20, None).note_from_survivor(&source, None);
+        let former_target = peer(41, 20, noted).to_peer_absence(None);
+        let noted = peer(40, 30, None).note_from_survivor(&former_target, Some(&declared()));
+        assert_eq!(peer(40, 30, noted).away_since(), Some(declared()));
     }
 
     #[test]
     fn a_return_ends_the_proof_also_if_the_peer_is_lost_again() {
-        let source = peer(30, 10, None).absence(Some(&declared()));
+        let source = peer(30, 10, None).to_peer_absence(Some(&declared()));
         for rewritten in [20, 30] {
-            let noted = peer(30, rewritten, None).learn(&source, None);
-            assert_eq!(peer(30, rewritten, noted.clone()).since(), Some(declared()));
-            assert_eq!(peer(30, 0, noted.clone()).since(), None);
-            assert_ne!(peer(40, 30, noted).since(), Some(declared()));
+            let noted = peer(30, rewritten, None).note_from_survivor(&source, None);
+            assert_eq!(
+                peer(30, rewritten, noted.clone()).away_since(),
+                Some(declared())
+            );
+            assert_eq!(peer(30, 0, noted.clone()).away_since(), None);
+            assert_ne!(peer(40, 30, noted).away_since(), Some(declared()));
         }
     }
 
     #[test]
     fn nothing_is_learnt_from_other_data_or_without_a_declaration() {
         let source = peer(30, 10, None);
-        let told = source.absence(Some(&declared()));
-        assert_eq!(peer(40, 30, None).learn(&told, None), None);
-        assert_eq!(peer(30, 0, None).learn(&told, None), None);
-        assert_eq!(peer(30, 20, None).learn(&source.absence(None), None), None);
+        let told = source.to_peer_absence(Some(&declared()));
+        assert_eq!(peer(40, 30, None).note_from_survivor(&told, None), None);
+        assert_eq!(peer(30, 0, None).note_from_survivor(&told, None), None);
+        assert_eq!(
+            peer(30, 20, None).note_from_survivor(&source.to_peer_absence(None), None),
+            None
+        );
     }
 
     #[test]
     fn a_word_is_read_as_it_was_written() {
         for bitmap in [0, 10] {
-            let absence = peer(u64::MAX, bitmap, None).absence(Some(&declared()));
-            assert_eq!(PeerAbsence::from_word(&absence.word()), Some(absence));
+            let absence = peer(u64::MAX, bitmap, None).to_peer_absence(Some(&declared()));
+            assert_eq!(
+                PeerAbsence::from_request_word(&absence.to_request_word()),
+                Some(absence)
+            );
         }
-        assert_eq!(PeerAbsence::from_word("web/alpha//10/true"), None);
+        assert_eq!(PeerAbsence::from_request_word("web/alpha//10/true"), None);
     }
 }

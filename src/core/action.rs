@@ -1,11 +1,11 @@
 //! The steps of a migration. A plan is a list of [`Step`]s.
 //!
-//! The actions that a peer may be asked for have a word in the protocol ([`Action::word`],
-//! [`Action::from_word`]).
+//! The actions that a peer may be asked for have a word in the protocol
+//! ([`Action::to_request_word`], [`Action::from_request_word`]).
 
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
-use crate::core::snapshot::CopyName;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::msg;
 use std::fmt;
@@ -23,25 +23,25 @@ pub enum Side {
 pub struct ReceiveChecks {
     /// To be promoted when the memory is complete, so after the domU was suspended on the source.
     /// No hotplug script promotes these.
-    pub promote: Vec<ResourceName>,
+    pub to_promote: Vec<ResourceName>,
     /// Must be Primary, connected and UpToDate before the receiver says "ready". Until then the
     /// domU can still continue on the source.
-    pub primary: Vec<ResourceName>,
+    pub must_be_primary: Vec<ResourceName>,
     /// The shared resources, which must be Primary, connected and UpToDate on both hosts by then.
-    pub shared: Vec<ResourceName>,
+    pub shared_resources: Vec<ResourceName>,
 }
 
 /// One change on one host, during a migration or its recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Write this entry to the state file here.
-    WriteStatus(StateEntry),
+    WriteStateEntry(StateEntry),
     /// Remove the domU's entry from the state file here.
-    ClearStatus,
-    /// There: save that the domU is coming. `open` has the resources whose DRBD options will be
-    /// changed for it.
+    RemoveStateEntry,
+    /// On the target: save that the domU is coming. `dual_primary_resources` has the resources
+    /// whose DRBD options will be changed for it.
     ExpectIncoming {
-        open: Vec<ResourceName>,
+        dual_primary_resources: Vec<ResourceName>,
         /// The domU's home, if it is not the source.
         home: Option<HostName>,
     },
@@ -49,7 +49,7 @@ pub enum Action {
     /// disconnect from the third hosts that are away.
     AllowTwoPrimaries(ResourceName),
     /// Before a cold move: disconnect from the third hosts, which must be away.
-    DisconnectThirds(ResourceName),
+    DisconnectThirdHosts(ResourceName),
     /// Restore the options of drbd.conf, and reconnect to the third hosts.
     RestoreOptions(ResourceName),
     /// Leave StandAlone towards each peer, with the options of drbd.conf.
@@ -64,14 +64,14 @@ pub enum Action {
     /// Make the resource Secondary. Waits a moment if the device is still in use.
     Demote(ResourceName),
     /// Migrate the domU now.
-    Send(ReceiveChecks),
+    SendDomu(ReceiveChecks),
     /// Destroy a domain that has never run, or can never run again.
     Destroy {
-        called: CopyName,
+        name_kind: DomainNameKind,
         id: u32,
     },
     /// Rename `NAME--incoming` to `NAME` and let it run.
-    Adopt {
+    AdoptIncoming {
         id: u32,
     },
     Unpause {
@@ -79,35 +79,35 @@ pub enum Action {
     },
     /// Let the suspended domain here, which is the only one left, continue under its own name.
     Resume {
-        called: CopyName,
+        name_kind: DomainNameKind,
         id: u32,
     },
-    /// There: end a receiver whose sender is gone.
-    EndReceiving,
-    /// There: save that the domU has arrived.
-    Arrived,
-    /// There: remove the entry of `ExpectIncoming`.
+    /// On the target: end a receiver whose sender is gone.
+    StopReceiver,
+    /// On the target: save that the domU has arrived.
+    RecordArrival,
+    /// On the target: remove the entry of `ExpectIncoming`.
     CancelIncoming,
 }
 
 /// An action, and the host on which it is done.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    pub place: Side,
+    pub side: Side,
     pub action: Action,
 }
 
 impl Step {
     pub fn here(action: Action) -> Step {
         Step {
-            place: Side::Here,
+            side: Side::Here,
             action,
         }
     }
 
     pub fn there(action: Action) -> Step {
         Step {
-            place: Side::There,
+            side: Side::There,
             action,
         }
     }
@@ -115,14 +115,17 @@ impl Step {
 
 impl Action {
     /// The word that asks a peer for this action; `None`: it is never asked of a peer.
-    pub fn word(&self) -> Option<String> {
+    pub fn to_request_word(&self) -> Option<String> {
         Some(match self {
-            Action::ExpectIncoming { open, home } => {
+            Action::ExpectIncoming {
+                dual_primary_resources: open,
+                home,
+            } => {
                 let home = home.as_ref().map(|h| format!("@{h}")).unwrap_or_default();
                 format!("expect={}{home}", join(open, ","))
             }
             Action::AllowTwoPrimaries(r) => format!("open={r}"),
-            Action::DisconnectThirds(r) => format!("hold-off={r}"),
+            Action::DisconnectThirdHosts(r) => format!("hold-off={r}"),
             Action::RestoreOptions(r) => format!("close={r}"),
             Action::Connect(r) => format!("connect={r}"),
             Action::ConnectTo(r, host) => format!("connect-to={r}@{host}"),
@@ -131,31 +134,31 @@ impl Action {
             Action::Promote(r) => format!("primary={r}"),
             Action::Demote(r) => format!("secondary={r}"),
             Action::Destroy {
-                called: CopyName::Incoming,
+                name_kind: DomainNameKind::Incoming,
                 id,
             } => format!("destroy-incoming={id}"),
-            Action::Adopt { id } => format!("adopt={id}"),
+            Action::AdoptIncoming { id } => format!("adopt={id}"),
             Action::Unpause { id } => format!("unpause={id}"),
-            Action::EndReceiving => "end-receiving".into(),
-            Action::Arrived => "arrived".into(),
+            Action::StopReceiver => "end-receiving".into(),
+            Action::RecordArrival => "arrived".into(),
             Action::CancelIncoming => "release".into(),
-            Action::WriteStatus(_)
-            | Action::ClearStatus
-            | Action::Send(_)
+            Action::WriteStateEntry(_)
+            | Action::RemoveStateEntry
+            | Action::SendDomu(_)
             | Action::Resume { .. }
             | Action::Destroy { .. } => return None,
         })
     }
 
     /// Parses the word with which a peer asks for an action.
-    pub(crate) fn from_word(word: &str) -> Option<Action> {
+    pub(crate) fn from_request_word(word: &str) -> Option<Action> {
         let id = |text: &str| {
             let id = text.parse::<u32>().ok();
             id.filter(|n| *n > 0 && n.to_string() == text)
         };
         Some(match (word, word.split_once('=')) {
-            ("end-receiving", _) => Action::EndReceiving,
-            ("arrived", _) => Action::Arrived,
+            ("end-receiving", _) => Action::StopReceiver,
+            ("arrived", _) => Action::RecordArrival,
             ("release", _) => Action::CancelIncoming,
             (_, Some(("expect", list))) => {
                 let (names, home) = match list.split_once('@') {
@@ -164,10 +167,13 @@ impl Action {
                 };
                 let names = names.split(',').filter(|_| !names.is_empty());
                 let open = names.map(|n| n.parse().ok()).collect::<Option<_>>()?;
-                Action::ExpectIncoming { open, home }
+                Action::ExpectIncoming {
+                    dual_primary_resources: open,
+                    home,
+                }
             }
             (_, Some(("open", r))) => Action::AllowTwoPrimaries(r.parse().ok()?),
-            (_, Some(("hold-off", r))) => Action::DisconnectThirds(r.parse().ok()?),
+            (_, Some(("hold-off", r))) => Action::DisconnectThirdHosts(r.parse().ok()?),
             (_, Some(("close", r))) => Action::RestoreOptions(r.parse().ok()?),
             (_, Some(("connect", r))) => Action::Connect(r.parse().ok()?),
             (_, Some(("connect-to", link))) => {
@@ -185,10 +191,13 @@ impl Action {
             (_, Some(("primary", r))) => Action::Promote(r.parse().ok()?),
             (_, Some(("secondary", r))) => Action::Demote(r.parse().ok()?),
             (_, Some(("destroy-incoming", n))) => {
-                let (called, id) = (CopyName::Incoming, id(n)?);
-                Action::Destroy { called, id }
+                let (called, id) = (DomainNameKind::Incoming, id(n)?);
+                Action::Destroy {
+                    name_kind: called,
+                    id,
+                }
             }
-            (_, Some(("adopt", n))) => Action::Adopt { id: id(n)? },
+            (_, Some(("adopt", n))) => Action::AdoptIncoming { id: id(n)? },
             (_, Some(("unpause", n))) => Action::Unpause { id: id(n)? },
             _ => return None,
         })
@@ -197,7 +206,7 @@ impl Action {
     /// The action as `-v` prints it.
     pub fn message(&self) -> Message {
         match self {
-            Action::WriteStatus(entry) => match entry.state {
+            Action::WriteStateEntry(entry) => match entry.state {
                 MigrationState::Away | MigrationState::Passed => {
                     msg!("saving that {} is on {}", entry.domu, entry.host)
                 }
@@ -207,10 +216,12 @@ impl Action {
                 _ => msg!("saving migration state"),
             },
             Action::ExpectIncoming { .. } => msg!("saving migration state"),
-            Action::Arrived => msg!("saving that the domU has arrived"),
-            Action::ClearStatus | Action::CancelIncoming => msg!("clearing migration state"),
+            Action::RecordArrival => msg!("saving that the domU has arrived"),
+            Action::RemoveStateEntry | Action::CancelIncoming => msg!("clearing migration state"),
             Action::AllowTwoPrimaries(r) => msg!("enabling dual-primary mode on {}", r),
-            Action::DisconnectThirds(r) => msg!("disconnecting {} from the hosts that are away", r),
+            Action::DisconnectThirdHosts(r) => {
+                msg!("disconnecting {} from the hosts that are away", r)
+            }
             Action::RestoreOptions(r) => msg!("disabling dual-primary mode on {}", r),
             Action::Connect(r) => msg!("reconnecting DRBD resource {}", r),
             Action::ConnectTo(r, host) => msg!("connecting DRBD resource {} to {}", r, host),
@@ -218,16 +229,16 @@ impl Action {
             Action::Resync(r, host) => msg!("resyncing {} to {}", r, host),
             Action::Promote(r) => msg!("promoting {}", r),
             Action::Demote(r) => msg!("demoting {}", r),
-            Action::Send(_) => msg!("copying memory"),
+            Action::SendDomu(_) => msg!("copying memory"),
             Action::Destroy {
-                called: CopyName::Incoming,
+                name_kind: DomainNameKind::Incoming,
                 id,
             } => msg!("removing the incomplete domain (id {})", id),
             Action::Destroy { id, .. } => msg!("removing the stale domain (id {})", id),
-            Action::Adopt { id } => msg!("starting the migrated domain (id {})", id),
+            Action::AdoptIncoming { id } => msg!("starting the migrated domain (id {})", id),
             Action::Unpause { id } => msg!("unpausing the migrated domain (id {})", id),
             Action::Resume { id, .. } => msg!("resuming the suspended domain (id {})", id),
-            Action::EndReceiving => msg!("stopping the orphaned xl migrate-receive"),
+            Action::StopReceiver => msg!("stopping the orphaned xl migrate-receive"),
         }
     }
 }
@@ -248,52 +259,58 @@ mod tests {
         let r: ResourceName = "r0".parse().unwrap();
         for action in [
             Action::ExpectIncoming {
-                open: vec![r.clone(), "r1".parse().unwrap()],
+                dual_primary_resources: vec![r.clone(), "r1".parse().unwrap()],
                 home: Some("alpha".parse().unwrap()),
             },
             Action::ExpectIncoming {
-                open: vec![],
+                dual_primary_resources: vec![],
                 home: None,
             },
             Action::AllowTwoPrimaries(r.clone()),
-            Action::DisconnectThirds(r.clone()),
+            Action::DisconnectThirdHosts(r.clone()),
             Action::RestoreOptions(r.clone()),
             Action::Connect(r.clone()),
             Action::ConnectTo(r.clone(), "alpha".parse().unwrap()),
             Action::TakeDataOf(r.clone(), "alpha".parse().unwrap()),
             Action::Promote(r.clone()),
             Action::Demote(r),
-            Action::EndReceiving,
+            Action::StopReceiver,
             Action::Destroy {
-                called: CopyName::Incoming,
+                name_kind: DomainNameKind::Incoming,
                 id: 7,
             },
-            Action::Adopt { id: 7 },
+            Action::AdoptIncoming { id: 7 },
             Action::Unpause { id: 7 },
-            Action::Arrived,
+            Action::RecordArrival,
             Action::CancelIncoming,
         ] {
-            assert_eq!(Action::from_word(&action.word().unwrap()), Some(action));
+            assert_eq!(
+                Action::from_request_word(&action.to_request_word().unwrap()),
+                Some(action)
+            );
         }
     }
 
     #[test]
     fn a_peer_can_never_ask_for_more() {
-        assert_eq!(Action::Send(ReceiveChecks::default()).word(), None);
+        assert_eq!(
+            Action::SendDomu(ReceiveChecks::default()).to_request_word(),
+            None
+        );
         assert_eq!(
             Action::Resume {
-                called: CopyName::MigratedAway,
+                name_kind: DomainNameKind::MigratedAway,
                 id: 7
             }
-            .word(),
+            .to_request_word(),
             None
         );
         assert_eq!(
             Action::Destroy {
-                called: CopyName::Plain,
+                name_kind: DomainNameKind::Plain,
                 id: 7
             }
-            .word(),
+            .to_request_word(),
             None
         );
         for word in [
@@ -308,7 +325,7 @@ mod tests {
             "adopt=",
             "note=x",
         ] {
-            assert_eq!(Action::from_word(word), None, "{word}");
+            assert_eq!(Action::from_request_word(word), None, "{word}");
         }
     }
 }

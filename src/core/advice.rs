@@ -27,11 +27,11 @@ pub enum Advice {
 
 impl Advice {
     pub fn recover(domu: &DomuName) -> Advice {
-        OwnCommand::Recover(domu).fix()
+        OwnCommand::Recover(domu).as_fix()
     }
 
     pub(crate) fn failover_if_dead(host: impl ToMessage, domu: &DomuName) -> Advice {
-        OwnCommand::failover(domu).when(msg!("{} is dead", host))
+        OwnCommand::failover(domu).as_fix_if(msg!("{} is dead", host))
     }
 
     pub(crate) fn failover_all_if_dead(host: &HostName) -> Advice {
@@ -41,7 +41,7 @@ impl Advice {
             except: &[],
             reason: None,
         };
-        all.when(msg!("{} is dead", host))
+        all.as_fix_if(msg!("{} is dead", host))
     }
 
     /// The advice to restart a domU whose disk is Secondary below it. Promoting the disk does not
@@ -57,7 +57,7 @@ impl Advice {
     }
 
     /// For resources that are down, and may have no metadata yet.
-    pub(crate) fn up_on_new_disks(resources: &[&ResourceName]) -> Advice {
+    pub(crate) fn bring_up_on_new_disks(resources: &[&ResourceName]) -> Advice {
         let names = join(resources, " ");
         let command = format!("drbdadm create-md {names} && drbdadm up {names}");
         let condition = match resources {
@@ -96,7 +96,7 @@ impl Advice {
     }
 
     /// Returns this command, to be typed when `up` is up again.
-    pub fn once(self, up: &HostName) -> Advice {
+    pub fn once_host_is_up(self, up: &HostName) -> Advice {
         self.when(msg!("{} is up again", up))
     }
 
@@ -182,7 +182,7 @@ impl From<Message> for Note {
 /// With each advice on an indented line.
 impl ToMessage for Note {
     fn to_message(&self) -> Message {
-        msg!("{}{}", self.what, lines(&self.advice))
+        msg!("{}{}", self.what, indented_lines(&self.advice))
     }
 }
 
@@ -203,7 +203,7 @@ impl Serialize for Note {
 }
 
 /// The advice to try again, because DRBD stays connected to a dead host until a ping times out.
-pub(crate) fn just_died(host: &str) -> Advice {
+pub(crate) fn retry_if_just_died(host: &str) -> Advice {
     Advice::Do(msg!(
         "If {} has just lost power, DRBD notices in half a minute: try again.",
         host
@@ -211,7 +211,7 @@ pub(crate) fn just_died(host: &str) -> Advice {
 }
 
 /// Formats each advice on a line of its own, to be put below a message.
-pub(crate) fn lines(advice: &[Advice]) -> Message {
+pub(crate) fn indented_lines(advice: &[Advice]) -> Message {
     let mut text = Message::default();
     for one in advice {
         text += msg!("\n  {}", one.to_message());

@@ -1,4 +1,5 @@
-//! What a host has for the domUs that it may have to start, beside their DRBD resources.
+//! What a host needs to start a domU, apart from its DRBD resources: memory, bridges and a config
+//! that boots. It is used to predict whether a failover would succeed.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -6,7 +7,7 @@ use crate::core::standby::volumes::SharedVolume;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The part of an inventory by which the death of another host is rehearsed.
+/// The part of an inventory that tells which domUs a host could start if another host died.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StartCapacity {
@@ -16,13 +17,13 @@ pub struct StartCapacity {
     pub accepts_low_memory: bool,
     /// All network interfaces.
     pub interfaces: Vec<String>,
-    pub configs: BTreeMap<DomuName, BootOutlook>,
+    pub configs: BTreeMap<DomuName, DomuStartNeeds>,
 }
 
-/// What a start of one domU would take, by the config that the host would boot.
+/// What one domU needs in order to start, according to the config that the host would boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct BootOutlook {
+pub struct DomuStartNeeds {
     /// The memory in MiB, with what Xen needs for the domain. `None`: the config does not say.
     pub memory: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -32,9 +33,10 @@ pub struct BootOutlook {
     /// Why the start would fail, such as a missing kernel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Message>,
-    /// Why `failover ALL` would refuse it: it writes to a disk that the host lacks the data of.
+    /// Why `failover ALL` would refuse the domU: it writes to a disk whose data this host lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub local_disk: Option<Message>,
+    #[serde(rename = "local_disk")]
+    pub local_disk_refusal: Option<Message>,
     /// The domU's entry here has `--ignore disks`: the operator vouches for its disks outside DRBD.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ignores_disks: bool,
@@ -43,5 +45,6 @@ pub struct BootOutlook {
     pub has_qemu: Option<bool>,
     /// The domU is meant to stay on its host: it has no disk that two hosts can use in turn.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_left_out: bool,
+    #[serde(rename = "is_left_out")]
+    pub stays_on_its_host: bool,
 }

@@ -12,13 +12,13 @@ pub(crate) const REASON_PLACEHOLDER: &str = "...";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnCommand<'a> {
     Check,
-    Sync,
-    Init,
+    CheckSync,
+    InitWrite,
     /// `init` without `--write`.
     ProposeEntries,
     ReplaceConfig(&'a DomuName),
     /// A command line as a person has typed it.
-    Typed(&'a str),
+    AsTyped(&'a str),
     StatusOfFleet,
     Where(&'a DomuName),
     /// `xen-migrate start`, which also takes back a `stop`.
@@ -29,7 +29,7 @@ pub(crate) enum OwnCommand<'a> {
     Autostart(&'static str),
     Status,
     History(&'a DomuName),
-    SyncDomu(&'a DomuName),
+    CheckSyncDomu(&'a DomuName),
     /// `xen-migrate setup`, with a host name as DRBD shows it, or with a placeholder.
     Setup(&'a str),
     Ping(&'a str),
@@ -74,15 +74,15 @@ impl<'a> OwnCommand<'a> {
         }
     }
 
-    pub(crate) fn fix(self) -> Advice {
+    pub(crate) fn as_fix(self) -> Advice {
         Advice::Fix(self.to_string())
     }
 
-    pub(crate) fn see(self) -> Advice {
+    pub(crate) fn as_see(self) -> Advice {
         Advice::See(self.to_string())
     }
 
-    pub(crate) fn when(self, condition: Message) -> Advice {
+    pub(crate) fn as_fix_if(self, condition: Message) -> Advice {
         Advice::If(condition, self.to_string())
     }
 }
@@ -91,20 +91,20 @@ impl fmt::Display for OwnCommand<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             OwnCommand::Check => write!(f, "xen-migrate check"),
-            OwnCommand::Sync => write!(f, "xen-migrate check --sync"),
-            OwnCommand::Init => write!(f, "xen-migrate init --write"),
+            OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
+            OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),
             OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),
             OwnCommand::ReplaceConfig(domu) => {
                 write!(f, "xen-migrate check {domu} --replace-config")
             }
-            OwnCommand::Typed(line) => f.write_str(line),
+            OwnCommand::AsTyped(line) => f.write_str(line),
             OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
             OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
             OwnCommand::StartAsAtBoot(domu) => write!(f, "xen-drbd-auto start {domu}"),
             OwnCommand::Autostart(verb) => write!(f, "xen-drbd-auto {verb}"),
             OwnCommand::Status => write!(f, "xen-migrate status"),
             OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
-            OwnCommand::SyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
+            OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
             OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
             OwnCommand::Ping(host) => write!(f, "xen-migrate ping {host}"),
             OwnCommand::MigrateAway(domu) => write!(f, "xen-migrate migrate {domu}"),

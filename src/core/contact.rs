@@ -14,18 +14,18 @@ pub enum Release {
     Current,
 }
 
-/// What not every release understands.
+/// A feature that older releases lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ability {
     /// Stop marks, `forget`, and configs that wait for `check --replace-config`.
     Lifecycle,
     ColdMove,
     /// The request `details`.
-    Inquiry,
+    DetailsRequest,
     /// `--ignore` with `reverse`.
     IgnoreOnReverse,
     /// The memory stream in frames, and with it `--bwlimit` and `--compress`.
-    Frames,
+    FramedStream,
     /// The peer is told the disks in use with the request to start a domU that moves cold.
     BootWithDisks,
     /// The peer starts a domU that moves cold although its own table forwards it.
@@ -47,7 +47,7 @@ pub(crate) enum Ability {
 
 /// How a host sends a domU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sending {
+pub(crate) enum SendMethod {
     /// With its migration key: it checks and prepares the target, and guards the handover.
     WithKey,
     /// With plain `xl migrate` over root's ssh, or with xend. The target has to do its own part.
@@ -56,13 +56,13 @@ pub(crate) enum Sending {
 
 /// The release of a host and whether it has a migration key, from its answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Contact {
+pub(crate) struct PeerCapabilities {
     pub release: Release,
-    pub sending: Sending,
+    pub send_method: SendMethod,
 }
 
 impl Release {
-    pub(crate) fn of(version: &str) -> Release {
+    pub(crate) fn from_version(version: &str) -> Release {
         if version.starts_with("0.1.") {
             Release::V0_1
         } else if version.starts_with("0.2.") {
@@ -74,13 +74,13 @@ impl Release {
         }
     }
 
-    pub(crate) fn has(self, ability: Ability) -> bool {
+    pub(crate) fn supports(self, ability: Ability) -> bool {
         let since = match ability {
             Ability::Lifecycle
             | Ability::ColdMove
-            | Ability::Inquiry
+            | Ability::DetailsRequest
             | Ability::IgnoreOnReverse
-            | Ability::Frames => Release::V0_2,
+            | Ability::FramedStream => Release::V0_2,
             Ability::BootWithDisks
             | Ability::ColdVisitWithEntry
             | Ability::TaggedLines
@@ -93,24 +93,24 @@ impl Release {
     }
 }
 
-impl Contact {
-    pub(crate) fn has(self, ability: Ability) -> bool {
-        self.release.has(ability)
+impl PeerCapabilities {
+    pub(crate) fn supports(self, ability: Ability) -> bool {
+        self.release.supports(ability)
     }
 
     pub(crate) fn is_keyless(self) -> bool {
-        self.sending == Sending::Keyless
+        self.send_method == SendMethod::Keyless
     }
 }
 
 impl DomuSnapshot {
-    pub(crate) fn contact(&self) -> Contact {
-        Contact {
-            release: Release::of(&self.version),
-            sending: if self.has_no_key {
-                Sending::Keyless
+    pub(crate) fn capabilities(&self) -> PeerCapabilities {
+        PeerCapabilities {
+            release: Release::from_version(&self.version),
+            send_method: if self.has_no_key {
+                SendMethod::Keyless
             } else {
-                Sending::WithKey
+                SendMethod::WithKey
             },
         }
     }
@@ -122,13 +122,13 @@ mod tests {
 
     #[test]
     fn a_release_has_what_it_has_brought_and_nothing_later() {
-        assert!(!Release::of("0.1.0").has(Ability::ColdMove));
-        assert!(Release::of("0.2.0").has(Ability::ColdMove));
-        assert!(!Release::of("0.2.0").has(Ability::TaggedLines));
-        assert!(Release::of("0.3.0").has(Ability::TaggedLines));
-        assert!(Release::of("0.3.0") < Release::Current);
+        assert!(!Release::from_version("0.1.0").supports(Ability::ColdMove));
+        assert!(Release::from_version("0.2.0").supports(Ability::ColdMove));
+        assert!(!Release::from_version("0.2.0").supports(Ability::TaggedLines));
+        assert!(Release::from_version("0.3.0").supports(Ability::TaggedLines));
+        assert!(Release::from_version("0.3.0") < Release::Current);
         for version in [env!("CARGO_PKG_VERSION"), "0.10.0", "0.21.0", "1.0.0"] {
-            assert_eq!(Release::of(version), Release::Current);
+            assert_eq!(Release::from_version(version), Release::Current);
         }
     }
 }

@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What the instruction CPUID answers, of a domU or of the most that a host can give one.
+/// The results of the instruction CPUID: those that a domU sees, or the most that a host can offer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cpuid(Vec<Leaf>);
 
@@ -30,14 +30,14 @@ pub struct HostCpuid {
 
 /// Why a domU cannot run on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Mismatch {
+pub(crate) enum CpuMismatch {
     Vendor {
         domu: String,
         host: String,
     },
     Features(Vec<&'static str>),
     /// Controls of speculative execution.
-    Controls(Vec<&'static str>),
+    SpeculationControls(Vec<&'static str>),
     /// Xen refuses the domU, though all features that are known here exist.
     HighestLeaf,
 }
@@ -50,7 +50,7 @@ const EDX: usize = 3;
 const EXTENDED: u32 = 0x8000_0000;
 
 /// The leaves whose eax is the highest basic leaf, subleaf of 7, and extended leaf.
-const LIMITS: [u32; 3] = [0, 7, EXTENDED];
+const HIGHEST_LEAF_QUERIES: [u32; 3] = [0, 7, EXTENDED];
 
 /// The register `IA32_ARCH_CAPABILITIES`. No CPUID leaf has this number, so it is stored as one:
 /// the low half in eax, the high half in edx.
@@ -58,7 +58,7 @@ pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
 /// Leaves and subleaves that older versions do not send. They are kept even if they are all zeros,
 /// so that a missing one means unknown.
-const OPTIONAL: [(u32, u32); 3] = [(7, 2), (EXTENDED + 0x21, 0), (ARCH_CAPS, 0)];
+const OPTIONAL_LEAVES: [(u32, u32); 3] = [(7, 2), (EXTENDED + 0x21, 0), (ARCH_CAPS, 0)];
 
 /// Some bits of one register, with their names.
 struct Features {
@@ -111,7 +111,7 @@ const INSTRUCTIONS: &[Features] = &[
 /// on the microcode. Without one, Xen refuses the saved register during the pause
 /// (`hvm_load_cpu_msrs`), or the guest's next write to it faults (`guest_wrmsr`).
 #[rustfmt::skip]
-const CONTROLS: &[Features] = &[
+const SPECULATION_CONTROLS: &[Features] = &[
     Features { leaf: 7, subleaf: 0, register: EDX, bits: &[
         (26, "ibrsb"), (28, "l1d-flush"), (31, "ssbd"),
     ] },
@@ -145,7 +145,7 @@ impl Cpuid {
         leaves.retain(is_compared);
         let mut cpuid = Cpuid(leaves);
         cpuid.leaf(0, 0)?;
-        for (leaf, subleaf) in OPTIONAL {
+        for (leaf, subleaf) in OPTIONAL_LEAVES {
             if cpuid.leaf(leaf, subleaf).is_none() {
                 cpuid.0.push(Leaf {
                     leaf,
@@ -158,24 +158,24 @@ impl Cpuid {
     }
 
     /// Why a domU with this CPUID cannot run on `host`.
-    pub(crate) fn mismatch(&self, host: &Cpuid) -> Option<Mismatch> {
+    pub(crate) fn mismatch(&self, host: &Cpuid) -> Option<CpuMismatch> {
         if self.vendor() != host.vendor() {
-            return Some(Mismatch::Vendor {
+            return Some(CpuMismatch::Vendor {
                 domu: self.vendor(),
                 host: host.vendor(),
             });
         }
-        let missing = self.missing(host, INSTRUCTIONS);
+        let missing = self.missing_features(host, INSTRUCTIONS);
         if !missing.is_empty() {
-            return Some(Mismatch::Features(missing));
+            return Some(CpuMismatch::Features(missing));
         }
-        let missing = self.missing(host, CONTROLS);
+        let missing = self.missing_features(host, SPECULATION_CONTROLS);
         if !missing.is_empty() {
-            return Some(Mismatch::Controls(missing));
+            return Some(CpuMismatch::SpeculationControls(missing));
         }
-        for leaf in LIMITS {
+        for leaf in HIGHEST_LEAF_QUERIES {
             if self.registers(leaf, 0)[EAX] > host.registers(leaf, 0)[EAX] {
-                return Some(Mismatch::HighestLeaf);
+                return Some(CpuMismatch::HighestLeaf);
             }
         }
         None
@@ -183,13 +183,13 @@ impl Cpuid {
 
     /// The defences that a domU with this CPUID counts on, and that `host` lacks.
     pub(crate) fn missing_mitigations(&self, host: &Cpuid) -> Vec<&'static str> {
-        self.missing(host, MITIGATIONS)
+        self.missing_features(host, MITIGATIONS)
     }
 
-    fn missing(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
+    fn missing_features(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
         let mut names = Vec::new();
         for features in table {
-            if !host.tells_of(features) {
+            if !host.has_leaf_of(features) {
                 continue;
             }
             let domu_bits = self.registers(features.leaf, features.subleaf)[features.register];
@@ -215,29 +215,30 @@ impl Cpuid {
     }
 
     /// Whether these bits are known. They are not if an older version has left out their leaf.
-    fn tells_of(&self, features: &Features) -> bool {
+    fn has_leaf_of(&self, features: &Features) -> bool {
         let (leaf, subleaf) = (features.leaf, features.subleaf);
-        !OPTIONAL.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()
+        !OPTIONAL_LEAVES.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()
     }
 
     /// The registers of a leaf. They are zero if it is missing, because Xen leaves out a leaf that
     /// is all zeros.
     fn registers(&self, leaf: u32, subleaf: u32) -> [u32; 4] {
-        self.leaf(leaf, subleaf).map_or([0; 4], |it| it.registers)
+        self.leaf(leaf, subleaf)
+            .map_or([0; 4], |found| found.registers)
     }
 
     fn leaf(&self, leaf: u32, subleaf: u32) -> Option<&Leaf> {
         self.0
             .iter()
-            .find(|it| it.leaf == leaf && it.subleaf == subleaf)
+            .find(|entry| entry.leaf == leaf && entry.subleaf == subleaf)
     }
 }
 
 fn is_compared(leaf: &Leaf) -> bool {
-    LIMITS.contains(&leaf.leaf)
+    HIGHEST_LEAF_QUERIES.contains(&leaf.leaf)
         || INSTRUCTIONS
             .iter()
-            .chain(CONTROLS)
+            .chain(SPECULATION_CONTROLS)
             .chain(MITIGATIONS)
             .any(|features| features.leaf == leaf.leaf && features.subleaf == leaf.subleaf)
 }
@@ -277,7 +278,7 @@ mod tests {
         assert_eq!(old.mismatch(&new), None);
         assert_eq!(
             new.mismatch(&old),
-            Some(Mismatch::Features(vec!["avx2", "sha", "vaes"]))
+            Some(CpuMismatch::Features(vec!["avx2", "sha", "vaes"]))
         );
     }
 
@@ -286,15 +287,18 @@ mod tests {
         let intel = cpu(INTEL, 0xd, [0; 4]);
         assert_eq!(
             intel.mismatch(&cpu(AMD, 0xd, [0; 4])),
-            Some(Mismatch::Vendor {
+            Some(CpuMismatch::Vendor {
                 domu: "GenuineIntel".into(),
                 host: "AuthenticAMD".into()
             })
         );
         let lower = cpu(INTEL, 0xb, [0; 4]);
-        assert_eq!(intel.mismatch(&lower), Some(Mismatch::HighestLeaf));
+        assert_eq!(intel.mismatch(&lower), Some(CpuMismatch::HighestLeaf));
         let more_subleaves = cpu(INTEL, 0xd, [2, 0, 0, 0]);
-        assert_eq!(more_subleaves.mismatch(&intel), Some(Mismatch::HighestLeaf));
+        assert_eq!(
+            more_subleaves.mismatch(&intel),
+            Some(CpuMismatch::HighestLeaf)
+        );
     }
 
     #[test]
@@ -308,7 +312,7 @@ mod tests {
         let domu = Cpuid::new([&plain.0[..2], &[bhi_ctrl]].concat()).unwrap();
         assert_eq!(
             domu.mismatch(&plain),
-            Some(Mismatch::Controls(vec!["bhi-ctrl"]))
+            Some(CpuMismatch::SpeculationControls(vec!["bhi-ctrl"]))
         );
         let of_an_older_version = Cpuid(plain.0[..2].to_vec());
         assert_eq!(domu.mismatch(&of_an_older_version), None);

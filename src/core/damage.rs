@@ -17,7 +17,7 @@ pub(crate) enum OwnFile {
     BootState,
     History,
     Maintenance,
-    Notes(DomuName),
+    DomuNotes(DomuName),
     OwnList,
     ReceivedList(HostName),
     RewrittenUuids,
@@ -44,7 +44,7 @@ impl DamagedFile {
 impl OwnFile {
     /// Describes the damage, with its consequence and advice. `has_config` says whether a domU has
     /// a config on this host.
-    pub(crate) fn damaged(
+    pub(crate) fn describe_damage(
         &self,
         path: String,
         why: &Message,
@@ -53,9 +53,9 @@ impl OwnFile {
         let what = msg!("{} is damaged ({}): {}", path, why, self.consequence());
         let move_away = Advice::Fix(format!("mv {path} {path}.damaged"));
         let advice = match self {
-            OwnFile::Notes(domu) if has_config(domu) => None,
-            OwnFile::Notes(domu) => Some(move_away.when(msg!("{} no longer exists", domu))),
-            OwnFile::Maintenance => Some(OwnCommand::EndMaintenance.when(msg!("it is over"))),
+            OwnFile::DomuNotes(domu) if has_config(domu) => None,
+            OwnFile::DomuNotes(domu) => Some(move_away.when(msg!("{} no longer exists", domu))),
+            OwnFile::Maintenance => Some(OwnCommand::EndMaintenance.as_fix_if(msg!("it is over"))),
             OwnFile::StateFileCopy => Some(Advice::Fix(format!("cp {} {path}", status_file::PATH))),
             _ => Some(move_away),
         };
@@ -73,7 +73,7 @@ impl OwnFile {
             OwnFile::BootState => msg!("the decisions of xen-drbd-auto since the boot are lost"),
             OwnFile::History => msg!("the history is incomplete"),
             OwnFile::Maintenance => msg!("this host stays in maintenance"),
-            OwnFile::Notes(domu) => msg!("it is not known whether {} should be off", domu),
+            OwnFile::DomuNotes(domu) => msg!("it is not known whether {} should be off", domu),
             OwnFile::OwnList => msg!("it is not known what the standbys have"),
             OwnFile::ReceivedList(host) => {
                 msg!("a failover guesses until {} sends its list again", host)

@@ -22,7 +22,8 @@ use std::collections::BTreeMap;
 pub struct DeadHost {
     pub host: HostName,
     pub since: Moment,
-    pub by: String,
+    #[serde(rename = "by")]
+    pub declared_by: String,
     pub reason: String,
     /// The disks for which the host was declared dead, with their UUIDs at that time.
     pub disks: BTreeMap<ResourceName, BitmapUuids>,
@@ -49,7 +50,7 @@ impl BitmapUuids {
     /// The bitmap UUIDs of these volumes. `None` unless every volume is ahead of the peer. DRBD 9
     /// sets the bitmap UUID to the current one for a peer that gets the same data by way of another
     /// host.
-    pub fn of(volumes: &[VolumeUuids]) -> Option<BitmapUuids> {
+    pub fn if_ahead_of_peer(volumes: &[VolumeUuids]) -> Option<BitmapUuids> {
         let mut uuids = Vec::new();
         for volume in volumes {
             let bitmap = volume.bitmap & !ROLE_BIT;
@@ -68,16 +69,16 @@ pub struct DeadPeer {
     pub resource: ResourceName,
     pub host: HostName,
     /// The UUIDs when the host was declared dead.
-    pub then: BitmapUuids,
+    pub uuids_at_declaration: BitmapUuids,
     /// The UUIDs now. `None`: the disk is not ahead of that host, or its metadata could not be
     /// read.
-    pub now: Option<BitmapUuids>,
+    pub uuids_now: Option<BitmapUuids>,
 }
 
 impl DeadPeer {
     /// Checks that the declaration still counts for this disk. The error says why it does not.
-    pub fn check(&self) -> Result<(), Message> {
-        if self.now.as_ref() == Some(&self.then) {
+    pub fn check_still_counts(&self) -> Result<(), Message> {
+        if self.uuids_now.as_ref() == Some(&self.uuids_at_declaration) {
             return Ok(());
         }
         Err(msg!(
@@ -94,17 +95,17 @@ mod tests {
 
     fn uuids(volumes: &[(u64, u64)]) -> Option<BitmapUuids> {
         let volume = |&(current, bitmap)| VolumeUuids { current, bitmap };
-        BitmapUuids::of(&volumes.iter().map(volume).collect::<Vec<_>>())
+        BitmapUuids::if_ahead_of_peer(&volumes.iter().map(volume).collect::<Vec<_>>())
     }
 
     fn counts(now: &[(u64, u64)]) -> bool {
         let peer = DeadPeer {
             resource: "r0".parse().unwrap(),
             host: "beta".parse().unwrap(),
-            then: uuids(&[(0x21, 0x11), (0x41, 0x30)]).unwrap(),
-            now: uuids(now),
+            uuids_at_declaration: uuids(&[(0x21, 0x11), (0x41, 0x30)]).unwrap(),
+            uuids_now: uuids(now),
         };
-        peer.check().is_ok()
+        peer.check_still_counts().is_ok()
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub(crate) enum Subject {
     /// The way back of a domU from a host.
     Return(DomuName, HostName),
     /// A domain or a resource that need not belong to a domU.
-    Named(String),
+    DomainOrResource(String),
     /// Resources that belong to no single domU.
     Drbd,
     /// The evacuation at this host's shutdown.
@@ -36,7 +36,7 @@ pub(crate) enum Subject {
     /// A file, by its word in `check --json`. The text begins with its path.
     File(&'static str),
     /// A place in a file, as `PATH:LINE:COLUMN`.
-    Place(String),
+    PlaceInFile(String),
     /// This program could not do its work.
     Program,
 }
@@ -102,7 +102,7 @@ impl fmt::Display for Subject {
             Subject::AllDomus => f.write_str("ALL"),
             Subject::Migration(domu, to) => write!(f, "{domu} -> {to}"),
             Subject::Return(domu, from) => write!(f, "{domu} <- {from}"),
-            Subject::Named(name) | Subject::Place(name) => f.write_str(name),
+            Subject::DomainOrResource(name) | Subject::PlaceInFile(name) => f.write_str(name),
             Subject::Drbd => f.write_str("DRBD"),
             Subject::Shutdown => f.write_str("shutdown"),
             Subject::File(word) => f.write_str(word),

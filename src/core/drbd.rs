@@ -131,7 +131,7 @@ impl Replication {
 
 impl Fencing {
     /// Whether DRBD refuses to promote while a peer is unreachable.
-    pub fn guards(&self) -> bool {
+    pub fn prevents_lone_promotion(&self) -> bool {
         matches!(self, Fencing::ResourceOnly | Fencing::Stonith)
     }
 }
@@ -204,10 +204,12 @@ pub struct PeerVolume {
     /// How much is out of sync with the peer, in KiB: written here without it, or found different
     /// by an online verify. During a resync it is what is left to copy. `None`: not shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unsent: Option<u64>,
+    #[serde(rename = "unsent")]
+    pub out_of_sync_kib: Option<u64>,
     /// The progress of a resync or an online verify, in hundredths of a percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub done: Option<u16>,
+    #[serde(rename = "done")]
+    pub sync_progress: Option<u16>,
 }
 
 impl PeerVolume {
@@ -224,12 +226,12 @@ impl PeerVolume {
 }
 
 /// The name of the only peer of DRBD 8, for which the kernel has no name.
-pub(crate) const UNNAMED: &str = "peer";
+pub(crate) const UNNAMED_PEER: &str = "peer";
 
 /// The connection to another host of a resource, and what DRBD here knows of that host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// The name of the connection, or [`UNNAMED`].
+    /// The name of the connection, or [`UNNAMED_PEER`].
     pub name: String,
     pub connection: Connection,
     /// The peer's role as shown here, which can be ten seconds late.
@@ -240,7 +242,7 @@ pub struct Peer {
 impl Peer {
     /// Whether the kernel has a name for it (DRBD 9).
     pub(crate) fn is_named(&self) -> bool {
-        self.name != UNNAMED
+        self.name != UNNAMED_PEER
     }
 
     /// Whether the peer has no disk on purpose, like a tiebreaker that only votes for the quorum.
@@ -254,13 +256,13 @@ impl Peer {
         self.volumes
             .iter()
             .filter(|volume| volume.disk == Disk::UpToDate && volume.replication.is_established())
-            .filter_map(|volume| volume.unsent)
+            .filter_map(|volume| volume.out_of_sync_kib)
             .sum()
     }
 
-    /// Whether the peer is connected, needs no resync, and has a disk that DRBD does not call
-    /// older.
-    pub(crate) fn is_in_step(&self) -> bool {
+    /// Whether the peer is connected, needs no resync, and all its disks are UpToDate or
+    /// Consistent.
+    pub(crate) fn is_in_sync(&self) -> bool {
         !self.volumes.is_empty()
             && self.volumes.iter().all(|volume| {
                 volume.disk.may_be_newest() && volume.replication == Replication::Established
@@ -268,19 +270,22 @@ impl Peer {
     }
 
     /// Whether a disk of the peer is Consistent. A Primary of DRBD 9 does not write to such a disk.
-    pub(crate) fn is_only_consistent(&self) -> bool {
+    pub(crate) fn has_consistent_disk(&self) -> bool {
         self.volumes
             .iter()
             .any(|volume| volume.disk == Disk::Consistent)
     }
 
     /// How many KiB this host has marked as out of sync with the peer, whatever its state.
-    pub(crate) fn marked_kib(&self) -> u64 {
-        self.volumes.iter().filter_map(|volume| volume.unsent).sum()
+    pub(crate) fn out_of_sync_kib(&self) -> u64 {
+        self.volumes
+            .iter()
+            .filter_map(|volume| volume.out_of_sync_kib)
+            .sum()
     }
 
     /// The peer's name in messages.
-    pub fn called(&self) -> &str {
+    pub fn display_name(&self) -> &str {
         if self.is_named() {
             &self.name
         } else {
@@ -306,7 +311,8 @@ pub struct Replica {
     /// A line of DRBD's output that this version does not understand. It may mean that another host
     /// uses the resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub strange: Option<String>,
+    #[serde(rename = "strange")]
+    pub unrecognized_line: Option<String>,
     /// The data generation from the metadata. `None` with fewer than three disks, from an older
     /// release, and for a request that compares no hosts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -323,7 +329,7 @@ impl Replica {
             peers: vec![],
             may_promote: None,
             suspended: vec![],
-            strange: None,
+            unrecognized_line: None,
             data_generation: None,
         }
     }
@@ -363,11 +369,11 @@ impl Replica {
     }
 
     /// Whether a connected disk may disagree with this one although DRBD does not show it.
-    pub(crate) fn needs_comparing(&self, file: &Configured) -> bool {
+    pub(crate) fn may_have_hidden_mismatch(&self, file: &ResourceConfig) -> bool {
         file.has_three_disks()
             && self.peers.len() > 1
             && self.may_be_newest()
-            && self.peers_in_step().next().is_some()
+            && self.peers_in_sync().next().is_some()
     }
 
     pub(crate) fn is_resync_target(&self) -> bool {
@@ -389,8 +395,8 @@ impl Replica {
             .find(|peer| peer.volumes.iter().any(|v| v.disk == Disk::Inconsistent))
     }
 
-    pub(crate) fn peers_in_step(&self) -> impl Iterator<Item = &Peer> {
-        self.peers.iter().filter(|peer| peer.is_in_step())
+    pub(crate) fn peers_in_sync(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.iter().filter(|peer| peer.is_in_sync())
     }
 
     /// Whether the disks of all peers are UpToDate, and no resync is running. A tiebreaker has no
@@ -407,7 +413,7 @@ impl Replica {
     }
 
     /// A volume of a connected peer that has not been compared with the one here.
-    pub(crate) fn uncompared(&self) -> Option<(&Peer, &PeerVolume)> {
+    pub(crate) fn uncompared_peer_volume(&self) -> Option<(&Peer, &PeerVolume)> {
         let connected = self
             .peers
             .iter()
@@ -451,16 +457,19 @@ impl Replica {
     }
 
     /// How much was written here without that peer, in KiB. DRBD marks it in the bitmap of the
-    /// disk, which must be attached.
-    pub(crate) fn written_without(&self, peer: &Peer) -> Option<u64> {
+    /// disk. `None` if a disk here is not attached, or DRBD does not show the amount.
+    pub(crate) fn kib_written_without(&self, peer: &Peer) -> Option<u64> {
         let mut written = None;
         for volume in &self.volumes {
-            let theirs = peer.volumes.iter().find(|it| it.number == volume.number)?;
+            let peer_volume = peer.volumes.iter().find(|v| v.number == volume.number)?;
             let has_bitmap = matches!(
                 volume.disk,
                 Disk::UpToDate | Disk::Consistent | Disk::Outdated | Disk::Inconsistent
             );
-            *written.get_or_insert(0) += theirs.unsent.filter(|_| has_bitmap)?;
+            if !has_bitmap {
+                return None;
+            }
+            *written.get_or_insert(0) += peer_volume.out_of_sync_kib?;
         }
         written
     }
@@ -472,7 +481,7 @@ impl Replica {
 
 /// A resource as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Configured {
+pub struct ResourceConfig {
     pub resource: ResourceName,
     /// The volumes on this host.
     pub volumes: Vec<ConfiguredVolume>,
@@ -489,7 +498,7 @@ pub struct Configured {
     pub quorum: bool,
 }
 
-impl Configured {
+impl ResourceConfig {
     /// The names of the other hosts, if the file has any.
     pub fn hosts(&self) -> impl Iterator<Item = &String> {
         self.peers.iter().flat_map(|peer| &peer.hosts)
@@ -509,7 +518,7 @@ impl Configured {
         let others = self
             .peers
             .iter()
-            .filter(|peer| peer.connected && !peer.diskless);
+            .filter(|peer| peer.has_connection && !peer.diskless);
         !self.is_diskless() && others.count() > 1
     }
 
@@ -531,7 +540,7 @@ impl Configured {
 
     /// The section of the file that names `host`, or else that of the only other host, whatever the
     /// file calls it.
-    pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&ConfiguredPeer> {
+    pub(crate) fn peer_on_or_only_peer(&self, host: &HostName) -> Option<&ConfiguredPeer> {
         match self.peers.as_slice() {
             [only] => Some(only),
             _ => self.peer_on(host),
@@ -563,13 +572,13 @@ impl Configured {
         let peer = self
             .peers
             .iter()
-            .find(|peer| peer.connected && peer.name.as_deref() == Some(connection))?;
+            .find(|peer| peer.has_connection && peer.name.as_deref() == Some(connection))?;
         Some(peer.options.as_ref().unwrap_or(&self.options))
     }
 
     /// `RESOURCE:HOST`, by which drbdadm finds a connection of DRBD 9. It crashes if it is given
     /// the name of the connection, and that is not the name of a host (`ctx_by_name`).
-    pub(crate) fn operand_for(&self, connection: &str) -> String {
+    pub(crate) fn connection_operand(&self, connection: &str) -> String {
         let mut peers = self.peers.iter();
         let peer = peers.find(|peer| peer.name.as_deref() == Some(connection));
         let host = peer.and_then(|peer| peer.hosts.first());
@@ -582,9 +591,9 @@ impl Configured {
 
     /// What drbdadm calls the connection to a peer. On DRBD 9 it has to name the peer: given only
     /// the resource, `drbdadm connect` stops at the first one that is not StandAlone.
-    pub(crate) fn operand_towards(&self, peer: &Peer) -> String {
+    pub(crate) fn connect_operand(&self, peer: &Peer) -> String {
         if peer.is_named() && !self.is_floating() {
-            self.operand_for(&peer.name)
+            self.connection_operand(&peer.name)
         } else {
             self.resource.to_string()
         }
@@ -592,57 +601,65 @@ impl Configured {
 
     /// The peers of the file that the kernel does not show. One without a name, in the file
     /// (`floating`) or in the kernel (DRBD 8), can only be counted.
-    pub(crate) fn unshown_peers(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
+    pub(crate) fn peers_missing_in_kernel(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
         let mut shown: Vec<&Peer> = replica.peers.iter().collect();
         // Removes the first matching peer from `shown`, and tells whether there was one.
-        let mut take = |is: &dyn Fn(&Peer) -> bool| {
+        let mut remove_first = |is_match: &dyn Fn(&Peer) -> bool| {
             shown
                 .iter()
-                .position(|p| is(p))
+                .position(|p| is_match(p))
                 .map(|at| shown.remove(at))
                 .is_some()
         };
-        let called = |peer: &ConfiguredPeer, shown: &Peer| peer.name.as_ref() == Some(&shown.name);
-        let mut unshown: Vec<&ConfiguredPeer> = self
+        let has_same_name =
+            |peer: &ConfiguredPeer, shown: &Peer| peer.name.as_ref() == Some(&shown.name);
+        let mut missing: Vec<&ConfiguredPeer> = self
             .peers
             .iter()
-            .filter(|peer| !take(&|p| called(peer, p)))
+            .filter(|peer| !remove_first(&|p| has_same_name(peer, p)))
             .collect();
         // Pair the rest with the kernel's remaining peers, where either side has no name.
-        unshown.retain(|peer| !(peer.connected && take(&|p| peer.name.is_none() || !p.is_named())));
-        unshown
+        missing.retain(|peer| {
+            !(peer.has_connection && remove_first(&|p| peer.name.is_none() || !p.is_named()))
+        });
+        missing
     }
 
     /// The volumes of the file that the kernel does not show.
-    pub(crate) fn unshown_volumes(&self, replica: &Replica) -> Vec<&ConfiguredVolume> {
+    pub(crate) fn volumes_missing_in_kernel(&self, replica: &Replica) -> Vec<&ConfiguredVolume> {
         self.volumes
             .iter()
             .filter(|c| !replica.volumes.iter().any(|v| v.number == c.number))
             .collect()
     }
 
-    /// What the file has of this resource and DRBD does not show, and the fix.
-    pub fn unshown(&self, replica: &Replica) -> Option<(Message, Option<Advice>)> {
+    /// Describes the first difference between drbd.conf and the kernel's view of the resource: a
+    /// line that was not understood, a missing peer or a missing volume. Adds the fix, if any.
+    pub fn describe_missing_in_kernel(
+        &self,
+        replica: &Replica,
+    ) -> Option<(Message, Option<Advice>)> {
         let name = &replica.resource;
-        if let Some(line) = &replica.strange {
+        if let Some(line) = &replica.unrecognized_line {
             let what = msg!("DRBD {} reports something unknown: {}", name, line);
             return Some((what, None));
         }
         let adjust = || {
             let fix = Advice::Fix(format!("drbdadm adjust {name}"));
-            Some(connect::checked(fix, Some(self), Some(replica)))
+            Some(connect::guard_adjust_advice(fix, Some(self), Some(replica)))
         };
         let (unknown, disconnected): (Vec<_>, Vec<_>) = self
-            .unshown_peers(replica)
+            .peers_missing_in_kernel(replica)
             .into_iter()
-            .partition(|peer| peer.connected);
-        let called = |peers: Vec<&ConfiguredPeer>| join(peers.iter().map(|p| p.called()), ", ");
-        let volumes = self.unshown_volumes(replica);
+            .partition(|peer| peer.has_connection);
+        let names_of =
+            |peers: Vec<&ConfiguredPeer>| join(peers.iter().map(|p| p.display_name()), ", ");
+        let volumes = self.volumes_missing_in_kernel(replica);
         if !unknown.is_empty() {
-            let what = msg!("DRBD {} does not know {} yet", name, called(unknown));
+            let what = msg!("DRBD {} does not know {} yet", name, names_of(unknown));
             Some((what, adjust()))
         } else if !disconnected.is_empty() {
-            let peers = called(disconnected);
+            let peers = names_of(disconnected);
             let what = msg!("drbd.conf does not connect {} to {}", name, peers);
             Some((what, None))
         } else if !volumes.is_empty() {
@@ -662,14 +679,14 @@ impl Configured {
 
 /// A resource of drbd.conf that cannot be used for a domU.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeftOut {
+pub struct UnusableResource {
     pub resource: String,
     /// `/dev/drbd50`, and its other names.
     pub devices: Vec<String>,
     pub why: String,
 }
 
-impl fmt::Display for LeftOut {
+impl fmt::Display for UnusableResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -690,8 +707,9 @@ pub struct ConfiguredPeer {
     pub hosts: Vec<String>,
     /// The file connects it with this host. With DRBD 9, two hosts can have the same resource and
     /// no connection to each other.
-    pub connected: bool,
-    /// The options of the connection to it, if they are not [`Configured::options`].
+    #[serde(rename = "connected")]
+    pub has_connection: bool,
+    /// The options of the connection to it, if they are not [`ResourceConfig::options`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub options: Option<Options>,
     /// The protocol of the connection to it, if that is not `C`.
@@ -716,12 +734,12 @@ impl ConfiguredPeer {
 
     /// Whether `peer` is the kernel's connection to this host of the file. On DRBD 8 it always is,
     /// because there is only one.
-    pub fn is(&self, peer: &Peer) -> bool {
+    pub fn matches_kernel_peer(&self, peer: &Peer) -> bool {
         !peer.is_named() || self.name.as_ref() == Some(&peer.name)
     }
 
     /// The peer's name in messages.
-    pub fn called(&self) -> &str {
+    pub fn display_name(&self) -> &str {
         self.name.as_deref().unwrap_or("another host")
     }
 }

@@ -14,13 +14,15 @@ pub enum Event {
     Plan {
         /// The migrations, in their order.
         moves: Vec<PlannedMove>,
-        /// What cannot migrate.
-        left: Vec<Refused>,
+        /// The domUs that cannot migrate.
+        #[serde(rename = "left")]
+        refused: Vec<RefusedDomu>,
         /// DomUs for which there is nothing to do.
         #[serde(rename = "apart")]
         skipped: Vec<SkippedDomu>,
         /// Domains that run here and are no domUs of the table.
-        stays: Vec<Stays>,
+        #[serde(rename = "stays")]
+        staying_domains: Vec<StayingDomain>,
         /// The largest number of migrations at the same time.
         jobs: usize,
     },
@@ -46,11 +48,13 @@ pub enum Event {
     },
     /// The handover: the target has the whole memory, and both hosts have confirmed it. The rest of
     /// the migration needs no connection.
-    Handed {
+    #[serde(rename = "handed")]
+    HandedOver {
         domu: DomuName,
     },
     /// The guest runs on the target, after it has stood still for `pause_ms`.
-    Paused {
+    #[serde(rename = "paused")]
+    Resumed {
         domu: DomuName,
         pause_ms: u32,
     },
@@ -85,12 +89,12 @@ pub enum Event {
         /// The exit code of this migration alone.
         exit: i32,
     },
-    Done(Done),
+    Done(RunSummary),
 }
 
 /// The last event of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Done {
+pub struct RunSummary {
     pub exit: i32,
     pub moved: Vec<DomuName>,
     pub failed: Vec<DomuName>,
@@ -115,7 +119,7 @@ pub struct PlannedMove {
 
 /// A domain that stays on this host, in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stays {
+pub struct StayingDomain {
     /// Not always a valid name of a domU.
     pub name: String,
     pub why: String,
@@ -123,15 +127,15 @@ pub struct Stays {
 
 /// A domU that cannot migrate, in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refused {
+pub struct RefusedDomu {
     pub domu: DomuName,
-    /// Everything against it.
-    pub objections: Vec<Against>,
+    /// The checks that it has failed.
+    pub objections: Vec<FailedCheck>,
 }
 
 /// A failed check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Against {
+pub struct FailedCheck {
     /// The host to which the domU cannot migrate.
     pub host: HostName,
     pub check: String,
@@ -149,12 +153,12 @@ pub struct SkippedDomu {
 }
 
 impl Event {
-    pub fn line(&self) -> String {
+    pub fn to_json_line(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 
     /// Parses a line. `None` if it is no event.
-    pub fn of_line(line: &str) -> Option<Event> {
+    pub fn parse_line(line: &str) -> Option<Event> {
         serde_json::from_str(line).ok()
     }
 }
@@ -173,7 +177,7 @@ mod tests {
                 memory_bytes: 2,
                 seconds: 0.5,
             },
-            Event::Handed { domu: domu.clone() },
+            Event::HandedOver { domu: domu.clone() },
             Event::Text {
                 domu: None,
                 to: "err".into(),
@@ -191,7 +195,7 @@ mod tests {
                 cancelled: false,
             },
         ] {
-            assert_eq!(Event::of_line(&event.line()), Some(event));
+            assert_eq!(Event::parse_line(&event.to_json_line()), Some(event));
         }
         assert!(
             Event::Text {
@@ -202,7 +206,7 @@ mod tests {
                 step: false,
                 cancelled: false,
             }
-            .line()
+            .to_json_line()
             .starts_with(r#"{"event":"said","#)
         );
         for other in [
@@ -214,7 +218,7 @@ mod tests {
             r#"{"event":"handed"}"#,
             r#"{"event":"moved","domu":"web"}"#,
         ] {
-            assert_eq!(Event::of_line(other), None, "{other}");
+            assert_eq!(Event::parse_line(other), None, "{other}");
         }
     }
 }

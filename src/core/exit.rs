@@ -1,4 +1,4 @@
-//! Every exit code (docs/reference.md, "Exit codes").
+//! The exit codes (docs/reference.md, "Exit codes"), and the error that ends a command with one.
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
@@ -20,7 +20,7 @@ pub enum Exit {
     /// A person must look at both hosts. The output has the commands.
     Undecided = 5,
     /// Some of several domUs did not succeed.
-    Partly = 6,
+    PartlyFailed = 6,
 }
 
 impl Exit {
@@ -29,14 +29,14 @@ impl Exit {
     }
 
     /// Converts the exit code of a peer. An unknown one counts as a failure.
-    pub fn of_code(code: i32) -> Exit {
+    pub fn from_code(code: i32) -> Exit {
         match code {
             0 => Exit::Done,
             2 => Exit::Usage,
             3 => Exit::Refused,
             4 => Exit::Unreachable,
             5 => Exit::Undecided,
-            6 => Exit::Partly,
+            6 => Exit::PartlyFailed,
             _ => Exit::Failed,
         }
     }
@@ -57,11 +57,11 @@ impl Failure {
 
     /// A failure whose note names what it is about.
     pub(crate) fn of_note(exit: Exit, note: Note) -> Failure {
-        Failure::about(exit, Subject::Program, note)
+        Failure::with_subject(exit, Subject::Program, note)
     }
 
     /// A failure whose text begins with its subject, like a problem in `status`.
-    pub(crate) fn about(exit: Exit, subject: impl Into<Subject>, note: Note) -> Failure {
+    pub(crate) fn with_subject(exit: Exit, subject: impl Into<Subject>, note: Note) -> Failure {
         // For monitoring, every failure is UNKNOWN: the command has ended without a result.
         let diagnostic = Box::new(Diagnostic::new(subject, Severity::Unknown, note));
         Failure { exit, diagnostic }
@@ -70,23 +70,23 @@ impl Failure {
     /// What went wrong, and each advice on a line of its own.
     pub fn text(&self) -> Message {
         let mut text = self.diagnostic.headline();
-        text += advice::lines(&self.diagnostic.note.advice);
+        text += advice::indented_lines(&self.diagnostic.note.advice);
         text
     }
 
-    pub(crate) fn advise(mut self, advice: Advice) -> Failure {
+    pub(crate) fn with_advice(mut self, advice: Advice) -> Failure {
         self.diagnostic.note.advice.push(advice);
         self
     }
 
     /// Adds a cause and its advice, each on a line of its own.
-    pub(crate) fn explain(self, note: Note) -> Failure {
-        let failure = self.advise(Advice::Do(note.what));
-        note.advice.into_iter().fold(failure, Failure::advise)
+    pub(crate) fn with_cause(self, note: Note) -> Failure {
+        let failure = self.with_advice(Advice::Do(note.what));
+        note.advice.into_iter().fold(failure, Failure::with_advice)
     }
 
     /// Adds text to what went wrong, before the advice.
-    pub(crate) fn append(&mut self, more: Message) {
+    pub(crate) fn append_text(&mut self, more: Message) {
         self.diagnostic.note.what += more;
     }
 }

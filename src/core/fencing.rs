@@ -2,7 +2,7 @@
 //!
 //! The answer decides whose data is used from then on, so what is unknown permits nothing.
 
-use crate::core::drbd::{Configured, Disk, Replica, Role};
+use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::fleet::links;
 use crate::core::names::HostName;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub enum DataState {
 /// Judges the data of the host that is asked, from its `replica` and `file`.
 pub(crate) fn data_state(
     replica: &Replica,
-    file: Option<&Configured>,
+    file: Option<&ResourceConfig>,
     asker: &HostName,
 ) -> DataState {
     let disks = || replica.volumes.iter().map(|volume| &volume.disk);
@@ -102,14 +102,14 @@ pub(crate) struct LostPeer {
     /// DRBD suspends writes until it has an answer.
     pub is_suspended: bool,
     /// The state of the peer's data. `None`: the peer did not answer.
-    pub peer: Option<DataState>,
+    pub peer_data: Option<DataState>,
     pub cluster: ClusterView,
     /// The cluster has a note that the data here is outdated.
-    pub is_noted_old: bool,
+    pub is_noted_outdated_here: bool,
     /// How long DRBD has been waiting for the answer.
     pub waited: Duration,
     /// How long ago this host noted in the cluster that the peer's data is outdated.
-    pub noted: Option<Duration>,
+    pub outdated_note_age: Option<Duration>,
 }
 
 /// What the handler does next.
@@ -117,7 +117,7 @@ pub(crate) struct LostPeer {
 pub(crate) enum FenceStep {
     Answer(FenceExit),
     /// Note in the cluster that the peer's data is outdated.
-    Note,
+    NotePeerOutdated,
     /// Check again in a moment.
     Wait,
 }
@@ -139,9 +139,9 @@ const NOTE_DEADLINE: Duration = Duration::from_secs(360);
 /// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerDown, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
-    use FenceStep::{Answer, Note, Wait};
-    let peer_goes_on = matches!(lost.peer, Some(DataState::Primary | DataState::Newer));
-    if !lost.is_primary && peer_goes_on {
+    use FenceStep::{Answer, NotePeerOutdated, Wait};
+    let peer_continues = matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
+    if !lost.is_primary && peer_continues {
         return Answer(OutdatedHere);
     }
     // After any answer but `Unknown`, DRBD would treat Consistent data as UpToDate
@@ -149,43 +149,46 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     if !lost.is_up_to_date {
         return Answer(Unknown);
     }
-    match lost.peer {
+    match lost.peer_data {
         Some(DataState::Outdated) => return Answer(PeerOutdated),
         Some(DataState::Inconsistent) => return Answer(PeerInconsistent),
         _ => {}
     }
-    let is_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
+    let is_peer_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
     if !lost.is_primary {
         // DRBD asks because it is about to promote. There is no need to wait: a promotion that is
         // refused can be tried again.
-        return Answer(if is_down && !lost.is_noted_old {
+        return Answer(if is_peer_down && !lost.is_noted_outdated_here {
             PeerFenced
         } else {
             Unknown
         });
     }
     // From here on, this host is a Primary with UpToDate disks.
-    let is_late = lost.waited >= LONGEST_WAIT;
+    let has_waited_too_long = lost.waited >= LONGEST_WAIT;
     match lost.cluster {
         // Two Primaries are in a migration. It ends on one of them, so wait for that.
-        _ if peer_goes_on && !is_late => Wait,
-        _ if peer_goes_on => Answer(Unknown),
+        _ if peer_continues && !has_waited_too_long => Wait,
+        _ if peer_continues => Answer(Unknown),
         // A peer that is down for the cluster may only have left it, and then its DRBD still shows
         // UpToDate. So the note is written before DRBD gets its answer.
-        _ if is_down && lost.noted.is_none() && lost.waited < NOTE_DEADLINE => Note,
+        _ if is_peer_down && lost.outdated_note_age.is_none() && lost.waited < NOTE_DEADLINE => {
+            NotePeerOutdated
+        }
         ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
         ClusterView::NoCluster => Answer(Unknown),
-        ClusterView::Unknown if is_late => Answer(Unknown),
+        ClusterView::Unknown if has_waited_too_long => Answer(Unknown),
         ClusterView::Unknown => Wait,
         ClusterView::Quorum(_) if lost.waited >= NOTE_DEADLINE => Answer(Unknown),
         ClusterView::Quorum(peer) => {
             // The peer may be up. This host goes on without it only when the others have had time
             // to notice the lost link, and after that time to get the note.
-            let is_due = is_late || peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE;
-            match lost.noted {
-                None if is_due => Note,
-                Some(noted) if is_due && noted >= TIME_TO_SPREAD => Answer(PeerDown),
+            let may_outdate_peer = has_waited_too_long
+                || peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE;
+            match lost.outdated_note_age {
+                None if may_outdate_peer => NotePeerOutdated,
+                Some(age) if may_outdate_peer && age >= TIME_TO_SPREAD => Answer(PeerDown),
                 _ => Wait,
             }
         }
@@ -195,7 +198,7 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{Connection, Peer, PeerVolume, Replication, UNNAMED, Volume};
+    use crate::core::drbd::{Connection, Peer, PeerVolume, Replication, UNNAMED_PEER, Volume};
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -226,11 +229,11 @@ mod tests {
                                 is_primary: flags & 1 != 0,
                                 is_up_to_date: flags & 2 != 0,
                                 is_suspended: flags & 4 != 0,
-                                is_noted_old: flags & 8 != 0,
-                                peer,
+                                is_noted_outdated_here: flags & 8 != 0,
+                                peer_data: peer,
                                 cluster,
                                 waited,
-                                noted,
+                                outdated_note_age: noted,
                             });
                         }
                     }
@@ -254,30 +257,31 @@ mod tests {
         for lost in all() {
             let step = next_step(&lost);
             let has_quorum = matches!(lost.cluster, ClusterView::Quorum(_));
-            let peer_goes_on = matches!(lost.peer, Some(DataState::Primary | DataState::Newer));
+            let peer_goes_on =
+                matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
             match step {
                 FenceStep::Answer(FenceExit::PeerDown) => {
-                    let is_noted = has_quorum && lost.noted == Some(TIME_TO_SPREAD);
+                    let is_noted = has_quorum && lost.outdated_note_age == Some(TIME_TO_SPREAD);
                     let no_cluster = lost.cluster == ClusterView::NoCluster && lost.is_suspended;
                     assert!(lost.is_primary && (is_noted || no_cluster), "{lost:?}");
                     assert!(!peer_goes_on, "{lost:?}");
                 }
-                FenceStep::Note => {
+                FenceStep::NotePeerOutdated => {
                     assert!(lost.is_primary && has_quorum && !peer_goes_on, "{lost:?}")
                 }
                 FenceStep::Wait => assert!(lost.is_primary, "{lost:?}"),
                 FenceStep::Answer(FenceExit::PeerFenced) => {
                     assert_eq!(lost.cluster, ClusterView::Quorum(PeerInCluster::Down));
                     assert!(
-                        !peer_goes_on && (lost.is_primary || !lost.is_noted_old),
+                        !peer_goes_on && (lost.is_primary || !lost.is_noted_outdated_here),
                         "{lost:?}"
                     );
                 }
                 FenceStep::Answer(FenceExit::PeerOutdated) => {
-                    assert_eq!(lost.peer, Some(DataState::Outdated));
+                    assert_eq!(lost.peer_data, Some(DataState::Outdated));
                 }
                 FenceStep::Answer(FenceExit::PeerInconsistent) => {
-                    assert_eq!(lost.peer, Some(DataState::Inconsistent));
+                    assert_eq!(lost.peer_data, Some(DataState::Inconsistent));
                 }
                 FenceStep::Answer(FenceExit::OutdatedHere) => {
                     assert!(!lost.is_primary && peer_goes_on, "{lost:?}");
@@ -304,15 +308,15 @@ mod tests {
                 is_primary: true,
                 is_up_to_date: true,
                 is_suspended: true,
-                is_noted_old: false,
-                peer,
+                is_noted_outdated_here: false,
+                peer_data: peer,
                 cluster,
                 waited,
-                noted: noted.map(|at| waited - at),
+                outdated_note_age: noted.map(|at| waited - at),
             });
             match step {
                 FenceStep::Answer(exit) => return (exit, waited.as_secs()),
-                FenceStep::Note => noted = Some(waited),
+                FenceStep::NotePeerOutdated => noted = Some(waited),
                 FenceStep::Wait => {}
             }
         }
@@ -365,7 +369,7 @@ mod tests {
                     quorum: None,
                 }],
                 peers: vec![Peer {
-                    name: UNNAMED.to_string(),
+                    name: UNNAMED_PEER.to_string(),
                     connection,
                     role: Role::Unknown,
                     volumes: vec![PeerVolume {
@@ -373,13 +377,13 @@ mod tests {
                         disk: peer_disk,
                         replication: Replication::Off,
                         client: false,
-                        unsent: None,
-                        done: None,
+                        out_of_sync_kib: None,
+                        sync_progress: None,
                     }],
                 }],
                 may_promote: None,
                 suspended: vec![],
-                strange: None,
+                unrecognized_line: None,
                 data_generation: None,
             };
             data_state(&replica, None, &"dom0-alpha".parse().unwrap())

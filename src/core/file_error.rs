@@ -65,11 +65,11 @@ impl Fault {
         let at = (self.column as usize)
             .saturating_sub(1)
             .min(line.chars().count());
-        let from = at.saturating_sub(WINDOW / 2);
+        let from = at.saturating_sub(MAX_SHOWN_CHARS / 2);
         let shown: Vec<char> = line
             .chars()
             .skip(from)
-            .take(WINDOW)
+            .take(MAX_SHOWN_CHARS)
             .map(printable_char)
             .collect();
         let marked = word_length(&shown[at - from..]);
@@ -106,7 +106,7 @@ pub(crate) fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<Messag
 }
 
 /// Sorts the faults by their place in the file.
-pub(crate) fn in_order(faults: &mut [Fault]) {
+pub(crate) fn sort_by_position(faults: &mut [Fault]) {
     faults.sort_by_key(|fault| (fault.line, fault.column));
 }
 
@@ -121,7 +121,7 @@ pub(crate) fn quoted(text: impl AsRef<[u8]>) -> String {
 }
 
 /// How many characters of a long line are shown.
-const WINDOW: usize = 110;
+const MAX_SHOWN_CHARS: usize = 110;
 
 fn printable_char(c: char) -> char {
     match c {

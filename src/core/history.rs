@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The largest size of the file in bytes, which is about 3,000 entries. The oldest go first.
-pub(crate) const LARGEST: usize = 512 * 1024;
+pub(crate) const MAX_FILE_BYTES: usize = 512 * 1024;
 
 /// What was done to a domU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,8 +64,8 @@ pub(crate) struct HistoryRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_ms: Option<u32>,
     /// The figures of a live migration that this host has sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub copy: Option<MemoryCopy>,
+    #[serde(rename = "copy", default, skip_serializing_if = "Option::is_none")]
+    pub memory_copy: Option<MemoryCopy>,
     /// How it has ended: see [`outcome`].
     pub outcome: String,
     pub exit: i32,
@@ -90,7 +90,7 @@ pub(crate) fn outcome(exit: Exit, is_cancelled: bool) -> &'static str {
         Exit::Usage | Exit::Refused => "refused",
         Exit::Unreachable => "unreachable",
         Exit::Undecided => "undecided",
-        Exit::Partly => "partly",
+        Exit::PartlyFailed => "partly",
     }
 }
 
@@ -125,8 +125,8 @@ pub(crate) fn parse(text: &str) -> (Vec<HistoryRecord>, usize) {
     (records, damaged)
 }
 
-/// The file with one more entry, and without the oldest lines beyond [`LARGEST`].
-pub(crate) fn appended(text: &str, record: &HistoryRecord) -> String {
+/// The file with one more entry, and without the oldest lines beyond [`MAX_FILE_BYTES`].
+pub(crate) fn with_record_appended(text: &str, record: &HistoryRecord) -> String {
     let mut text = text.to_string();
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
@@ -135,14 +135,14 @@ pub(crate) fn appended(text: &str, record: &HistoryRecord) -> String {
     text.push('\n');
 
     let mut rest = text.as_str();
-    while rest.len() > LARGEST {
+    while rest.len() > MAX_FILE_BYTES {
         rest = rest.split_once('\n').map_or("", |(_, later)| later);
     }
     rest.to_string()
 }
 
 /// Who has typed a command, by its environment. A service has no login name.
-pub(crate) fn user(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+pub(crate) fn invoking_user(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let name = |key: &str| {
         let value = variable(key)?;
         let printable: String = value.chars().filter(|c| !c.is_control()).take(64).collect();
@@ -190,7 +190,7 @@ mod tests {
             who: "admin (sudo)".to_string(),
             seconds,
             pause_ms: None,
-            copy: None,
+            memory_copy: None,
             outcome: outcome(Exit::Done, false).to_string(),
             exit: 0,
             reason: Some("new \"fan\" $(id) é".to_string()),
@@ -207,18 +207,19 @@ mod tests {
 
     #[test]
     fn a_line_that_was_cut_off_costs_only_itself() {
-        let first = appended("", &record(1));
-        let text = appended(&format!("{first}{{\"time\":"), &record(2));
+        let first = with_record_appended("", &record(1));
+        let text = with_record_appended(&format!("{first}{{\"time\":"), &record(2));
         assert_eq!(parse(&text), (vec![record(1), record(2)], 1));
     }
 
     #[test]
     fn a_full_file_loses_its_oldest_entries() {
-        let line = appended("", &record(2));
-        let full = appended("", &record(1)) + &line.repeat(LARGEST / line.len() - 1);
-        let text = appended(&full, &record(3));
+        let line = with_record_appended("", &record(2));
+        let full =
+            with_record_appended("", &record(1)) + &line.repeat(MAX_FILE_BYTES / line.len() - 1);
+        let text = with_record_appended(&full, &record(3));
         let (records, damaged) = parse(&text);
-        assert!(text.len() <= LARGEST && text.len() > LARGEST - line.len());
+        assert!(text.len() <= MAX_FILE_BYTES && text.len() > MAX_FILE_BYTES - line.len());
         assert_eq!((records[0].seconds, damaged), (2, 0));
         assert_eq!(records.last(), Some(&record(3)));
     }
@@ -226,7 +227,7 @@ mod tests {
     #[test]
     fn the_user_is_the_one_behind_sudo() {
         let of = |variables: &[(&str, &str)]| {
-            user(|key| {
+            invoking_user(|key| {
                 let found = variables.iter().find(|(name, _)| *name == key);
                 found.map(|(_, value)| value.to_string())
             })

@@ -1,4 +1,6 @@
-//! What one host shows of itself in short: every domain, every resource, the state file, the table.
+//! The [`Inventory`]: a host's summary of its domains, its DRBD resources, its state file and its
+//! table. `core::fleet` works out from the inventories of all hosts where each domU is, and what is
+//! wrong with it.
 //!
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
 
@@ -9,8 +11,8 @@ use crate::core::contact::Release;
 use crate::core::damage::DamagedFile;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::drbd::{Configured, DrbdVersion, Replica};
-use crate::core::fleet::hosts_to_follow;
+use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::fleet::hosts_that_may_have_domus;
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
@@ -27,17 +29,17 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// What is asked for.
+/// What an [`Inventory`] is to cover.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Scope {
+pub struct InventoryScope {
     /// Only these domUs, each with the resources that the asking host knows. Empty: all domUs.
     pub domus: Vec<(DomuName, Vec<ResourceName>)>,
-    /// With everything that could prevent a migration ([`Health`]).
+    /// Whether to include everything that could prevent a migration ([`Health`]).
     pub health: bool,
 }
 
-impl Scope {
-    pub fn has(&self, domu: &DomuName) -> bool {
+impl InventoryScope {
+    pub fn includes(&self, domu: &DomuName) -> bool {
         self.domus.is_empty() || self.domus.iter().any(|(d, _)| d == domu)
     }
 }
@@ -59,37 +61,42 @@ pub struct Inventory {
     /// The resources that are up.
     pub replicas: Vec<Replica>,
     /// The domUs that have a config file.
-    pub configs: Vec<Config>,
+    pub configs: Vec<ConfigSummary>,
     /// The entries of the state file.
     #[serde(rename = "rows")]
     pub state_entries: Vec<StateEntry>,
     /// The entries of the table that have no fault.
-    pub listed: Vec<Listed>,
+    #[serde(rename = "listed")]
+    pub table_entries: Vec<InventoryTableEntry>,
     /// What could not be found out, in sentences.
     #[serde(rename = "unseen")]
     pub read_errors: Vec<String>,
     /// The hosts that drbd.conf has for a resource and that the kernel does not show, so that their
     /// role is unknown; `None`: a host without a name (`floating`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unshown: Vec<(ResourceName, Option<String>)>,
+    #[serde(rename = "unshown")]
+    pub peers_with_unknown_role: Vec<(ResourceName, Option<String>)>,
     /// The domUs that a process migrates, recovers or starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub working: Vec<DomuName>,
-    /// The domUs of `working` that are only received here.
+    #[serde(rename = "working")]
+    pub busy_domus: Vec<DomuName>,
+    /// The domUs of `busy_domus` that are only received here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub receiving: Vec<DomuName>,
     /// The domUs that `xen-drbd-auto` here waits to start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub waiting: Vec<DomuName>,
+    #[serde(rename = "waiting")]
+    pub awaiting_autostart: Vec<DomuName>,
     /// The snapshots of the domUs with which `status` finds something wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ends: Vec<DomuSnapshot>,
+    #[serde(rename = "ends")]
+    pub snapshots: Vec<DomuSnapshot>,
     /// The other problems that `status` finds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<HostProblem>,
     /// drbd.conf, which tells the host of each DRBD peer. Older releases do not send it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub configured: Vec<Configured>,
+    pub configured: Vec<ResourceConfig>,
     /// The other hosts of the table, the state file and drbd.conf, whichever domUs were asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<HostName>,
@@ -108,7 +115,8 @@ pub struct Inventory {
     pub damaged_marks: BTreeMap<DomuName, String>,
     /// The resources whose resync has made no progress for long, and since when.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub stalled: BTreeMap<ResourceName, Moment>,
+    #[serde(rename = "stalled")]
+    pub stalled_resyncs: BTreeMap<ResourceName, Moment>,
     /// The host was emptied by `migrate ALL`, or shuts down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_go_down: bool,
@@ -120,7 +128,8 @@ pub struct Inventory {
     pub dead_hosts: Vec<DeadHost>,
     /// The resources that are only Consistent, although no absent host has newer data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ahead: Vec<ResourceName>,
+    #[serde(rename = "ahead")]
+    pub consistent_but_newest: Vec<ResourceName>,
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it
     /// here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -133,7 +142,8 @@ pub struct Inventory {
     pub failover_refusals: BTreeMap<DomuName, StoredNote>,
     /// The domains here that `status` does not list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub left_out: Vec<LeftOutDomain>,
+    #[serde(rename = "left_out")]
+    pub unmanaged_domains: Vec<UnmanagedDomain>,
     /// Which domU uses which volume, if a config here is on a shared resource.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<DiskUser>,
@@ -142,7 +152,8 @@ pub struct Inventory {
     pub bridges: Bridges,
     /// The lists that other hosts have sent here, with the domUs that were asked for.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub lists: ReceivedLists,
+    #[serde(rename = "lists")]
+    pub received_lists: ReceivedLists,
     /// What the host has for starting domUs. Releases before 0.4.0 do not send it, and an answer
     /// with `health` does not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -172,14 +183,14 @@ pub struct HostProblem {
 
 /// A running domain for which this program does nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeftOutDomain {
+pub struct UnmanagedDomain {
     pub name: String,
     pub why: Message,
 }
 
 /// A domU as its config file defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Config {
+pub struct ConfigSummary {
     pub domu: DomuName,
     /// The file that is used, if several define the domU.
     pub path: String,
@@ -189,7 +200,8 @@ pub struct Config {
     pub read_only: Vec<ResourceName>,
     /// The resources that it shares with other domUs, or may.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shared: Vec<ResourceName>,
+    #[serde(rename = "shared")]
+    pub shared_resources: Vec<ResourceName>,
     /// A disk that is not there, and may be on a shared resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_disk: Option<DiskSnapshot>,
@@ -198,7 +210,8 @@ pub struct Config {
     pub one_host_disk: Option<DiskSnapshot>,
     /// The other files that define it.
     #[serde(default)]
-    pub also: Vec<String>,
+    #[serde(rename = "also")]
+    pub other_paths: Vec<String>,
 }
 
 /// What a witness sees of a host that does not answer the one who asks.
@@ -216,9 +229,9 @@ pub enum Reachability {
     Unresolvable,
 }
 
-/// An entry of the table.
+/// An entry of the table, without its options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Listed {
+pub struct InventoryTableEntry {
     pub domu: DomuName,
     pub hosts: Vec<HostName>,
 }
@@ -231,7 +244,8 @@ pub struct Health {
     #[serde(rename = "generation")]
     pub major_version: Option<DrbdVersion>,
     /// The version of the DRBD module; `None`: it does not say.
-    pub module: Option<String>,
+    #[serde(rename = "module")]
+    pub drbd_module_version: Option<String>,
     /// `/etc/xen/scripts/block-drbd` exists.
     pub block_drbd: bool,
     /// The script is xen-drbd's. `None`: it is missing, or the host has a version without one.
@@ -268,20 +282,25 @@ pub struct Health {
     pub in_login_session: Vec<DomuName>,
     /// The peers for which `authorized_keys` has more than one migration key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub with_several_keys: Vec<HostName>,
+    #[serde(rename = "with_several_keys")]
+    pub peers_with_several_keys: Vec<HostName>,
     /// A domU waits for the daemon of `xen-drbd-auto`, which has ended.
     pub daemon_died: bool,
     /// Why the asking host cannot be reached from there with the migration key; `None`: it can.
-    pub way_back: Option<String>,
-    /// The error in `way_back` was no refusal: the asking host did not answer, or not in time.
+    #[serde(rename = "way_back")]
+    pub reverse_ssh_error: Option<String>,
+    /// The `reverse_ssh_error` was no refusal: the asking host did not answer, or not in time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub way_back_is_silent: bool,
+    #[serde(rename = "way_back_is_silent")]
+    pub reverse_ssh_got_no_answer: bool,
     /// The file system of `/etc/xen` is mounted read-only.
     #[serde(default)]
-    pub read_only: bool,
+    #[serde(rename = "read_only")]
+    pub is_etc_xen_read_only: bool,
     /// The file system of `/etc/xen` has no space left.
     #[serde(default)]
-    pub full: bool,
+    #[serde(rename = "full")]
+    pub is_etc_xen_full: bool,
     /// Nothing starts DRBD at boot.
     #[serde(default)]
     pub drbd_disabled: bool,
@@ -293,12 +312,15 @@ pub struct Health {
     pub xendomains: Option<XendomainsSnapshot>,
     /// The bridges without an uplink: all that releases before 0.4.0 know of them.
     #[serde(default)]
-    pub idle_bridges: Vec<String>,
+    #[serde(rename = "idle_bridges")]
+    pub bridges_without_uplink: Vec<String>,
     /// The hosts that drbd.conf names, if this one is not among them.
     #[serde(default)]
-    pub other_names: Vec<String>,
+    #[serde(rename = "other_names")]
+    pub other_hosts_in_drbd_conf: Vec<String>,
     /// The snapshots of the domUs in question.
-    pub ends: Vec<DomuSnapshot>,
+    #[serde(rename = "ends")]
+    pub snapshots: Vec<DomuSnapshot>,
 }
 
 /// An `after-sb` option of a resource, with its value.
@@ -332,12 +354,12 @@ impl HostProblem {
             "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
             domu
         );
-        HostProblem::new(what, Some(OwnCommand::Start(domu).fix()))
+        HostProblem::new(what, Some(OwnCommand::Start(domu).as_fix()))
     }
 
     /// Whether the host lacks files that `init` gets back from the others.
-    pub(crate) fn is_for_init(&self) -> bool {
-        self.fix == Some(OwnCommand::Init.to_string())
+    pub(crate) fn is_fixed_by_init(&self) -> bool {
+        self.fix == Some(OwnCommand::InitWrite.to_string())
     }
 
     /// The advice, as it is typed on the host that has the problem.
@@ -350,10 +372,10 @@ impl HostProblem {
     }
 }
 
-impl Config {
+impl ConfigSummary {
     /// The paths of all files that define the domU.
     pub(crate) fn files(&self) -> impl Iterator<Item = &String> {
-        std::iter::once(&self.path).chain(&self.also)
+        std::iter::once(&self.path).chain(&self.other_paths)
     }
 
     pub(crate) fn is_for_boot(&self) -> bool {
@@ -362,7 +384,7 @@ impl Config {
 
     /// The domU's own resources, and the shared ones.
     pub(crate) fn all_resources(&self) -> impl Iterator<Item = &ResourceName> {
-        self.resources.iter().chain(&self.shared)
+        self.resources.iter().chain(&self.shared_resources)
     }
 }
 
@@ -371,7 +393,7 @@ impl Inventory {
         self.state_entries.iter().find(|r| &r.domu == domu)
     }
 
-    pub fn config(&self, domu: &DomuName) -> Option<&Config> {
+    pub fn config(&self, domu: &DomuName) -> Option<&ConfigSummary> {
         self.configs.iter().find(|c| &c.domu == domu)
     }
 
@@ -384,38 +406,42 @@ impl Inventory {
     }
 
     pub(crate) fn release(&self) -> Release {
-        Release::of(&self.version)
+        Release::from_version(&self.version)
     }
 
     /// This host, and all that its table, its state file and DRBD name.
     pub fn known_hosts(&self) -> Vec<HostName> {
         let mut hosts = vec![self.host.clone()];
         // Older releases do not send `peers`.
-        let listed = self.listed.iter().flat_map(|listed| &listed.hosts);
-        for host in self.peers.iter().chain(listed) {
+        let in_table = self.table_entries.iter().flat_map(|entry| &entry.hosts);
+        for host in self.peers.iter().chain(in_table) {
             add_host(&mut hosts, host);
         }
-        for host in &hosts_to_follow(self) {
+        for host in &hosts_that_may_have_domus(self) {
             add_host(&mut hosts, host);
         }
         hosts
     }
 
     /// Merges another answer of the same host, about other domUs.
-    pub(crate) fn joined_with(mut self, more: Inventory) -> Inventory {
+    pub(crate) fn merged_with(mut self, more: Inventory) -> Inventory {
         self.state_entries.extend(more.state_entries);
         self.taken_over.extend(more.taken_over);
         self.failover_refusals.extend(more.failover_refusals);
         self.configs.extend(more.configs);
-        for (host, list) in more.lists {
-            self.lists.entry(host).or_default().domus.extend(list.domus);
+        for (host, list) in more.received_lists {
+            self.received_lists
+                .entry(host)
+                .or_default()
+                .domus
+                .extend(list.domus);
         }
-        self.listed.extend(more.listed);
+        self.table_entries.extend(more.table_entries);
         self.domains.extend(more.domains);
         self.replicas.extend(more.replicas);
         self.configured.extend(more.configured);
         if let (Some(health), Some(more)) = (&mut self.health, more.health) {
-            health.ends.extend(more.ends);
+            health.snapshots.extend(more.snapshots);
             health.resources.extend(more.resources);
         }
         self
@@ -435,21 +461,21 @@ pub(crate) fn domu_of(name: &str) -> Option<DomuName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::snapshot::{CopyName, copy_name};
+    use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 
     #[test]
     fn a_copy_goes_by_four_names_and_no_other() {
         let web: DomuName = "web".parse().unwrap();
         for (name, called) in [
-            ("web", Some(CopyName::Plain)),
-            ("web--incoming", Some(CopyName::Incoming)),
-            ("web--migratedaway", Some(CopyName::MigratedAway)),
-            ("migrating-web", Some(CopyName::Migrating)),
+            ("web", Some(DomainNameKind::Plain)),
+            ("web--incoming", Some(DomainNameKind::Incoming)),
+            ("web--migratedaway", Some(DomainNameKind::MigratedAway)),
+            ("migrating-web", Some(DomainNameKind::Migrating)),
             ("web2", None),
             ("myweb", None),
             ("web--migrated-away", None),
         ] {
-            assert_eq!(copy_name(&web, name), called, "{name}");
+            assert_eq!(domain_name_kind(&web, name), called, "{name}");
             assert_eq!(
                 domu_of(name).as_ref() == Some(&web),
                 called.is_some(),

@@ -1,4 +1,4 @@
-//! A message for people as a value: a sentence with places, and the values of these places.
+//! A message for people as a value: a sentence with `{}` placeholders, and their values.
 //!
 //! It has no text that could be searched, so no decision can depend on its words. It becomes text
 //! only when it is printed: in the user's language by [`crate::messages`], or in English
@@ -12,7 +12,7 @@ use std::ops::AddAssign;
 
 /// One sentence, or several parts one after the other.
 #[derive(Clone, Eq, Default)]
-pub struct Message(Vec<Part>);
+pub struct Message(Vec<MessagePart>);
 
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -48,19 +48,19 @@ impl<'de> Deserialize<'de> for Message {
 
 /// One part of a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub enum MessagePart {
     /// A name, a number or another program's output: the same in every language.
     Plain(String),
     /// A command to paste. Its line is never broken.
     Command(String),
-    /// An English sentence, as it stands in the catalog, with `{}` for each place, and the values
-    /// of these places.
+    /// An English sentence, as it stands in the catalog, with `{}` for each placeholder, and the
+    /// values that fill them.
     Sentence(Cow<'static, str>, Vec<Message>),
     /// English text that an older release has stored or sent without its parts.
     OfOlderRelease(String),
 }
 
-/// Makes a [`Message`] of a sentence with `{}` for each place, and the values: names, numbers or
+/// Makes a [`Message`] of a sentence with `{}` placeholders, and their values: names, numbers or
 /// other messages.
 ///
 /// ```
@@ -91,8 +91,8 @@ pub const fn places(sentence: &str) -> usize {
     count
 }
 
-/// A value for a place of a sentence. [`Message`] has no `Display`, so it stays a message there and
-/// is translated, too.
+/// A value for a placeholder of a sentence. [`Message`] has no `Display`, so it stays a message
+/// there and is translated, too.
 pub trait ToMessage {
     fn to_message(&self) -> Message;
 }
@@ -118,28 +118,28 @@ impl ToMessage for &Message {
 impl Message {
     /// See [`msg!`](crate::msg).
     pub fn sentence(sentence: &'static str, values: Vec<Message>) -> Message {
-        Message(vec![Part::Sentence(sentence.into(), values)])
+        Message(vec![MessagePart::Sentence(sentence.into(), values)])
     }
 
     /// Text that is the same in every language.
     pub fn plain(text: impl Into<String>) -> Message {
-        Message(vec![Part::Plain(text.into())])
+        Message(vec![MessagePart::Plain(text.into())])
     }
 
     pub fn command(text: impl Into<String>) -> Message {
-        Message(vec![Part::Command(text.into())])
+        Message(vec![MessagePart::Command(text.into())])
     }
 
     /// English text that an older release has stored or sent without its parts.
     pub fn of_older_release(text: impl Into<String>) -> Message {
-        Message(vec![Part::OfOlderRelease(text.into())])
+        Message(vec![MessagePart::OfOlderRelease(text.into())])
     }
 
-    pub(crate) fn of_parts(parts: Vec<Part>) -> Message {
+    pub(crate) fn of_parts(parts: Vec<MessagePart>) -> Message {
         Message(parts)
     }
 
-    pub(crate) fn parts(&self) -> &[Part] {
+    pub(crate) fn parts(&self) -> &[MessagePart] {
         &self.0
     }
 
@@ -168,11 +168,14 @@ impl Message {
         let mut text = String::new();
         for part in &self.0 {
             match part {
-                Part::Plain(plain) | Part::Command(plain) | Part::OfOlderRelease(plain) => {
+                MessagePart::Plain(plain)
+                | MessagePart::Command(plain)
+                | MessagePart::OfOlderRelease(plain) => {
                     text += plain;
                 }
-                Part::Sentence(sentence, values) => {
-                    text += &filled(sentence, values.iter().map(Message::english).collect());
+                MessagePart::Sentence(sentence, values) => {
+                    text +=
+                        &fill_placeholders(sentence, values.iter().map(Message::english).collect());
                 }
             }
         }
@@ -188,7 +191,7 @@ impl<T: ToMessage> AddAssign<T> for Message {
 
 /// The sentence with a value for each `{}`, or for each `{1}`, `{2}`… if the order of a translation
 /// differs. A value is used only once, so that a sentence from another host cannot multiply it.
-pub(crate) fn filled(sentence: &str, mut values: Vec<String>) -> String {
+pub(crate) fn fill_placeholders(sentence: &str, mut values: Vec<String>) -> String {
     let mut text = String::new();
     let mut rest = sentence;
     let mut next = 0;
@@ -224,8 +227,11 @@ mod tests {
     #[test]
     fn a_translation_may_change_the_order_of_the_values() {
         let values = || vec!["web".to_string(), "dom0-alpha".to_string()];
-        assert_eq!(filled("sur {2}, {1}", values()), "sur dom0-alpha, web");
-        assert_eq!(filled("{1}{1}{1}", values()), "web");
+        assert_eq!(
+            fill_placeholders("sur {2}, {1}", values()),
+            "sur dom0-alpha, web"
+        );
+        assert_eq!(fill_placeholders("{1}{1}{1}", values()), "web");
     }
 
     #[test]

@@ -18,7 +18,7 @@ const MAX_PAUSE: &str = "--max-pause";
 
 /// Options that the toolstack understands.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Checked {
+pub(crate) struct CheckedOptions {
     pub words: Vec<String>,
     /// `xl -p`: the domU is left paused at the target.
     pub leave_paused: bool,
@@ -30,7 +30,7 @@ pub(crate) struct Checked {
     /// The domU keeps running while its memory is copied: always with `xl`, on request with `xm`.
     pub live: bool,
     /// `--ignore`, which is not among `words`.
-    pub ignored: Vec<Check>,
+    pub ignored_checks: Vec<Check>,
     /// `--max-pause`, which is not among `words` either.
     pub max_pause: Option<MaxPause>,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Checked {
 #[error("{}", text.english())]
 pub(crate) struct BadOption {
     /// The index of its word.
-    pub place: usize,
+    pub word_index: usize,
     pub text: Message,
 }
 
@@ -117,7 +117,7 @@ const XM: &[KnownOption] = &[
 
 /// The options for a domU whose entry gives none. Without `--live`, `xm` freezes the domU for the
 /// whole copy.
-pub(crate) fn live(toolstack: Toolstack) -> Vec<String> {
+pub(crate) fn default_options(toolstack: Toolstack) -> Vec<String> {
     match toolstack {
         Toolstack::Xl => vec![],
         Toolstack::Xm => vec!["--live".to_string()],
@@ -125,7 +125,7 @@ pub(crate) fn live(toolstack: Toolstack) -> Vec<String> {
 }
 
 /// Checks the options of a table entry.
-pub(crate) fn check(toolstack: Toolstack, words: &[String]) -> Result<Checked, BadOption> {
+pub(crate) fn check(toolstack: Toolstack, words: &[String]) -> Result<CheckedOptions, BadOption> {
     read(toolstack, words, false)
 }
 
@@ -133,30 +133,34 @@ pub(crate) fn check(toolstack: Toolstack, words: &[String]) -> Result<Checked, B
 pub(crate) fn check_from_peer(
     toolstack: Toolstack,
     words: &[String],
-) -> Result<Checked, BadOption> {
+) -> Result<CheckedOptions, BadOption> {
     read(toolstack, words, true)
 }
 
 /// Checks and reads the options. With `is_from_peer`, only those that a peer may send are accepted.
-fn read(toolstack: Toolstack, words: &[String], is_from_peer: bool) -> Result<Checked, BadOption> {
-    let mut checked = Checked {
+fn read(
+    toolstack: Toolstack,
+    words: &[String],
+    is_from_peer: bool,
+) -> Result<CheckedOptions, BadOption> {
+    let mut checked = CheckedOptions {
         words: Vec::new(),
-        ignored: Vec::new(),
+        ignored_checks: Vec::new(),
         max_pause: None,
         leave_paused: false,
         own_transport: false,
         config: None,
         live: toolstack == Toolstack::Xl,
     };
-    let known = match toolstack {
+    let known_options = match toolstack {
         Toolstack::Xl => XL,
         Toolstack::Xm => XM,
     };
     let mut rest = words.iter().enumerate();
     while let Some((place, word)) = rest.next() {
         let shown = format!("{:?}", word.chars().take(80).collect::<String>());
-        let bad = |why: Message| BadOption {
-            place,
+        let bad_option = |why: Message| BadOption {
+            word_index: place,
             text: msg!(
                 "{} cannot be passed to {} migrate: {}",
                 shown,
@@ -165,45 +169,49 @@ fn read(toolstack: Toolstack, words: &[String], is_from_peer: bool) -> Result<Ch
             ),
         };
         let bad_value = |why: Message| BadOption {
-            place,
+            word_index: place,
             text: msg!("invalid value for {}: {}", shown, why),
         };
-        if let Some(inline) = own_option(MAX_PAUSE, word) {
-            let time = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
+        if let Some(inline_value) = own_option(MAX_PAUSE, word) {
+            let time = inline_value.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             let time = time.unwrap_or_default().parse::<MaxPause>();
             checked.max_pause = Some(time.map_err(|what| bad_value(msg!("expected {}", what)))?);
             continue;
         }
-        if let Some(inline) = own_option(IGNORE, word) {
-            let list = inline.or_else(|| rest.next().map(|(_, next)| next.as_str()));
+        if let Some(inline_value) = own_option(IGNORE, word) {
+            let list = inline_value.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             for name in list.unwrap_or_default().split(',') {
-                checked.ignored.push(name.parse().map_err(bad_value)?);
+                checked
+                    .ignored_checks
+                    .push(name.parse().map_err(bad_value)?);
             }
             continue;
         }
-        for (name, inline) in options_in(known, word) {
-            let Some(option) = find(known, &name) else {
-                let names = known.iter().flat_map(|option| option.names);
+        for (name, inline_value) in options_in(known_options, word) {
+            let Some(option) = find(known_options, &name) else {
+                let names = known_options.iter().flat_map(|option| option.names);
                 let names: Vec<&str> = names.copied().collect();
                 let own = format!("{IGNORE} {MAX_PAUSE}");
-                return Err(bad(msg!(
+                return Err(bad_option(msg!(
                     "its options are {}, and ours {}",
                     names.join(" "),
                     own
                 )));
             };
             if is_from_peer && !option.is_for_peers {
-                return Err(bad(msg!("a peer may not ask for it")));
+                return Err(bad_option(msg!("a peer may not ask for it")));
             }
-            let value = match (option.value, inline) {
+            let value = match (option.value, inline_value) {
                 (None, None) => None,
-                (None, Some(_)) => return Err(bad(msg!("it takes no value"))),
-                (Some((what, is_good)), inline) => {
+                (None, Some(_)) => return Err(bad_option(msg!("it takes no value"))),
+                (Some((what, is_good)), inline_value) => {
                     let next = || rest.next().map(|(place, next)| (next.clone(), place));
-                    let value = inline.map(|inline| (inline, place)).or_else(next);
+                    let value = inline_value
+                        .map(|inline_value| (inline_value, place))
+                        .or_else(next);
                     let is_plain = |word: &str| !word.contains(char::is_control) && is_good(word);
                     let value = value.filter(|(value, _)| is_plain(value));
-                    Some(value.ok_or_else(|| bad(msg!("it needs {}", what())))?)
+                    Some(value.ok_or_else(|| bad_option(msg!("it needs {}", what())))?)
                 }
             };
             match (toolstack, name.as_str()) {
@@ -235,26 +243,28 @@ fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
 pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
     let mut written = None;
     for (place, word) in words.iter().enumerate() {
-        if let Some(inline) = own_option(MAX_PAUSE, word) {
+        if let Some(inline_value) = own_option(MAX_PAUSE, word) {
             let next = words.get(place + 1).map_or("", String::as_str);
-            written = Some(inline.unwrap_or(next));
+            written = Some(inline_value.unwrap_or(next));
         }
     }
     written
 }
 
 /// The word that asks a peer to ignore a check.
-pub(crate) fn ignore_word(check: Check) -> String {
+pub(crate) fn ignore_option(check: Check) -> String {
     format!("{IGNORE}={check}")
 }
 
-fn find(known: &'static [KnownOption], name: &str) -> Option<&'static KnownOption> {
-    known.iter().find(|option| option.names.contains(&name))
+fn find(known_options: &'static [KnownOption], name: &str) -> Option<&'static KnownOption> {
+    known_options
+        .iter()
+        .find(|option| option.names.contains(&name))
 }
 
 /// The options in a word, each with the value that is in the same word: `-eD` is two, `-p8002` and
 /// `--port=8002` are one.
-fn options_in(known: &'static [KnownOption], word: &str) -> Vec<(String, Option<String>)> {
+fn options_in(known_options: &'static [KnownOption], word: &str) -> Vec<(String, Option<String>)> {
     let letters = match word.strip_prefix('-') {
         Some(long) if long.starts_with('-') => {
             let (name, value) = word.split_once('=').unzip();
@@ -267,7 +277,9 @@ fn options_in(known: &'static [KnownOption], word: &str) -> Vec<(String, Option<
     for (at, letter) in letters.char_indices() {
         let name = format!("-{letter}");
         let rest = &letters[at + letter.len_utf8()..];
-        if !rest.is_empty() && find(known, &name).is_some_and(|option| option.value.is_some()) {
+        if !rest.is_empty()
+            && find(known_options, &name).is_some_and(|option| option.value.is_some())
+        {
             found.push((name, Some(rest.to_string())));
             break;
         }
@@ -296,7 +308,10 @@ mod tests {
     fn ignored_checks_are_not_passed_to_the_toolstack() {
         let checked = check(Xm, &words("--ignore cpu -p 8002 --ignore=disks,config -l")).unwrap();
         assert_eq!(checked.words, ["-p", "8002", "-l"]);
-        assert_eq!(checked.ignored, [Check::Cpu, Check::Disks, Check::Config]);
+        assert_eq!(
+            checked.ignored_checks,
+            [Check::Cpu, Check::Disks, Check::Config]
+        );
         for bad in ["--ignore", "--ignore drbd", "--ignore=", "--ignore --live"] {
             assert!(why(Xl, bad).contains("only these checks"), "{bad}");
         }

@@ -18,11 +18,11 @@ use std::collections::BTreeMap;
 /// The path of the table.
 pub const PATH: &str = "/etc/xen/migrate-tab.txt";
 
-/// The most entries of the table, and of the state file.
-pub const MOST_ENTRIES: usize = 2000;
+/// The maximum number of entries in the table, and in the state file.
+pub const MAX_ENTRIES: usize = 2000;
 
-/// The most hosts of one entry.
-const MOST_HOSTS: usize = 100;
+/// The maximum number of hosts in one entry.
+const MAX_HOSTS: usize = 100;
 
 /// An entry without a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct TableEntry {
     /// Options for `xl migrate` or `xm migrate`, one argument each.
     pub options: Vec<String>,
     /// The column of each option, from 1.
-    pub columns: Vec<u32>,
+    pub option_columns: Vec<u32>,
     /// The column of each host, from 1.
     pub host_columns: Vec<u32>,
     /// The line of the entry, from 1.
@@ -49,28 +49,28 @@ pub struct Table {
     pub faults: Vec<Fault>,
     /// The first word and the line of each entry with a fault, to tell "not in the table" from "its
     /// entry has a fault".
-    pub faulty: Vec<(String, u32)>,
+    pub faulty_entries: Vec<(String, u32)>,
     /// The whole file, to print faults with their lines.
     pub text: String,
     /// The file does not exist.
-    pub missing: bool,
+    pub is_missing: bool,
 }
 
 impl TableEntry {
     /// Whether the entry makes `us` the domU's home. One that names `us` was copied from the home.
-    pub(crate) fn is_own(&self, us: &HostName) -> bool {
+    pub(crate) fn makes_home(&self, us: &HostName) -> bool {
         !self.hosts.iter().any(|host| host.same_host(us))
     }
 }
 
 impl Table {
     /// Whether the file is missing or empty, as after a crash or on a full disk.
-    pub(crate) fn is_lost(&self) -> bool {
-        self.missing || self.text.trim().is_empty()
+    pub(crate) fn is_missing_or_empty(&self) -> bool {
+        self.is_missing || self.text.trim().is_empty()
     }
 
     /// A "did you mean" for a host name that the table does not have, if it has a similar one.
-    pub(crate) fn meant_host(&self, typed: &HostName) -> Option<Advice> {
+    pub(crate) fn suggest_similar_host(&self, typed: &HostName) -> Option<Advice> {
         let hosts: Vec<&HostName> = self.entries.iter().flat_map(|e| &e.hosts).collect();
         let is_listed = hosts.iter().any(|host| host.same_host(typed));
         did_you_mean(typed.as_str(), &hosts).filter(|_| !is_listed)
@@ -82,17 +82,19 @@ impl Table {
 
     /// The domUs whose entry has a fault, if the name itself has none.
     pub(crate) fn faulty_domus(&self) -> impl Iterator<Item = DomuName> {
-        self.faulty.iter().filter_map(|(name, _)| name.parse().ok())
+        self.faulty_entries
+            .iter()
+            .filter_map(|(name, _)| name.parse().ok())
     }
 
     /// The number of lines with a fault that are not entries of this domU.
-    pub(crate) fn faults_of_others(&self, domu: &DomuName) -> usize {
-        let own: Vec<u32> = self.faulty_lines(domu).collect();
+    pub(crate) fn count_other_faulty_lines(&self, domu: &DomuName) -> usize {
+        let own_lines: Vec<u32> = self.faulty_lines(domu).collect();
         let mut lines: Vec<u32> = self
             .faults
             .iter()
             .map(|f| f.line)
-            .filter(|line| !own.contains(line))
+            .filter(|line| !own_lines.contains(line))
             .collect();
         lines.dedup();
         lines.len()
@@ -100,8 +102,10 @@ impl Table {
 
     /// The faults in the entries of this domU.
     pub(crate) fn faults_of(&self, domu: &DomuName) -> impl Iterator<Item = &Fault> {
-        let own: Vec<u32> = self.faulty_lines(domu).collect();
-        self.faults.iter().filter(move |f| own.contains(&f.line))
+        let own_lines: Vec<u32> = self.faulty_lines(domu).collect();
+        self.faults
+            .iter()
+            .filter(move |f| own_lines.contains(&f.line))
     }
 
     /// The line of an entry of this domU that has a fault.
@@ -110,7 +114,7 @@ impl Table {
     }
 
     fn faulty_lines(&self, domu: &DomuName) -> impl Iterator<Item = u32> {
-        let faulty = self.faulty.iter();
+        let faulty = self.faulty_entries.iter();
         faulty
             .filter(|(name, _)| name == domu.as_str())
             .map(|(_, line)| *line)
@@ -126,29 +130,29 @@ pub fn parse(text: &str) -> Table {
     for (index, line) in text.lines().enumerate() {
         let number = index as u32 + 1;
         let line = without_comment(line);
-        let words = plain_text::words(line);
+        let words = plain_text::words_with_columns(line);
         let Some(&(_, first)) = words.first() else {
             continue;
         };
         match parse_entry(&words, number, line) {
             Ok(entry) => table.entries.push(entry),
             Err(faults) => {
-                table.faulty.push((first.to_string(), number));
+                table.faulty_entries.push((first.to_string(), number));
                 table.faults.extend(faults);
             }
         }
     }
     refuse_duplicates(&mut table);
-    file_error::in_order(&mut table.faults);
+    file_error::sort_by_position(&mut table.faults);
     table
 }
 
-/// Whether the table, or the state file, has more than [`MOST_ENTRIES`] entries.
+/// Whether the table, or the state file, has more than [`MAX_ENTRIES`] entries.
 pub(crate) fn is_too_long(text: &str) -> bool {
     text.lines()
         .map(str::trim_start)
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .nth(MOST_ENTRIES)
+        .nth(MAX_ENTRIES)
         .is_some()
 }
 
@@ -166,15 +170,15 @@ fn without_comment(line: &str) -> &str {
 /// Parses one line of the table. The error has all its faults.
 fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
     let mut faults = Vec::new();
-    let mut fault = |column: u32, what: Message, expected: Message| {
+    let mut add_fault = |column: u32, what: Message, expected: Message| {
         faults.push(Fault::new(line, column, what, expected));
     };
     let (column, first) = words[0];
     let domu = first.parse::<DomuName>().map_err(|bad| {
         let expected = msg!("the domU's name as `xl list` shows it");
-        fault(column, bad.message(), expected);
+        add_fault(column, bad.message(), expected);
     });
-    let (hosts, rest) = hosts(words, text, &mut fault);
+    let (hosts, rest) = parse_hosts(words, text, &mut add_fault);
     let (host_columns, hosts) = hosts.into_iter().unzip();
     let mut options = Vec::new();
     let mut columns = Vec::new();
@@ -184,7 +188,7 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
                 "the option {} contains a control character",
                 format!("{word:?}")
             );
-            fault(
+            add_fault(
                 column,
                 what,
                 msg!("options of `xl migrate` or `xm migrate`"),
@@ -199,7 +203,7 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
             domu,
             hosts,
             options,
-            columns,
+            option_columns: columns,
             host_columns,
             line,
         }),
@@ -210,31 +214,34 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
 type Words<'a> = &'a [(u32, &'a str)];
 
 /// The hosts of the second column, each with its place, and the words after them.
-fn hosts<'a>(
+fn parse_hosts<'a>(
     words: Words<'a>,
     text: &str,
-    fault: &mut impl FnMut(u32, Message, Message),
+    add_fault: &mut impl FnMut(u32, Message, Message),
 ) -> (Vec<(u32, HostName)>, Words<'a>) {
     let Some(&(column, _)) = words.get(1) else {
         let end = text.trim_end().chars().count() as u32 + 1;
         let expected = msg!("the partner Dom0, or several with commas between them");
-        fault(end, msg!("there is no second column"), expected);
+        add_fault(end, msg!("there is no second column"), expected);
         return (vec![], &[]);
     };
     // The list may span several words: `a, b` and `a ,b` are one list.
-    let goes_on = |pair: &[(u32, &str)]| {
+    let list_continues = |pair: &[(u32, &str)]| {
         let (this, next) = (pair[0].1, pair[1].1);
         next.starts_with(',') || (this.ends_with(',') && !next.starts_with('-'))
     };
-    let end = 2 + words[1..].windows(2).take_while(|p| goes_on(p)).count();
+    let end = 2 + words[1..]
+        .windows(2)
+        .take_while(|p| list_continues(p))
+        .count();
     let (last_column, word) = words[end - 1];
     let length = last_column - column + word.chars().count() as u32;
     // Cut the list out of the line with its spaces, so that each host's column can be counted.
     let list = text.chars().skip(column as usize - 1);
     let list: String = list.take(length as usize).collect();
-    if list.split(',').nth(MOST_HOSTS).is_some() {
-        let expected = msg!("{} at most", MOST_HOSTS);
-        fault(column, msg!("too many hosts"), expected);
+    if list.split(',').nth(MAX_HOSTS).is_some() {
+        let expected = msg!("{} at most", MAX_HOSTS);
+        add_fault(column, msg!("too many hosts"), expected);
         return (vec![], &[]);
     }
     let mut hosts: Vec<(u32, HostName)> = Vec::new();
@@ -245,19 +252,19 @@ fn hosts<'a>(
         match word.trim().parse::<HostName>() {
             Ok(host) if hosts.iter().any(|(_, other)| other.same_host(&host)) => {
                 let what = msg!("host {} is listed twice", host);
-                fault(at, what, msg!("each host once, the preferred first"));
+                add_fault(at, what, msg!("each host once, the preferred first"));
             }
             // An address is refused, because the state file and the peer know a host by its name. A
             // domU would not return from a host that is unknown there.
             Ok(host) if host.is_address() => {
                 let expected = msg!(
                     "the Dom0's name, as its own `hostname` says it; set its address in {}",
-                    login::CONFIG
+                    login::SSH_CONFIG
                 );
-                fault(at, msg!("{} is an address", host), expected);
+                add_fault(at, msg!("{} is an address", host), expected);
             }
             Ok(host) => hosts.push((at, host)),
-            Err(bad) => fault(at, bad.message(), msg!("a host, or several as host1,host2")),
+            Err(bad) => add_fault(at, bad.message(), msg!("a host, or several as host1,host2")),
         }
     }
     (hosts, &words[end..])
@@ -274,7 +281,9 @@ fn refuse_duplicates(table: &mut Table) {
         match lines[&entry.domu].iter().find(|line| **line != entry.line) {
             None => table.entries.push(entry.clone()),
             Some(other) => {
-                table.faulty.push((entry.domu.to_string(), entry.line));
+                table
+                    .faulty_entries
+                    .push((entry.domu.to_string(), entry.line));
                 table.faults.push(Fault::new(
                     entry.line,
                     1,
@@ -303,7 +312,10 @@ mod tests {
         assert_eq!(table.faults, []);
         assert_eq!(table.entries.len(), 3);
         assert_eq!(table.entries[1].options, ["--live"]);
-        assert_eq!(parse("web	a --live  -s x").entries[0].columns, [7, 15, 18]);
+        assert_eq!(
+            parse("web	a --live  -s x").entries[0].option_columns,
+            [7, 15, 18]
+        );
         assert_eq!(table.entries[2].hosts.len(), 2);
         assert_eq!(table.entries[2].line, 5);
         assert_eq!(table.entries[2].host_columns, [17, 28]);
@@ -356,7 +368,7 @@ mod tests {
 
     #[test]
     fn the_limits_count_entries_and_hosts() {
-        let full = "web a\n# a comment\n\n".repeat(MOST_ENTRIES);
+        let full = "web a\n# a comment\n\n".repeat(MAX_ENTRIES);
         assert!(!is_too_long(&full));
         assert!(is_too_long(&format!("{full}mail a")));
 
@@ -364,9 +376,9 @@ mod tests {
             let names: Vec<String> = (0..hosts).map(|n| format!("h{n}")).collect();
             parse(&format!("web {}", names.join(",")))
         };
-        assert_eq!(entry(MOST_HOSTS).faults, []);
+        assert_eq!(entry(MAX_HOSTS).faults, []);
         assert_eq!(
-            entry(MOST_HOSTS + 1).faults[0].expected.english(),
+            entry(MAX_HOSTS + 1).faults[0].expected.english(),
             "100 at most"
         );
     }
@@ -381,7 +393,7 @@ mod tests {
         let count = |name: &str| {
             (
                 table.faults_of(&name.parse().unwrap()).count(),
-                table.faults_of_others(&name.parse().unwrap()),
+                table.count_other_faulty_lines(&name.parse().unwrap()),
             )
         };
         assert_eq!((count("web"), count("mail")), ((1, 0), (0, 1)));

@@ -13,7 +13,8 @@
 //! * **fault**: an error in a file. **refusal**: nothing was changed. **failure**: something may
 //!   have been changed.
 //! * **snapshot**: what one host shows of one domU. **inventory**: what it shows of all of them.
-//!   **here**, **there**: this host and the other one, or their snapshots.
+//!   **here**, **there**: this host and the other one, or their snapshots. **us**: the name of
+//!   this host.
 //! * **gate**: [`start::may_start`], which decides every start.
 //! * **round** has two meanings. In `xen-drbd-auto` it is one check of all domUs, whose results are
 //!   the **boot state**. In a live migration it is one pass over the guest's memory.
@@ -23,8 +24,10 @@
 //!   is asked whether it can reach that one. **third**: a host with a replica that takes no part in
 //!   a migration.
 //! * **orphan**: a domU that is down after its host's death.
-//! * **copies** of a domU: its domains on one host, of which a migration makes more than one. In
-//!   messages, a copy is always a config that a peer has sent.
+//! * **domains** of a domU: what `xl list` shows of it on one host. A migration gives them names
+//!   such as `web--incoming`. In messages, a **copy** is always a config that a peer has sent.
+//! * **settle** a migration: inspect both hosts and act, until it is finished or rolled back.
+//! * **transport**: the command that `xl migrate -s` runs to carry the memory to the target.
 
 pub mod absence;
 pub mod action;

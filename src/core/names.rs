@@ -96,18 +96,18 @@ name_type!(
 
 impl DomuName {
     /// The name of the domain that `xl migrate-receive` builds on the target.
-    pub fn incoming(&self) -> String {
+    pub fn incoming_name(&self) -> String {
         format!("{self}--incoming")
     }
 
     /// The name of the suspended domain on the source when the target has received everything (`xl
     /// migrate`).
-    pub(crate) fn migrated_away(&self) -> String {
+    pub(crate) fn migrated_away_name(&self) -> String {
         format!("{self}--migratedaway")
     }
 
     /// The name of the source's domain during `xm migrate` (`XendCheckpoint.py`).
-    pub fn migrating(&self) -> String {
+    pub fn xm_migrating_name(&self) -> String {
         format!("migrating-{self}")
     }
 }

@@ -9,7 +9,7 @@ use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
 use crate::core::names::DomuName;
 use crate::core::network::Bridges;
-use crate::core::snapshot::{CopyName, DiskSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::{DiskSnapshot, DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,8 @@ pub struct Needs {
     /// The guest's CPU pool, if that is not the default one.
     pub pool: Option<String>,
     /// The CPU number that a host must reach: one of the vCPUs is pinned to no CPU below this one.
-    pub pinned_from: u32,
+    #[serde(rename = "pinned_from")]
+    pub needed_cpu_number: u32,
     /// The addresses of the host's PCI devices that it owns.
     pub pci: Vec<String>,
     pub usb: bool,
@@ -110,7 +111,7 @@ impl Needs {
     }
 
     /// The MiB that this version of Xen takes for a guest with `memory` MiB.
-    pub(crate) fn with_overhead(&self, memory: u64, xen: &str) -> u64 {
+    pub(crate) fn memory_with_overhead(&self, memory: u64, xen: &str) -> u64 {
         let overhead = match self.overhead_up_to_4_16 {
             Some(larger) if is_older_xen(xen, "4.17") => larger,
             _ => self.overhead,
@@ -131,10 +132,11 @@ impl Inquiry {
     /// Adds what the source of a migration has to tell.
     pub(crate) fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         self.root_ssh |= needs_root_ssh(source);
-        if source.running().is_some() && known_to_differ_in_cpu(source, target) {
+        if source.running_domain().is_some() && known_to_differ_in_cpu(source, target) {
             self.domus.insert(source.domu.clone());
         }
-        if source.running().is_some() && source.contact().has(Ability::SharedDisks) {
+        if source.running_domain().is_some() && source.capabilities().supports(Ability::SharedDisks)
+        {
             let local = source.disks_by_path().filter(|disk| disk.is_local());
             self.disks.extend(local.map(|disk| disk.target.clone()));
         }
@@ -142,21 +144,25 @@ impl Inquiry {
 
     /// Adds what the target of a migration has to tell.
     pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        if source.running().is_none() || !target.contact().has(Ability::Inquiry) {
+        if source.running_domain().is_none()
+            || !target.capabilities().supports(Ability::DetailsRequest)
+        {
             return;
         }
         // The target may have to send the domU back later.
         self.root_ssh |= needs_root_ssh(target);
         self.cpuid |= known_to_differ_in_cpu(source, target);
-        let of_configs = [source, target].into_iter().filter_map(DomuSnapshot::boot);
+        let of_configs = [source, target]
+            .into_iter()
+            .filter_map(DomuSnapshot::config_requirements);
         let mut all_needs = of_configs.map(|boot| &boot.needs).chain([&source.needs]);
         self.pools |= all_needs.any(|needs| needs.pool.is_some());
         self.files.extend(source.needs.all_files().cloned());
-        if target.contact().has(Ability::SharedDisks) {
+        if target.capabilities().supports(Ability::SharedDisks) {
             let disks = source.disks_by_path().chain(target.disks_by_path());
             self.disks.extend(disks.map(|disk| disk.target.clone()));
         }
-        if source.copies_config_to(target) {
+        if source.should_send_config_to(target) {
             self.files.extend(source.files_of_config().cloned());
         }
     }
@@ -207,15 +213,19 @@ impl Details {
 /// Whether it has to be asked if the sender can log in as root. xend sends a domU without ssh, and
 /// an older version does not answer an inquiry.
 fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
-    let contact = sender.contact();
-    contact.is_keyless() && contact.has(Ability::Inquiry) && sender.toolstack == Toolstack::Xl
+    let contact = sender.capabilities();
+    contact.is_keyless()
+        && contact.supports(Ability::DetailsRequest)
+        && sender.toolstack == Toolstack::Xl
 }
 
 /// Whether the two hosts are known to have different CPUs, or different versions of Xen, which
 /// decides what a domU gets of a CPU.
 pub(crate) fn known_to_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     match (one.cpu_digest(), other.cpu_digest()) {
-        (Some(ours), Some(theirs)) => ours != theirs || one.xen != other.xen,
+        (Some(one_digest), Some(other_digest)) => {
+            one_digest != other_digest || one.xen_version != other.xen_version
+        }
         _ => false,
     }
 }
@@ -223,7 +233,7 @@ pub(crate) fn known_to_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -
 impl DomuSnapshot {
     /// What a cold move needs on a host to which it copies this config.
     fn files_of_config(&self) -> impl Iterator<Item = &String> {
-        self.boot()
+        self.config_requirements()
             .into_iter()
             .flat_map(|boot| boot.needs.all_files())
     }
@@ -232,10 +242,13 @@ impl DomuSnapshot {
     /// device. Only the kernel can tell what lies below them. A read-only one counts only if it is
     /// known to be on DRBD.
     fn disks_by_path(&self) -> impl Iterator<Item = &DiskSnapshot> {
-        let of_config = self.boot().into_iter().flat_map(|boot| &boot.disks);
+        let of_config = self
+            .config_requirements()
+            .into_iter()
+            .flat_map(|boot| &boot.disks);
         self.disks.iter().chain(of_config).filter(|disk| {
             let names_drbd = disk.resource.is_some() && disk.stack.is_none();
-            let is_wanted = disk.is_written() || disk.stack.is_some();
+            let is_wanted = disk.is_writable_disk() || disk.stack.is_some();
             is_wanted && disk.target.starts_with('/') && !names_drbd
         })
     }
@@ -251,14 +264,15 @@ impl DomuSnapshot {
 
     /// The memory that the domU has, in MiB.
     pub(crate) fn memory(&self) -> u64 {
-        let copy = self.copy(CopyName::Plain);
-        copy.map_or(0, |copy| copy.domain.memory)
+        let domain = self.domain_named(DomainNameKind::Plain);
+        domain.map_or(0, |snapshot| snapshot.domain.memory)
     }
 
     /// The memory that the domU needs on another host, in MiB.
     pub(crate) fn memory_needed(&self) -> u64 {
         // The other host has this version of Xen or a newer one, which needs no more.
-        self.needs.with_overhead(self.memory(), &self.xen)
+        self.needs
+            .memory_with_overhead(self.memory(), &self.xen_version)
     }
 
     /// The memory that this host can give a domU, in MiB.

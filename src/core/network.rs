@@ -113,7 +113,9 @@ pub(crate) fn lost_uplinks(
     let mut lost = Vec::new();
     for name in used {
         let uplink = uplink_of(bridges, name);
-        let is_live_elsewhere = others.iter().any(|it| uplink_of(it, name) == Uplink::Live);
+        let is_live_elsewhere = others
+            .iter()
+            .any(|other| uplink_of(other, name) == Uplink::Live);
         if uplink == Uplink::Down || (uplink == Uplink::Absent && is_live_elsewhere) {
             let bridge = name.clone();
             lost.push(LostUplink { bridge, uplink });
@@ -123,17 +125,26 @@ pub(crate) fn lost_uplinks(
 }
 
 /// The uplinks that a domU has on `source` and would lose on `target`.
-pub(crate) fn lost_by_move(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<LostUplink> {
-    let (Some(ours), Some(theirs)) = (source.bridges(), target.bridges()) else {
+pub(crate) fn uplinks_lost_by_move(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> Vec<LostUplink> {
+    let (Some(source_bridges), Some(target_bridges)) = (source.bridges(), target.bridges()) else {
         return Vec::new();
     };
-    let mut lost = lost_uplinks(source.bridges_used.iter().as_slice(), theirs, &[ours]);
-    lost.retain(|it| uplink_of(ours, &it.bridge) == Uplink::Live);
+    let mut lost = lost_uplinks(
+        source.bridges_used.iter().as_slice(),
+        target_bridges,
+        &[source_bridges],
+    );
+    lost.retain(|lost_uplink| uplink_of(source_bridges, &lost_uplink.bridge) == Uplink::Live);
     lost
 }
 
 fn uplink_of(bridges: &Bridges, name: &str) -> Uplink {
-    bridges.get(name).map_or(Uplink::Unknown, |it| it.uplink)
+    bridges
+        .get(name)
+        .map_or(Uplink::Unknown, |bridge| bridge.uplink)
 }
 
 /// The settings of the target's bridges that interrupt a domU's network, or a part of it.
@@ -141,15 +152,15 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
     let (from, to) = (&source.host, &target.host);
     let mut notes = Vec::new();
     for name in &source.bridges_used {
-        let Some(theirs) = target.bridges().and_then(|bridges| bridges.get(name)) else {
+        let Some(target_bridge) = target.bridges().and_then(|bridges| bridges.get(name)) else {
             continue;
         };
-        if theirs.stp_delay > 0 {
+        if target_bridge.stp_delay > 0 {
             let what = msg!(
                 "STP on bridge {} of {} keeps a domU offline for {} s after it arrives",
                 name,
                 to,
-                theirs.stp_delay
+                target_bridge.stp_delay
             );
             let advice = msg!(
                 "Unless {} needs STP, set \"bridge_stp off\" for it on {}.",
@@ -158,9 +169,11 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
             );
             notes.push(Note::new(what, [Advice::Do(advice)]));
         }
-        let ours = source.bridges().and_then(|bridges| bridges.get(name));
-        if let (Some(larger), Some(smaller)) = (ours.and_then(|bridge| bridge.mtu), theirs.mtu)
-            && smaller < larger
+        let source_bridge = source.bridges().and_then(|bridges| bridges.get(name));
+        if let (Some(larger), Some(smaller)) = (
+            source_bridge.and_then(|bridge| bridge.mtu),
+            target_bridge.mtu,
+        ) && smaller < larger
         {
             let what = msg!(
                 "bridge {} of {} drops large frames: its MTU is {}, and {} on {}",
@@ -185,7 +198,10 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
 /// A warning for each card of a running domU whose config has no `mac=`. `xl` picks a random
 /// address at each start, and a router goes on sending to the old one.
 pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
-    let (Some(config), Some(boot)) = (with_config.config.found(), with_config.boot()) else {
+    let (Some(config), Some(boot)) = (
+        with_config.config.found(),
+        with_config.config_requirements(),
+    ) else {
         return Vec::new();
     };
     let mut notes = Vec::new();

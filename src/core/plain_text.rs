@@ -1,9 +1,10 @@
-//! Reads text files as editors leave them.
+//! Reads the operator's text files in whatever encoding and with whatever line ends an editor has
+//! saved them, and finds the characters in a config that `xl` cannot read.
 
 use crate::core::file_error::Fault;
 
-/// The text without the peculiarities of its encoding and its line ends.
-pub fn read(bytes: &[u8]) -> String {
+/// Decodes UTF-8, UTF-16 or Latin-1, removes invisible characters, and makes all line ends `\n`.
+pub fn normalized_text(bytes: &[u8]) -> String {
     let mut text = decoded(bytes);
     text.retain(|c| !is_invisible(c));
     if text.contains('\r') {
@@ -44,7 +45,7 @@ fn is_invisible(c: char) -> bool {
 }
 
 /// The words of a line, each with its column from 1 (in characters).
-pub fn words(line: &str) -> Vec<(u32, &str)> {
+pub fn words_with_columns(line: &str) -> Vec<(u32, &str)> {
     let mut found = Vec::new();
     let mut start = None;
     for (column, (at, c)) in line.char_indices().enumerate() {
@@ -64,7 +65,7 @@ pub fn words(line: &str) -> Vec<(u32, &str)> {
 }
 
 /// The first thing in a file that makes `xl` fail with a message that does not name it.
-pub fn oddity(bytes: &[u8]) -> Option<Fault> {
+pub fn first_fault_for_xl(bytes: &[u8]) -> Option<Fault> {
     let text = String::from_utf8_lossy(bytes);
     for (line, number) in text.split('\n').zip(1..) {
         let comment_start = line.chars().position(|c| c == '#').unwrap_or(usize::MAX);

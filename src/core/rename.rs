@@ -1,8 +1,9 @@
-//! A host has a new name: what changes in the files that have the old one.
+//! Replaces a host's old name in the state file and in `authorized_keys` after the host was
+//! renamed, and checks first that the two names can be the same host.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::names::{HostName, has_host};
-use crate::core::status_file::StatusFile;
+use crate::core::status_file::StateFile;
 use crate::msg;
 
 /// The old and the new name of a host.
@@ -18,7 +19,7 @@ impl HostRename<'_> {
     /// `floating`. `keyless`: those of them that have a disk and no key here.
     pub(crate) fn objection(
         self,
-        us: &HostName,
+        this_host: &HostName,
         configured: &[HostName],
         keyless: &[HostName],
     ) -> Option<Note> {
@@ -33,17 +34,17 @@ impl HostRename<'_> {
         if old.same_host(new) {
             return None;
         }
-        if old.same_host(us) {
+        if old.same_host(this_host) {
             let advice = Advice::Do(msg!("Change its host name first."));
             return Some(Note::new(
-                msg!("This host is still called {}.", us),
+                msg!("This host is still called {}.", this_host),
                 [advice],
             ));
         }
         // A peer that has its key here under its name is not the renamed host. If that is true of
         // all hosts of drbd.conf with a disk, the renamed one shares no resource, and need not be
         // there.
-        let shares_no_resource = !new.same_host(us) && keyless.is_empty();
+        let shares_no_resource = !new.same_host(this_host) && keyless.is_empty();
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
         } else if !configured.is_empty() && !has_host(configured, new) && !shares_no_resource {
@@ -56,12 +57,12 @@ impl HostRename<'_> {
     }
 
     /// Replaces the old name in the state file of a peer of the renamed host.
-    pub(crate) fn rename_in_entries(self, file: &mut StatusFile) {
+    pub(crate) fn rename_in_entries(self, file: &mut StateFile) {
         for entry in &mut file.state_entries {
             let hosts = [
                 Some(&mut entry.host),
                 entry.home.as_mut(),
-                entry.from.as_mut(),
+                entry.previous_host.as_mut(),
             ];
             for host in hosts.into_iter().flatten() {
                 if host.same_host(self.old) {
@@ -73,8 +74,10 @@ impl HostRename<'_> {
 
     /// Whether the renamed host wrote this state file under its old name. A file that has the new
     /// name as the other host of a migration belongs to a peer.
-    pub(crate) fn is_own(self, file: &StatusFile) -> bool {
-        file.of.as_ref().is_some_and(|of| of.same_host(self.old))
+    pub(crate) fn is_state_file_of_renamed_host(self, file: &StateFile) -> bool {
+        file.written_by
+            .as_ref()
+            .is_some_and(|of| of.same_host(self.old))
             && !file
                 .state_entries
                 .iter()
@@ -82,15 +85,17 @@ impl HostRename<'_> {
     }
 
     /// Binds the migration key of the renamed host to its new name. Nothing else changes.
-    pub(crate) fn in_authorized_keys(self, text: &str) -> String {
+    pub(crate) fn rename_in_authorized_keys(self, text: &str) -> String {
         let mut renamed = String::new();
         for line in text.split_inclusive('\n') {
-            renamed += &self.in_key_line(line).unwrap_or_else(|| line.to_string());
+            renamed += &self
+                .rename_in_key_line(line)
+                .unwrap_or_else(|| line.to_string());
         }
         renamed
     }
 
-    fn in_key_line(self, line: &str) -> Option<String> {
+    fn rename_in_key_line(self, line: &str) -> Option<String> {
         let (start, name) = peer_in_line(line)?;
         if !name.parse::<HostName>().ok()?.same_host(self.old) {
             return None;
@@ -144,7 +149,10 @@ mod tests {
                  command=\"backup --peer xen1\" ssh-rsa FFFF"
             )
         };
-        assert_eq!(rename.in_authorized_keys(&lines("xen1")), lines("xen9"));
+        assert_eq!(
+            rename.rename_in_authorized_keys(&lines("xen1")),
+            lines("xen9")
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The host on which a command belongs that was typed on another one.
+//! Advice for a command that was typed on the wrong host: finds the host on which it works for the
+//! domU, and says what to type there.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -27,49 +28,56 @@ pub struct TypedCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CommandIntent {
     /// The command acts on the running domain.
-    OnDomain,
-    /// `migrate`, which also needs a way for the domU from there.
+    NeedsRunningDomain,
+    /// `migrate`, which acts on the running domain, and needs a route from its host to the target.
     Migrate,
     /// The command needs the domU's entry.
-    OnEntry,
+    NeedsTableEntry,
     /// A start, which also needs its config.
     Start,
     /// `reverse`.
-    BringHere,
+    Reverse,
     /// `failover`, which looks for a host that can start the domU by itself.
     Failover,
 }
 
 impl TypedCommand {
     /// The command as it was typed, for use in advice.
-    pub(crate) fn again(&self) -> OwnCommand<'_> {
-        OwnCommand::Typed(&self.line)
+    pub(crate) fn as_typed(&self) -> OwnCommand<'_> {
+        OwnCommand::AsTyped(&self.line)
     }
 
     /// Where `domu` is, and what to type. `named`: all domUs of the command that a host knows.
     /// `None`: the command belongs on this host.
     pub(crate) fn redirection(&self, domu: &Domu<'_>, named: &[Domu<'_>]) -> Option<Note> {
-        let (name, us) = (&domu.name, domu.here().host);
-        let right_host = self.host_for(domu);
-        if right_host == Some(us) || domu.location.host() == Some(us) {
+        let (name, this_host) = (&domu.name, domu.here().host);
+        let right_host = self.right_host_for(domu);
+        if right_host == Some(this_host) || domu.location.host() == Some(this_host) {
             return None;
         }
         let advice = match right_host {
             _ if self.intent == CommandIntent::Failover => None,
             // If no host that answers is known as its home, this one may be, and `reverse` belongs
             // here.
-            None if self.intent == CommandIntent::BringHere && domu.runner().is_some() => {
+            None if self.intent == CommandIntent::Reverse && domu.current_host().is_some() => {
                 return None;
             }
-            Some(home) if self.intent == CommandIntent::BringHere && may_come_from_home(domu) => {
-                let migrate = OwnCommand::Migrate { domu: name, to: us };
-                Some(migrate.when(msg!("it should run here")).on(home))
+            Some(home) if self.intent == CommandIntent::Reverse && may_come_from_home(domu) => {
+                let migrate = OwnCommand::Migrate {
+                    domu: name,
+                    to: this_host,
+                };
+                Some(migrate.as_fix_if(msg!("it should run here")).on(home))
             }
             // The command can be repeated on another host only if all its domUs belong there.
-            Some(host) if named.iter().all(|other| self.host_for(other) == right_host) => {
+            Some(host)
+                if named
+                    .iter()
+                    .all(|other| self.right_host_for(other) == right_host) =>
+            {
                 Some(self.advice_on(host, domu, named))
             }
-            _ => Some(OwnCommand::StatusOfFleet.see()),
+            _ => Some(OwnCommand::StatusOfFleet.as_see()),
         };
         Some(Note::new(whereabouts(domu)?, advice))
     }
@@ -78,14 +86,16 @@ impl TypedCommand {
     fn advice_on(&self, host: &HostName, domu: &Domu<'_>, named: &[Domu<'_>]) -> Advice {
         let home = answering_home(domu);
         match (self.intent, home) {
-            (CommandIntent::BringHere, Some(home)) => home.how_to_receive(self.again().fix()),
-            (CommandIntent::Start, Some(home)) if !home.has_config && domu.runner().is_none() => {
+            (CommandIntent::Reverse, Some(home)) => home.how_to_receive(self.as_typed().as_fix()),
+            (CommandIntent::Start, Some(home))
+                if !home.has_config && domu.current_host().is_none() =>
+            {
                 home.how_to_start(&domu.name)
             }
             (CommandIntent::Migrate, Some(home)) => {
                 let to = self.target(named);
                 if domu
-                    .runner()
+                    .current_host()
                     .is_some_and(|on| must_go_home(on, to.as_ref()))
                 {
                     let way = WayThroughHome {
@@ -96,10 +106,10 @@ impl TypedCommand {
                     };
                     way.advice(home)
                 } else {
-                    self.again().fix().on(host)
+                    self.as_typed().as_fix().on(host)
                 }
             }
-            _ => self.again().fix().on(host),
+            _ => self.as_typed().as_fix().on(host),
         }
     }
 
@@ -107,22 +117,23 @@ impl TypedCommand {
     fn target(&self, named: &[Domu<'_>]) -> Option<HostName> {
         let last = self.domus.last()?;
         let is_domu = named.iter().any(|domu| domu.name == *last);
-        self.to
-            .clone()
-            .or(last.as_str().parse().ok().filter(|_| !is_domu))
+        if self.to.is_some() || is_domu {
+            return self.to.clone();
+        }
+        last.as_str().parse().ok()
     }
 
     /// The host that is up, and on which the command works for this domU.
-    fn host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
-        let runner = match domu.runner() {
+    fn right_host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
+        let runner = match domu.current_host() {
             Some(on) => Some(on.host),
             None => domu.location.host().filter(|_| domu.is_shown_by_drbd()),
         };
         let home = answering_home(domu).map(|on| on.host);
         match self.intent {
-            CommandIntent::OnDomain | CommandIntent::Migrate => runner.or(home),
-            CommandIntent::OnEntry | CommandIntent::Start => home.or(runner),
-            CommandIntent::BringHere | CommandIntent::Failover => home,
+            CommandIntent::NeedsRunningDomain | CommandIntent::Migrate => runner.or(home),
+            CommandIntent::NeedsTableEntry | CommandIntent::Start => home.or(runner),
+            CommandIntent::Reverse | CommandIntent::Failover => home,
         }
     }
 }
@@ -137,10 +148,10 @@ fn must_go_home(on: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
         return false;
     };
     let Some(to) = to else {
-        return on.listed.is_none();
+        return on.table_hosts.is_none();
     };
     let is_way_back = to.same_host(&visit.host) || to.same_host(visit.home_for(on.host));
-    !is_way_back && !to.same_host(on.host) && !has_host(on.listed.unwrap_or_default(), to)
+    !is_way_back && !to.same_host(on.host) && !has_host(on.table_hosts.unwrap_or_default(), to)
 }
 
 /// The migration of a visitor to its home, and from there to `to`.
@@ -155,7 +166,7 @@ pub(crate) struct WayThroughHome<'a> {
 impl WayThroughHome<'_> {
     /// The commands, or why the home would not send the domU on.
     pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
-        let targets = home.listed.unwrap_or_default();
+        let targets = home.table_hosts.unwrap_or_default();
         let Some(to) = self.to.filter(|to| !has_host(targets, to)) else {
             return home.how_to_receive(self.commands());
         };
@@ -188,27 +199,30 @@ fn answering_home<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
 /// Whether the domU runs at home, and its entry names this host.
 fn may_come_from_home(domu: &Domu<'_>) -> bool {
     answering_home(domu).is_some_and(|home| {
-        let targets = home.listed.unwrap_or_default();
-        home.running().is_some() && has_host(targets, domu.here().host)
+        let targets = home.table_hosts.unwrap_or_default();
+        home.running_domain().is_some() && has_host(targets, domu.here().host)
     })
 }
 
 /// Says where the domU is. `None`: the other hosts know no more than this one.
 fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     let name = &domu.name;
-    if let Some(on) = domu.runner().filter(|on| on.running().is_some()) {
-        return Some(runs_elsewhere(name, on.host));
+    if let Some(on) = domu
+        .current_host()
+        .filter(|on| on.running_domain().is_some())
+    {
+        return Some(runs_elsewhere_message(name, on.host));
     }
     if let Some(home) = answering_home(domu) {
         return Some(msg!("{} is not here; its home is {}.", name, home.host));
     }
-    let host = *domu.shown_hosts().first()?;
+    let host = *domu.host_column().first()?;
     if domu.is_shown_by_drbd() {
-        return Some(runs_elsewhere(name, host));
+        return Some(runs_elsewhere_message(name, host));
     }
     Some(msg!("{} is not here. It may be on {}.", name, host))
 }
 
-pub(crate) fn runs_elsewhere(domu: &DomuName, host: &HostName) -> Message {
+pub(crate) fn runs_elsewhere_message(domu: &DomuName, host: &HostName) -> Message {
     msg!("{} is running on {}, not here.", domu, host)
 }

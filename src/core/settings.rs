@@ -1,4 +1,4 @@
-//! The files in `/etc/default`.
+//! Parses this program's settings files in `/etc/default`, such as:
 //!
 //! ```text
 //! # Leave half of the link to DRBD.
@@ -45,11 +45,11 @@ pub(crate) struct HostSettings {
     /// The operator knows that the other hosts cannot hold all domUs of one.
     pub accepts_low_memory: bool,
     /// The pause between the starts of two domUs.
-    pub pause: Duration,
+    pub pause_between_starts: Duration,
     /// The deadline of the evacuation at shutdown.
-    pub deadline: Option<Duration>,
-    /// How long the way back is tried after the boot.
-    pub wait: Option<Duration>,
+    pub evacuation_deadline: Option<Duration>,
+    /// For how long after the boot this host tries to bring the evacuated domUs back.
+    pub return_timeout: Option<Duration>,
 }
 
 /// A line with a setting. The columns are counted from 1.
@@ -76,7 +76,7 @@ impl SettingsFile {
         }
     }
 
-    fn names(self) -> &'static [&'static str] {
+    fn setting_names(self) -> &'static [&'static str] {
         match self {
             SettingsFile::Migrate => &["BWLIMIT", "COMPRESS", "MAX_PAUSE", ACCEPT_LOW_MEMORY],
             SettingsFile::Autostart => &["PAUSE"],
@@ -99,14 +99,14 @@ impl SettingsFile {
 
     /// Reads one line of the file into the settings.
     fn read_line(self, line: &str, number: u32, settings: &mut HostSettings) -> Result<(), Fault> {
-        let Some(assignment) = Assignment::of(line) else {
+        let Some(assignment) = Assignment::parse(line) else {
             return Ok(());
         };
         // A name may also be written like an option: `--max-pause` is `MAX_PAUSE`.
         let name = assignment.name.trim_start_matches('-').replace('-', "_");
         let name = name.to_ascii_uppercase();
-        if !self.names().contains(&name.as_str()) {
-            return Err(self.unknown(&assignment, &name, number));
+        if !self.setting_names().contains(&name.as_str()) {
+            return Err(self.unknown_setting_fault(&assignment, &name, number));
         }
         let value = assignment.value.trim_matches(QUOTES).trim();
         if let Err(expected) = settings.set(&name, value) {
@@ -116,16 +116,19 @@ impl SettingsFile {
         Ok(())
     }
 
-    fn unknown(self, assignment: &Assignment<'_>, name: &str, number: u32) -> Fault {
+    fn unknown_setting_fault(self, assignment: &Assignment<'_>, name: &str, number: u32) -> Fault {
         let column = assignment.name_column;
         for other in SettingsFile::ALL {
-            if other.names().contains(&name) {
+            if other.setting_names().contains(&name) {
                 let what = msg!("{} belongs in {}", name, other.path());
                 return Fault::new(number, column, what, "");
             }
         }
         let what = msg!("unknown setting {}", quoted(assignment.name));
-        let names = self.names().iter().map(|name| Message::plain(*name));
+        let names = self
+            .setting_names()
+            .iter()
+            .map(|name| Message::plain(*name));
         let expected = names.reduce(|some, next| msg!("{} or {}", some, next));
         Fault::new(number, column, what, expected.unwrap_or_default())
     }
@@ -143,10 +146,11 @@ impl HostSettings {
             "MAX_PAUSE" => self.max_pause = Some(value.parse()?),
             ACCEPT_LOW_MEMORY => self.accepts_low_memory = yes_or_no(value)?,
             "PAUSE" => {
-                self.pause = pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
+                self.pause_between_starts =
+                    parse_pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
             }
-            "DEADLINE" => self.deadline = time(value)?,
-            _ => self.wait = time(value)?,
+            "DEADLINE" => self.evacuation_deadline = parse_time(value)?,
+            _ => self.return_timeout = parse_time(value)?,
         }
         Ok(())
     }
@@ -154,7 +158,7 @@ impl HostSettings {
 
 impl Assignment<'_> {
     /// Parses a line. `None` if it is empty, or a comment.
-    fn of(line: &str) -> Option<Assignment<'_>> {
+    fn parse(line: &str) -> Option<Assignment<'_>> {
         let line = line.split('#').next()?;
         let line = line.trim_end_matches(|c: char| c.is_whitespace() || c == ';');
         let setting = match line.trim_start().split_once(char::is_whitespace) {
@@ -182,8 +186,8 @@ pub(crate) fn shell_value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let start = format!("{name}=");
     let lines = text.lines().filter(|line| line.contains(&start));
     let last = lines
-        .filter_map(Assignment::of)
-        .rfind(|it| it.name == name)?;
+        .filter_map(Assignment::parse)
+        .rfind(|assignment| assignment.name == name)?;
     Some(last.value.trim_matches(['"', '\'']))
 }
 
@@ -198,7 +202,7 @@ fn column(line: &str, suffix: &str) -> u32 {
 
 /// Parses a time. It needs a unit: `DEADLINE=4` is hardly meant as seconds, nor 0 as no time at
 /// all.
-fn time(value: &str) -> Result<Option<Duration>, Message> {
+fn parse_time(value: &str) -> Result<Option<Duration>, Message> {
     if value.is_empty() {
         return Ok(None);
     }
@@ -217,7 +221,7 @@ fn yes_or_no(value: &str) -> Result<bool, Message> {
 }
 
 /// Parses a pause. A number without a unit is seconds.
-fn pause(value: &str) -> Option<Duration> {
+fn parse_pause(value: &str) -> Option<Duration> {
     if value.is_empty() {
         return Some(Duration::ZERO);
     }
@@ -232,7 +236,7 @@ mod tests {
     use crate::core::plain_text;
 
     fn read(file: SettingsFile, text: &str) -> (HostSettings, Vec<String>) {
-        let (settings, faults) = file.parse(&plain_text::read(text.as_bytes()));
+        let (settings, faults) = file.parse(&plain_text::normalized_text(text.as_bytes()));
         (settings, faults.iter().map(Fault::to_string).collect())
     }
 
@@ -262,7 +266,7 @@ mod tests {
             "\u{feff}export\tBWLIMIT=“50M”;\r\nCOMPRESS\u{a0}= ' never '\r\n",
         ] {
             let (settings, faults) = read(SettingsFile::Migrate, text);
-            let words: Vec<String> = settings.wire.words().collect();
+            let words: Vec<String> = settings.wire.key_value_words().collect();
             assert_eq!(words, ["compress=never", "bwlimit=50M"], "{text}");
             assert!(faults.is_empty(), "{faults:?}");
         }
@@ -280,9 +284,9 @@ mod tests {
     fn an_error_has_its_place_and_spares_the_other_lines() {
         let text = "bwlimit = 50\n  bwlimt = 5M\ncompress always\nPAUSE=1s";
         let (settings, faults) = read(SettingsFile::Migrate, text);
-        let words: Vec<String> = settings.wire.words().collect();
+        let words: Vec<String> = settings.wire.key_value_words().collect();
         assert_eq!(words, ["compress=always"]);
-        assert_eq!(settings.pause, Duration::ZERO);
+        assert_eq!(settings.pause_between_starts, Duration::ZERO);
         assert_eq!(
             faults,
             [
@@ -304,12 +308,16 @@ mod tests {
             ("PAUSE=1s\n pause = '5m'", 300),
         ] {
             let (settings, faults) = read(SettingsFile::Autostart, text);
-            assert_eq!(settings.pause, Duration::from_secs(seconds), "{text}");
+            assert_eq!(
+                settings.pause_between_starts,
+                Duration::from_secs(seconds),
+                "{text}"
+            );
             assert!(faults.is_empty(), "{faults:?}");
         }
         for value in ["soon", "-1", "301", "1h"] {
             let (settings, faults) = read(SettingsFile::Autostart, &format!("\nPAUSE={value}"));
-            assert_eq!(settings.pause, Duration::ZERO);
+            assert_eq!(settings.pause_between_starts, Duration::ZERO);
             assert!(faults[0].starts_with("2:7: PAUSE is "), "{faults:?}");
         }
     }
@@ -321,13 +329,25 @@ mod tests {
             "\u{feff}deadline = 4m # the UPS lasts 10\nexport WAIT=“90m”",
         ] {
             let (settings, faults) = read(SettingsFile::Evacuation, text);
-            assert_eq!(settings.deadline, Some(Duration::from_secs(240)), "{text}");
-            assert_eq!(settings.wait, Some(Duration::from_secs(5400)), "{text}");
+            assert_eq!(
+                settings.evacuation_deadline,
+                Some(Duration::from_secs(240)),
+                "{text}"
+            );
+            assert_eq!(
+                settings.return_timeout,
+                Some(Duration::from_secs(5400)),
+                "{text}"
+            );
             assert!(faults.is_empty(), "{faults:?}");
         }
         for text in ["DEADLINE=240", "DEADLIN=4m", "DEADLINE=soon", "DEADLINE=0"] {
             let (settings, faults) = read(SettingsFile::Evacuation, text);
-            assert_eq!((settings.deadline, faults.len()), (None, 1), "{text}");
+            assert_eq!(
+                (settings.evacuation_deadline, faults.len()),
+                (None, 1),
+                "{text}"
+            );
         }
     }
 }

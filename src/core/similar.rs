@@ -3,13 +3,13 @@
 use crate::core::advice::Advice;
 use crate::msg;
 
-/// The similarity of two names that is enough; 1 is equal. One typing error in three letters is
-/// accepted.
-const ENOUGH: f64 = 0.6;
+/// Two names must be more similar than this; 1 means equal. It allows one typing error in three
+/// letters.
+const MIN_SIMILARITY: f64 = 0.6;
 
 /// The known name that is most like `name`. `gamma` also means `dom0-gamma`. `None` if several
 /// names are as near: `web7` may be `web1` or `web2`.
-pub(crate) fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
+pub(crate) fn most_similar<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
     let name = name.to_lowercase();
     let likeness = |other: &T| {
         let other = other.to_string().to_lowercase();
@@ -21,7 +21,9 @@ pub(crate) fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a
         }
     };
     let names = known.iter().map(|other| (likeness(other), other));
-    let mut near: Vec<(f64, &T)> = names.filter(|(likeness, _)| *likeness > ENOUGH).collect();
+    let mut near: Vec<(f64, &T)> = names
+        .filter(|(likeness, _)| *likeness > MIN_SIMILARITY)
+        .collect();
     near.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     match near[..] {
         [(best, one), (second, other), ..]
@@ -34,7 +36,7 @@ pub(crate) fn nearest<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a
 }
 
 pub(crate) fn did_you_mean<T: ToString>(name: &str, known: &[T]) -> Option<Advice> {
-    let meant = nearest(name, known)?;
+    let meant = most_similar(name, known)?;
     Some(Advice::Do(msg!("Did you mean {}?", meant.to_string())))
 }
 
@@ -63,7 +65,7 @@ mod tests {
             ("db-7", None),
             ("", None),
         ] {
-            assert_eq!(nearest(typed, &known).copied(), meant, "{typed}");
+            assert_eq!(most_similar(typed, &known).copied(), meant, "{typed}");
         }
     }
 }

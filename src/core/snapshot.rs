@@ -4,22 +4,22 @@
 //! [`crate::core::migration`] take two of them and nothing else.
 
 use crate::core::advice::Advice;
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::settings::Settings;
-use crate::core::domu_config::{BOOT_FOLDER, COPIES};
+use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Configured, DrbdVersion, Options, Replica, Role};
+use crate::core::drbd::{DrbdVersion, Options, Replica, ResourceConfig, Role};
 use crate::core::lifecycle::configs;
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::lifecycle::notes::DomuNotes;
-use crate::core::lock_holder::Holder;
+use crate::core::lock_holder::LockHolder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::needs::{Needs, Offers};
 use crate::core::similar::did_you_mean;
 use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::storage::{self, Stack};
+use crate::core::storage::{self, DiskStack};
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
 use crate::msg;
@@ -43,18 +43,22 @@ pub struct DomuSnapshot {
     pub domu: DomuName,
     pub toolstack: Toolstack,
     /// The hypervisor's version, `4.17.7`.
-    pub xen: String,
+    #[serde(rename = "xen")]
+    pub xen_version: String,
     /// The hypervisor can live-migrate PV domUs (`virt_caps` names shadow or hap for them); `None`:
     /// it does not say.
-    pub pv_live: Option<bool>,
+    #[serde(rename = "pv_live")]
+    pub can_live_migrate_pv: Option<bool>,
     /// The host's free memory in MiB.
     pub free_memory: u64,
     /// The domains of the domU on this host, under any of its names.
-    pub copies: Vec<DomainSnapshot>,
+    #[serde(rename = "copies")]
+    pub domains: Vec<DomainSnapshot>,
     /// Domains without a name in `xl list`: they are being created or destroyed.
-    pub nameless: u32,
+    #[serde(rename = "nameless")]
+    pub nameless_domain_count: u32,
     /// The disks of the domU's domain on this host. If it has none, those of its config file.
-    pub disks: Asked<Vec<DiskSnapshot>>,
+    pub disks: IfRequested<Vec<DiskSnapshot>>,
     /// The resources that only this domU uses.
     pub replicas: Vec<ResourceSnapshot>,
     /// The resources with two Primaries on which its disks lie. They are kept separate from
@@ -79,12 +83,13 @@ pub struct DomuSnapshot {
     #[serde(rename = "generation")]
     pub major_version: Option<DrbdVersion>,
     #[serde(default)]
-    pub config: Asked<Option<ConfigSnapshot>>,
+    pub config: IfRequested<Option<ConfigSnapshot>>,
     /// Resources of the domU that another running domU uses, by that domU's config.
     #[serde(default)]
-    pub shared: Asked<Vec<(ResourceName, DomuName)>>,
+    #[serde(rename = "shared")]
+    pub resources_used_by_others: IfRequested<Vec<(ResourceName, DomuName)>>,
     /// The bridges of the running domain.
-    pub bridges_used: Asked<Vec<String>>,
+    pub bridges_used: IfRequested<Vec<String>>,
     /// All network interfaces of the host.
     pub interfaces: Vec<String>,
     /// `/etc/xen/scripts/block-drbd`, which attaches `drbd:` disks, is missing.
@@ -103,11 +108,14 @@ pub struct DomuSnapshot {
     #[serde(rename = "row")]
     pub state_entry: Option<StateEntry>,
     /// The hosts of its entry in the table.
-    pub listed: Option<Vec<HostName>>,
+    #[serde(rename = "listed")]
+    pub table_hosts: Option<Vec<HostName>>,
     /// The process that holds the domU's lock.
-    pub busy: Option<Holder>,
+    #[serde(rename = "busy")]
+    pub locked_by: Option<LockHolder>,
     /// The process that receives the domU.
-    pub receiving: Option<Holder>,
+    #[serde(rename = "receiving")]
+    pub receive_lock_holder: Option<LockHolder>,
     /// What could not be found out, in sentences. It never counts as permission.
     #[serde(rename = "unseen")]
     pub read_errors: Vec<String>,
@@ -121,13 +129,15 @@ pub struct DomuSnapshot {
     /// has as well.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
-    /// Each such disk with the absent hosts that it has gone on without, by its metadata.
+    /// For those same disks: each absent host that the disk's metadata shows it to be ahead of.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ahead_of: Vec<(ResourceName, HostName)>,
+    #[serde(rename = "ahead_of")]
+    pub ahead_of_absent_hosts: Vec<(ResourceName, HostName)>,
     /// What the host can do with the memory stream. `None`: an older version, which knows only the
     /// plain stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wire: Option<WireAbilities>,
+    #[serde(rename = "wire")]
+    pub wire_abilities: Option<WireAbilities>,
     /// The notes that the host keeps about the domU. `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,
@@ -145,7 +155,8 @@ pub struct DomuSnapshot {
     pub offers: Option<Offers>,
     /// The checks that its entry in the table ignores.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ignored: Vec<String>,
+    #[serde(rename = "ignored")]
+    pub ignored_checks: Vec<String>,
     /// The `--max-pause` of that entry, which may be invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_pause: Option<String>,
@@ -168,7 +179,7 @@ pub struct Crash {
 /// The names that a domain of a domU can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum CopyName {
+pub enum DomainNameKind {
     /// `NAME`.
     Plain,
     /// `NAME--incoming`: `xl` is receiving it, and it has never run.
@@ -181,29 +192,29 @@ pub enum CopyName {
 }
 
 /// Under which of the domU's names a domain exists; `None`: it is another domU.
-pub(crate) fn copy_name(domu: &DomuName, name: &str) -> Option<CopyName> {
+pub(crate) fn domain_name_kind(domu: &DomuName, name: &str) -> Option<DomainNameKind> {
     // Most domains are other domUs. This avoids building the names below for them.
     if !name.contains(domu.as_str()) {
         return None;
     }
-    let mut names = [
-        CopyName::Plain,
-        CopyName::Incoming,
-        CopyName::MigratedAway,
-        CopyName::Migrating,
+    let mut kinds = [
+        DomainNameKind::Plain,
+        DomainNameKind::Incoming,
+        DomainNameKind::MigratedAway,
+        DomainNameKind::Migrating,
     ]
     .into_iter();
-    names.find(|called| called.of(domu) == name)
+    kinds.find(|kind| kind.name_for(domu) == name)
 }
 
-impl CopyName {
+impl DomainNameKind {
     /// This name for a domU.
-    pub fn of(self, domu: &DomuName) -> String {
+    pub fn name_for(self, domu: &DomuName) -> String {
         match self {
-            CopyName::Plain => domu.to_string(),
-            CopyName::Incoming => domu.incoming(),
-            CopyName::MigratedAway => domu.migrated_away(),
-            CopyName::Migrating => domu.migrating(),
+            DomainNameKind::Plain => domu.to_string(),
+            DomainNameKind::Incoming => domu.incoming_name(),
+            DomainNameKind::MigratedAway => domu.migrated_away_name(),
+            DomainNameKind::Migrating => domu.xm_migrating_name(),
         }
     }
 }
@@ -211,18 +222,23 @@ impl CopyName {
 /// One domain of the domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainSnapshot {
-    pub called: CopyName,
+    #[serde(rename = "called")]
+    pub name_kind: DomainNameKind,
     pub domain: Domain,
     /// The domain's block devices. `None`: they were not asked for.
-    pub blocks: Option<Vec<BlockDevice>>,
+    #[serde(rename = "blocks")]
+    pub block_devices: Option<Vec<BlockDevice>>,
     /// `pv`, `pvh` or `hvm`, if it is known.
-    pub kind: Option<String>,
+    #[serde(rename = "kind")]
+    pub guest_type: Option<String>,
     /// The `xl` process that restarts the domU when it reboots has ended.
     #[serde(default)]
-    pub unwatched: bool,
+    #[serde(rename = "unwatched")]
+    pub has_lost_xl_monitor: bool,
     /// The domain has a cap that a migration has set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub slowed: bool,
+    #[serde(rename = "slowed")]
+    pub has_migration_cap: bool,
 }
 
 /// What promotes a resource when a domU starts.
@@ -230,10 +246,12 @@ pub struct DomainSnapshot {
 #[serde(rename_all = "lowercase")]
 pub enum Promoter {
     /// The hotplug script `block-drbd`.
-    Script,
+    #[serde(rename = "script")]
+    HotplugScript,
     /// DRBD 9 itself, when the device is opened (`auto-promote`).
-    Opening,
-    /// None of them, so this program must do it.
+    #[serde(rename = "opening")]
+    AutoPromote,
+    /// Neither of them, so this program must do it.
     Nobody,
 }
 
@@ -248,7 +266,7 @@ pub struct DiskSnapshot {
     pub resource: Option<ResourceName>,
     /// The layers down to DRBD, for a disk that does not name DRBD and yet leads there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stack: Option<Stack>,
+    pub stack: Option<DiskStack>,
     /// If its path does not exist: the shared resources on which it may appear once they are ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may_be_on: Vec<ResourceName>,
@@ -270,7 +288,7 @@ pub struct ResourceSnapshot {
     /// The `after-sb` policies in force, of each connection that has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<SplitBrainPolicies>,
-    pub configured: Configured,
+    pub configured: ResourceConfig,
 }
 
 /// The config file of a domU on one host.
@@ -281,20 +299,22 @@ pub struct ConfigSnapshot {
     pub digest: String,
     /// Why the file, which has the domU's name, could not be read or understood.
     #[serde(default)]
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub read_error: Option<String>,
     /// The config's settings. `None`: it could not be read, or the host has an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Settings>,
     /// What a start from it would use. `None`: it could not be read, or the host has an older
     /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub boot: Option<BootSnapshot>,
+    #[serde(rename = "boot")]
+    pub requirements: Option<ConfigRequirements>,
 }
 
-/// What a start from a config would use, whatever a running copy of the domU has.
+/// What a start from a config would use. A running domain of the domU may use something else.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct BootSnapshot {
+pub struct ConfigRequirements {
     pub disks: Vec<DiskSnapshot>,
     /// The resources of these disks that the snapshot does not have anyway.
     pub other_replicas: Vec<ResourceSnapshot>,
@@ -307,10 +327,10 @@ pub struct BootSnapshot {
 impl ConfigSnapshot {
     /// Whether this is a copy that a peer has sent because this host had no config of its own.
     pub(crate) fn is_copy(&self) -> bool {
-        self.path.starts_with(COPIES)
+        self.path.starts_with(CONFIG_COPIES_FOLDER)
     }
 
-    pub(crate) fn is_for_boot(&self) -> bool {
+    pub(crate) fn is_in_boot_folder(&self) -> bool {
         self.path.starts_with(BOOT_FOLDER)
     }
 }
@@ -322,39 +342,46 @@ pub fn resources_of<'a>(
     unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
 }
 
-/// [`DomuSnapshot::may_be_fetched_by`] as far as the domU's entry in the table and its entry in the
-/// state file tell. `None`: there is neither.
+/// Whether `host` may fetch the domU, judging only by its entries in the table and in the state
+/// file. `None`: it has neither. See [`DomuSnapshot::may_be_fetched_by`].
 pub(crate) fn may_fetch_by_files(
-    listed: Option<&[HostName]>,
-    entry: Option<&StateEntry>,
+    table_hosts: Option<&[HostName]>,
+    state_entry: Option<&StateEntry>,
     host: &HostName,
 ) -> Option<bool> {
-    let is_listed = listed.into_iter().flatten().any(|it| it.same_host(host));
-    let has_come_from = entry.is_some_and(|entry| entry.visits_from(host));
-    (listed.is_some() || entry.is_some()).then_some(is_listed || has_come_from)
+    if table_hosts.is_none() && state_entry.is_none() {
+        return None;
+    }
+    let is_in_table = table_hosts
+        .into_iter()
+        .flatten()
+        .any(|other| other.same_host(host));
+    let has_come_from = state_entry.is_some_and(|state_entry| state_entry.is_visiting_from(host));
+    Some(is_in_table || has_come_from)
 }
 
 impl DomuSnapshot {
     /// Completes a snapshot that a peer has sent. A short answer has no version of Xen, and empty
-    /// values in place of what was not inspected, which become [`Asked::No`].
-    pub(crate) fn received(mut self) -> DomuSnapshot {
-        if self.xen.is_empty() {
-            self.disks.forget_if_empty();
-            self.config.forget_if_empty();
-            self.shared.forget_if_empty();
-            self.bridges_used.forget_if_empty();
+    /// values in place of what was not inspected, which become [`Asked::NotRequested`].
+    pub(crate) fn with_omitted_fields_marked(mut self) -> DomuSnapshot {
+        if self.xen_version.is_empty() {
+            self.disks.treat_empty_as_not_requested();
+            self.config.treat_empty_as_not_requested();
+            self.resources_used_by_others.treat_empty_as_not_requested();
+            self.bridges_used.treat_empty_as_not_requested();
         }
         self
     }
 
     /// Whether nothing was left out that the checks before a migration need.
     pub(crate) fn is_complete(&self) -> bool {
-        let is_shared_known = self.shared.known().is_some() || self.copies.is_empty();
+        let is_shared_known =
+            self.resources_used_by_others.known().is_some() || self.domains.is_empty();
         self.disks.known().is_some() && self.config.known().is_some() && is_shared_known
     }
 
     /// The host to which the domU went, by the state file.
-    pub(crate) fn went_on_to(&self) -> Option<&HostName> {
+    pub(crate) fn migrated_to(&self) -> Option<&HostName> {
         self.state_entry
             .as_ref()
             .filter(|entry| matches!(entry.state, MigrationState::Passed | MigrationState::Away))
@@ -362,64 +389,68 @@ impl DomuSnapshot {
     }
 
     /// Whether the state file has an unfinished migration of the domU.
-    pub(crate) fn in_flight(&self) -> bool {
+    pub(crate) fn has_unfinished_migration(&self) -> bool {
         self.state_entry
             .as_ref()
-            .is_some_and(|entry| entry.state.in_flight())
+            .is_some_and(|entry| entry.state.is_in_flight())
     }
 
     /// Whether the domU is visiting this host, by the state file.
-    pub(crate) fn is_visited(&self) -> bool {
+    pub(crate) fn is_visiting(&self) -> bool {
         let visits = |entry: &StateEntry| entry.state == MigrationState::Visiting;
         self.state_entry.as_ref().is_some_and(visits)
     }
 
     /// Whether a domain has a cap that a migration has set.
-    pub(crate) fn is_slowed(&self) -> bool {
-        self.copies.iter().any(|copy| copy.slowed)
+    pub(crate) fn has_migration_cap(&self) -> bool {
+        self.domains.iter().any(|domain| domain.has_migration_cap)
     }
 
-    pub fn copy(&self, called: CopyName) -> Option<&DomainSnapshot> {
-        self.copies.iter().find(|c| c.called == called)
+    pub fn domain_named(&self, kind: DomainNameKind) -> Option<&DomainSnapshot> {
+        self.domains.iter().find(|domain| domain.name_kind == kind)
     }
 
     /// Whether both hosts have a domain of this name, and the one on `there` uses the domU's disks.
     /// So it is not just another domU with the same name.
     pub(crate) fn exists_twice_with(&self, there: &DomuSnapshot) -> bool {
-        let both = [self, there]
-            .iter()
-            .all(|end| end.copy(CopyName::Plain).is_some());
-        let mut disks = there.replicas.iter();
+        if self.domain_named(DomainNameKind::Plain).is_none()
+            || there.domain_named(DomainNameKind::Plain).is_none()
+        {
+            return false;
+        }
+        let is_primary = |resource: &ResourceSnapshot| resource.replica.role == Role::Primary;
         let mut shared = self.shared_resources().into_iter();
-        both && (disks.any(|resource| resource.replica.role == Role::Primary)
-            || shared.any(|name| there.shared_resources().contains(&name)))
+        there.replicas.iter().any(is_primary)
+            || shared.any(|name| there.shared_resources().contains(&name))
     }
 
     /// The advice "Did you mean …?", if `name` is no host of the disks in drbd.conf but is similar
     /// to one.
-    pub(crate) fn host_of_disks_meant_by(&self, name: &HostName) -> Option<Advice> {
+    pub(crate) fn suggest_similar_disk_host(&self, name: &HostName) -> Option<Advice> {
         let files = || self.all_replicas().map(|resource| &resource.configured);
-        let hosts: Vec<&String> = files().flat_map(Configured::hosts).collect();
+        let hosts: Vec<&String> = files().flat_map(ResourceConfig::hosts).collect();
         let is_known = files().any(|file| file.has_host(name));
         did_you_mean(name.as_str(), &hosts).filter(|_| !is_known)
     }
 
     /// What a start from the domU's config on this host would use, if that is known.
-    pub(crate) fn boot(&self) -> Option<&BootSnapshot> {
-        self.config.found()?.boot.as_ref()
+    pub(crate) fn config_requirements(&self) -> Option<&ConfigRequirements> {
+        self.config.found()?.requirements.as_ref()
     }
 
     /// The resources that it uses, and those that only its config has.
     pub(crate) fn resources_with_those_of_config(&self) -> Vec<ResourceName> {
-        let of_config = self.boot().map(|boot| resources_of(&boot.disks));
+        let of_config = self
+            .config_requirements()
+            .map(|boot| resources_of(&boot.disks));
         let all = self.resources().chain(of_config.unwrap_or_default());
         unique(all.cloned())
     }
 
     /// The domain under the domU's own name, if it is running.
-    pub fn running(&self) -> Option<&DomainSnapshot> {
-        self.copy(CopyName::Plain)
-            .filter(|c| c.domain.state.executes())
+    pub fn running_domain(&self) -> Option<&DomainSnapshot> {
+        self.domain_named(DomainNameKind::Plain)
+            .filter(|snapshot| snapshot.domain.state.is_executing())
     }
 
     pub fn replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
@@ -450,10 +481,11 @@ impl DomuSnapshot {
 
     /// Why a running domU is left out although it is on DRBD: only one host at a time can use its
     /// disks. `None` for any other domU.
-    pub(crate) fn why_only_here(&self) -> Option<Message> {
+    pub(crate) fn why_tied_to_this_host(&self) -> Option<Message> {
         let disks = self.disks.iter().as_slice();
-        let runs_on_drbd = self.running().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
-        storage::why_left_out(disks).filter(|_| runs_on_drbd)
+        let runs_on_drbd =
+            self.running_domain().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
+        storage::why_unmanaged(disks).filter(|_| runs_on_drbd)
     }
 
     /// See [`storage::is_shared_only`].
@@ -469,23 +501,28 @@ impl DomuSnapshot {
     /// no file here knows the domU, it was started here by a failover or at boot: then its home is
     /// a host that has all of its disks.
     pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
-        may_fetch_by_files(self.listed.as_deref(), self.state_entry.as_ref(), host).unwrap_or_else(
-            || {
-                let hosts = self.hosts_with_all_disks();
-                !self.copies.is_empty() && hosts.iter().any(|other| other.same_host(host))
-            },
-        )
+        let by_files =
+            may_fetch_by_files(self.table_hosts.as_deref(), self.state_entry.as_ref(), host);
+        if let Some(may_fetch) = by_files {
+            return may_fetch;
+        }
+        let hosts = self.hosts_with_all_disks();
+        !self.domains.is_empty() && hosts.iter().any(|other| other.same_host(host))
     }
 
     /// Whether this host sends its config to `there`, which has the disks but no config, or an
     /// older copy of it. With `xm` no config is copied, because `xm` runs it as a program.
-    pub(crate) fn copies_config_to(&self, there: &DomuSnapshot) -> bool {
-        let Some(ours) = self.config.found().filter(|c| c.trouble.is_none()) else {
+    pub(crate) fn should_send_config_to(&self, there: &DomuSnapshot) -> bool {
+        let Some(config_here) = self.config.found().filter(|c| c.read_error.is_none()) else {
             return false;
         };
         let is_needed = match there.config.found() {
             None => true,
-            Some(theirs) => theirs.is_copy() && !ours.is_copy() && theirs.digest != ours.digest,
+            Some(config_there) => {
+                config_there.is_copy()
+                    && !config_here.is_copy()
+                    && config_there.digest != config_here.digest
+            }
         };
         let mut disks = self.resources().peekable();
         let is_on_drbd = disks.peek().is_some() || !self.shared_replicas.is_empty();
@@ -521,7 +558,7 @@ impl DomuSnapshot {
     }
 
     /// Whether one of its resources has a disk on three or more hosts.
-    pub(crate) fn has_three_disks(&self) -> bool {
+    pub(crate) fn has_three_or_more_replicas(&self) -> bool {
         self.all_replicas()
             .any(|resource| resource.configured.has_three_disks())
     }
@@ -537,11 +574,11 @@ impl DomuSnapshot {
     /// Lists the domains: `web is running (id 3), web--incoming is paused (id 4)`, or `no domain of
     /// web`.
     pub(crate) fn describe_domains(&self) -> Message {
-        if self.copies.is_empty() {
+        if self.domains.is_empty() {
             return msg!("no domain of {}", self.domu);
         }
-        let copies = self.copies.iter().map(|c| &c.domain);
-        Message::join(copies.map(Domain::describe), ", ")
+        let domains = self.domains.iter().map(|snapshot| &snapshot.domain);
+        Message::join(domains.map(Domain::describe), ", ")
     }
 
     /// The command that creates the domU. It first promotes the `phy:` disks that nothing else
@@ -565,7 +602,7 @@ impl ResourceSnapshot {
         }
         self.links()
             .iter()
-            .filter_map(|link| link.connected_disk().cloned())
+            .filter_map(|link| link.connected_host_with_disk().cloned())
             .collect()
     }
 
@@ -576,10 +613,13 @@ impl ResourceSnapshot {
 
     /// Whether every other host that drbd.conf names is connected and Secondary.
     pub(crate) fn is_secondary_elsewhere(&self) -> bool {
-        let r = &self.replica;
-        r.is_connected()
-            && r.peers.iter().all(|p| p.role == Role::Secondary)
-            && self.configured.unshown(r).is_none()
+        let replica = &self.replica;
+        replica.is_connected()
+            && replica.peers.iter().all(|p| p.role == Role::Secondary)
+            && self
+                .configured
+                .describe_missing_in_kernel(replica)
+                .is_none()
     }
 
     /// The resource in one line: `r0 Primary/Secondary Connected UpToDate/UpToDate`.

@@ -19,12 +19,13 @@ pub const PATH: &str = "/etc/xen/migrate-status.txt";
 
 /// The path of its duplicate. It survives if `/etc/xen` is emptied or overwritten with that of
 /// another host.
-pub(crate) const COPY: &str = "/var/lib/xen-migrate/migrate-status.txt";
+pub(crate) const DUPLICATE_PATH: &str = "/var/lib/xen-migrate/migrate-status.txt";
 
 /// The format that this program writes. It reads older ones and refuses newer ones.
 pub const VERSION: u32 = 1;
 
-/// Where a migration has taken a domU, as one host records it.
+/// Where a migration has taken a domU, as one host records it. "The host" is the other one,
+/// [`StateEntry::host`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MigrationState {
@@ -56,7 +57,7 @@ impl MigrationState {
     ];
 
     /// Whether a migration was begun, and its end was not recorded.
-    pub(crate) fn in_flight(self) -> bool {
+    pub(crate) fn is_in_flight(self) -> bool {
         matches!(
             self,
             MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving
@@ -64,7 +65,7 @@ impl MigrationState {
     }
 
     /// Whether the domU is migrating to this host.
-    pub fn comes(self) -> bool {
+    pub fn is_incoming(self) -> bool {
         matches!(self, MigrationState::Returning | MigrationState::Arriving)
     }
 }
@@ -107,26 +108,27 @@ pub struct StateEntry {
     pub host: HostName,
     pub since: Moment,
     /// Resources whose options (`allow-two-primaries`, `fencing`) may still differ from drbd.conf
-    /// on this host.
-    #[serde(default)]
-    pub open: Vec<ResourceName>,
+    /// on this host. In the file, this is `open=`.
+    #[serde(default, rename = "open")]
+    pub resources_to_restore: Vec<ResourceName>,
     /// The domU's home. `None`: it is `host` or this host, depending on the state.
     #[serde(default)]
     pub home: Option<HostName>,
-    /// The state to restore if a migration fails. Leaving after a visit: the host from which the
-    /// domU came. Arriving where it was forwarded before: the host to which it was forwarded.
-    #[serde(default)]
-    pub from: Option<HostName>,
-    /// Arriving: the receiver has ended before the domU was permitted to run, so it has never run
-    /// here.
-    #[serde(default)]
-    pub never: bool,
+    /// The host of the previous entry, so that it can be restored if the migration fails (`from=`).
+    /// If a visiting domU is `Leaving`, this is the host from which it came. If a domU that was
+    /// forwarded from here is `Arriving`, it is the host to which it was forwarded.
+    #[serde(default, rename = "from")]
+    pub previous_host: Option<HostName>,
+    /// Set for an arriving domU if the receiver has ended before the domU was permitted to run. So
+    /// it has never run here (`go=never`).
+    #[serde(default, rename = "never")]
+    pub never_ran_here: bool,
 }
 
 impl StateEntry {
     /// Whether something of a migration is left for `recover`: its end, or DRBD's options.
     pub(crate) fn is_unfinished(&self) -> bool {
-        self.state.in_flight() || !self.open.is_empty()
+        self.state.is_in_flight() || !self.resources_to_restore.is_empty()
     }
 
     pub fn new(
@@ -141,27 +143,27 @@ impl StateEntry {
             state,
             host,
             since,
-            open: vec![],
+            resources_to_restore: vec![],
             home: None,
-            from: None,
-            never: false,
+            previous_host: None,
+            never_ran_here: false,
         }
     }
 
-    /// The domU's home. `us`: the host that has this entry.
-    pub(crate) fn home_for<'a>(&'a self, us: &'a HostName) -> &'a HostName {
+    /// The domU's home. `this_host` is the host that has this entry.
+    pub(crate) fn home_for<'a>(&'a self, this_host: &'a HostName) -> &'a HostName {
         match (&self.home, self.state) {
             (Some(home), _) => home,
             (
                 None,
                 MigrationState::Visiting | MigrationState::Passed | MigrationState::Arriving,
             ) => &self.host,
-            (None, _) => us,
+            (None, _) => this_host,
         }
     }
 
     /// The entry of a domU that was forwarded from here and is back: it is visiting again.
-    pub(crate) fn here_again(&self) -> StateEntry {
+    pub(crate) fn as_visiting_again(&self) -> StateEntry {
         let home = self.home.as_ref().unwrap_or(&self.host);
         StateEntry {
             state: MigrationState::Visiting,
@@ -171,7 +173,7 @@ impl StateEntry {
     }
 
     /// Whether the domU is visiting, and came from `host` or has its home there.
-    pub(crate) fn visits_from(&self, host: &HostName) -> bool {
+    pub(crate) fn is_visiting_from(&self, host: &HostName) -> bool {
         self.state == MigrationState::Visiting
             && (self.host.same_host(host)
                 || self.home.as_ref().is_some_and(|home| home.same_host(host)))
@@ -193,33 +195,39 @@ impl StateEntry {
 
 /// The parsed state file.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct StatusFile {
+pub struct StateFile {
     /// The host that wrote the file; `None`: it was written by hand.
-    pub of: Option<HostName>,
+    pub written_by: Option<HostName>,
     /// The entries, at most one for each domU, oldest first.
     pub state_entries: Vec<StateEntry>,
 }
 
-impl StatusFile {
-    /// The host that has written this file, if it is not `us`.
-    pub(crate) fn other_writer(&self, us: &HostName) -> Option<&HostName> {
-        self.of.as_ref().filter(|of| !of.same_host(us))
+impl StateFile {
+    /// The host that has written this file, if it is not `this_host`.
+    pub(crate) fn other_writer(&self, this_host: &HostName) -> Option<&HostName> {
+        self.written_by
+            .as_ref()
+            .filter(|writer| !writer.same_host(this_host))
     }
 
     pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {
-        self.state_entries.iter().find(|r| &r.domu == domu)
+        self.state_entries.iter().find(|entry| &entry.domu == domu)
     }
 
     /// Replaces the entry of the domU, or appends it.
-    pub fn put(&mut self, entry: StateEntry) {
-        match self.state_entries.iter_mut().find(|r| r.domu == entry.domu) {
+    pub fn set_entry(&mut self, entry: StateEntry) {
+        match self
+            .state_entries
+            .iter_mut()
+            .find(|old| old.domu == entry.domu)
+        {
             Some(existing) => *existing = entry,
             None => self.state_entries.push(entry),
         }
     }
 
-    pub fn forget(&mut self, domu: &DomuName) {
-        self.state_entries.retain(|r| &r.domu != domu);
+    pub fn remove_entry(&mut self, domu: &DomuName) {
+        self.state_entries.retain(|entry| &entry.domu != domu);
     }
 
     /// The text of the file, with its header and its last line.
@@ -234,7 +242,7 @@ impl StatusFile {
              # (arriving: where it had gone on to from here).\n\
              # version {VERSION}\n"
         );
-        if let Some(of) = &self.of {
+        if let Some(of) = &self.written_by {
             text += &format!("# record of {of}\n");
         }
         for entry in &self.state_entries {
@@ -242,16 +250,16 @@ impl StatusFile {
                 "{:<24} {:<9} {:<20} {}",
                 entry.domu, entry.state, entry.host, entry.since
             );
-            if !entry.open.is_empty() {
-                text += &format!(" open={}", join(&entry.open, ","));
+            if !entry.resources_to_restore.is_empty() {
+                text += &format!(" open={}", join(&entry.resources_to_restore, ","));
             }
             if let Some(home) = &entry.home {
                 text += &format!(" home={home}");
             }
-            if let Some(from) = &entry.from {
+            if let Some(from) = &entry.previous_host {
                 text += &format!(" from={from}");
             }
-            if entry.never {
+            if entry.never_ran_here {
                 text += " go=never";
             }
             text += "\n";
@@ -263,8 +271,8 @@ impl StatusFile {
 
 /// Parses the state file. Any fault fails all of it: a part of the file would permit what the rest
 /// forbids.
-pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
-    let mut status_file = StatusFile::default();
+pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
+    let mut status_file = StateFile::default();
     // 0: a file without a version line, written by hand or by an old script.
     let mut version = 0;
     let mut declared_rows = None;
@@ -287,15 +295,15 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
                     return Err(vec![Fault::new(number, 3, what, "version 1 at most")]);
                 }
             } else if let Some(host) = comment.strip_prefix("record of ") {
-                status_file.of = host.trim().parse().ok();
-                if status_file.of.is_none() {
+                status_file.written_by = host.trim().parse().ok();
+                if status_file.written_by.is_none() {
                     fault("this is no host", "the Dom0 whose record this is");
                 }
             } else if let Some(word) = comment.strip_prefix("EOF rows=") {
                 declared_rows = word.parse::<usize>().ok();
             }
         } else if !line.trim().is_empty() {
-            match state_entry(line) {
+            match parse_state_entry(line) {
                 Some(state_entry) if !domus.insert(state_entry.domu.clone()) => {
                     fault("the domU is listed twice", "one row for each domU");
                 }
@@ -331,7 +339,7 @@ pub fn parse(text: &str) -> Result<StatusFile, Vec<Fault>> {
 }
 
 /// Parses one line of the state file.
-fn state_entry(line: &str) -> Option<StateEntry> {
+fn parse_state_entry(line: &str) -> Option<StateEntry> {
     let mut words = line.split_whitespace();
     let domu = words.next()?.parse().ok()?;
     let word = words.next()?;
@@ -344,11 +352,11 @@ fn state_entry(line: &str) -> Option<StateEntry> {
         match word.split_once('=')? {
             ("open", list) => {
                 let names = list.split(',').map(|name| name.parse().ok());
-                entry.open = names.collect::<Option<_>>()?;
+                entry.resources_to_restore = names.collect::<Option<_>>()?;
             }
             ("home", host) => entry.home = Some(host.parse().ok()?),
-            ("from", host) => entry.from = Some(host.parse().ok()?),
-            ("go", "never") => entry.never = true,
+            ("from", host) => entry.previous_host = Some(host.parse().ok()?),
+            ("go", "never") => entry.never_ran_here = true,
             _ => return None,
         }
     }
@@ -359,22 +367,22 @@ fn state_entry(line: &str) -> Option<StateEntry> {
 mod tests {
     use super::*;
 
-    fn sample() -> StatusFile {
+    fn sample() -> StateFile {
         let state_entry = |domu: &str, state, host: &str| {
             let (domu, host) = (domu.parse().unwrap(), host.parse().unwrap());
             StateEntry::new(&domu, state, &host, Moment(1_795_000_000))
         };
-        let mut status_file = StatusFile {
-            of: Some("dom0-alpha".parse().unwrap()),
+        let mut status_file = StateFile {
+            written_by: Some("dom0-alpha".parse().unwrap()),
             state_entries: vec![],
         };
-        status_file.put(state_entry("web", MigrationState::Away, "dom0-beta"));
+        status_file.set_entry(state_entry("web", MigrationState::Away, "dom0-beta"));
         let mut mail = state_entry("mail", MigrationState::Leaving, "dom0-gamma");
-        mail.open = vec!["r0".parse().unwrap(), "r1".parse().unwrap()];
+        mail.resources_to_restore = vec!["r0".parse().unwrap(), "r1".parse().unwrap()];
         mail.home = Some("dom0-delta".parse().unwrap());
-        mail.from = Some("dom0-beta".parse().unwrap());
-        mail.never = true;
-        status_file.put(mail);
+        mail.previous_host = Some("dom0-beta".parse().unwrap());
+        mail.never_ran_here = true;
+        status_file.set_entry(mail);
         status_file
     }
 
@@ -383,8 +391,8 @@ mod tests {
         let status_file = sample();
         assert_eq!(parse(&status_file.to_text()), Ok(status_file));
         assert_eq!(
-            parse(&StatusFile::default().to_text()),
-            Ok(StatusFile::default())
+            parse(&StateFile::default().to_text()),
+            Ok(StateFile::default())
         );
     }
 

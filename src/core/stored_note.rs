@@ -4,7 +4,7 @@
 //! do not look, so that the reader can translate a message and tell its advice apart.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::message::{Message, Part};
+use crate::core::message::{Message, MessagePart};
 use crate::core::names::HostName;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -64,8 +64,8 @@ impl StoredMessage {
         StoredMessage(message.parts().iter().map(StoredPart::of).collect())
     }
 
-    pub(crate) fn message(&self) -> Message {
-        Message::of_parts(self.0.iter().map(StoredPart::part).collect())
+    pub(crate) fn to_message(&self) -> Message {
+        Message::of_parts(self.0.iter().map(StoredPart::to_part).collect())
     }
 
     fn is_empty(&self) -> bool {
@@ -74,32 +74,32 @@ impl StoredMessage {
 }
 
 impl StoredPart {
-    fn of(part: &Part) -> StoredPart {
+    fn of(part: &MessagePart) -> StoredPart {
         match part {
-            Part::Plain(text) => StoredPart::Plain(text.clone()),
-            Part::Command(command) => StoredPart::Command {
+            MessagePart::Plain(text) => StoredPart::Plain(text.clone()),
+            MessagePart::Command(command) => StoredPart::Command {
                 command: command.clone(),
             },
-            Part::Sentence(sentence, values) => StoredPart::Sentence {
+            MessagePart::Sentence(sentence, values) => StoredPart::Sentence {
                 sentence: sentence.to_string(),
                 values: values.iter().map(StoredMessage::of).collect(),
             },
-            Part::OfOlderRelease(english) => StoredPart::OfOlderRelease {
+            MessagePart::OfOlderRelease(english) => StoredPart::OfOlderRelease {
                 english: english.clone(),
             },
         }
     }
 
-    fn part(&self) -> Part {
+    fn to_part(&self) -> MessagePart {
         match self {
-            StoredPart::Plain(text) => Part::Plain(text.clone()),
-            StoredPart::Command { command } => Part::Command(command.clone()),
+            StoredPart::Plain(text) => MessagePart::Plain(text.clone()),
+            StoredPart::Command { command } => MessagePart::Command(command.clone()),
             StoredPart::Sentence { sentence, values } => {
-                let values = values.iter().map(StoredMessage::message).collect();
-                Part::Sentence(sentence.clone().into(), values)
+                let values = values.iter().map(StoredMessage::to_message).collect();
+                MessagePart::Sentence(sentence.clone().into(), values)
             }
-            StoredPart::OfOlderRelease { english } => Part::OfOlderRelease(english.clone()),
-            StoredPart::Unknown(value) => Part::Plain(value.to_string()),
+            StoredPart::OfOlderRelease { english } => MessagePart::OfOlderRelease(english.clone()),
+            StoredPart::Unknown(value) => MessagePart::Plain(value.to_string()),
         }
     }
 }
@@ -134,10 +134,10 @@ impl StoredNote {
         }
     }
 
-    pub(crate) fn note(&self) -> Note {
+    pub(crate) fn to_note(&self) -> Note {
         Note::new(
-            self.what.message(),
-            self.advice.iter().filter_map(StoredAdvice::advice),
+            self.what.to_message(),
+            self.advice.iter().filter_map(StoredAdvice::to_advice),
         )
     }
 }
@@ -166,8 +166,8 @@ impl StoredAdvice {
     }
 
     /// `None` for a kind that this release does not know.
-    fn advice(&self) -> Option<Advice> {
-        let (command, text) = (self.command.clone(), self.text.message());
+    fn to_advice(&self) -> Option<Advice> {
+        let (command, text) = (self.command.clone(), self.text.to_message());
         let advice = match self.kind.as_str() {
             "fix" => Advice::Fix(command),
             "see" => Advice::See(command),
@@ -221,9 +221,9 @@ mod tests {
         let message = msg!("{}: {} ({})", inner, Message::command("xl list"), older);
         let json = serde_json::to_string(&StoredMessage::of(&message)).unwrap();
         let read = serde_json::from_str::<StoredMessage>(&json).unwrap();
-        assert_eq!(read.message(), message);
+        assert_eq!(read.to_message(), message);
         assert_eq!(
-            serde_json::to_string(&StoredMessage::of(&read.message())).unwrap(),
+            serde_json::to_string(&StoredMessage::of(&read.to_message())).unwrap(),
             json
         );
         let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],[{"english":"as it was"}]]}]"#;
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn a_part_of_a_later_release_is_shown_as_it_was_sent() {
         let read: StoredMessage = serde_json::from_str(r#"["no ",{"size":7}]"#).unwrap();
-        assert_eq!(read.message().english(), r#"no {"size":7}"#);
+        assert_eq!(read.to_message().english(), r#"no {"size":7}"#);
     }
 
     #[test]
@@ -249,6 +249,6 @@ mod tests {
         let note = Note::new(Message::plain("what"), advice.clone());
         let json = serde_json::to_string(&StoredNote::of(&note)).unwrap();
         let read: StoredNote = serde_json::from_str(&json).unwrap();
-        assert_eq!(read.note().advice, advice);
+        assert_eq!(read.to_note().advice, advice);
     }
 }

@@ -15,7 +15,7 @@ pub enum Color {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableCell {
     pub text: Message,
-    /// The progress, if the cell is shown as a bar.
+    /// A progress in percent, which is printed after the text.
     pub percent: Option<u64>,
     pub color: Color,
 }

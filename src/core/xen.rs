@@ -74,7 +74,7 @@ pub enum ShutdownReason {
 
 impl DomainState {
     /// Whether the guest's processors run: it is not paused, shut down or dying.
-    pub fn executes(&self) -> bool {
+    pub fn is_executing(&self) -> bool {
         !self.paused && self.shutdown.is_none() && !self.dying
     }
 

@@ -1,7 +1,7 @@
 //! What a host tells `check` about `xendomains`, Xen's own service that saves and starts domUs.
 
 use crate::core::advice::Advice;
-use crate::core::inventory::Config;
+use crate::core::inventory::ConfigSummary;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::msg;
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The setting with the folder for memory images. If it is empty, nothing is saved or restored.
-pub(crate) const SAVE: &str = "XENDOMAINS_SAVE";
+pub(crate) const SAVE_SETTING: &str = "XENDOMAINS_SAVE";
 
 /// The setting with the folder of the configs that are started at boot.
-pub(crate) const AUTO: &str = "XENDOMAINS_AUTO";
+pub(crate) const AUTO_SETTING: &str = "XENDOMAINS_AUTO";
 
 /// The setting with the options of a last `xl shutdown`. If it is empty, that is left out.
 pub(crate) const SHUTDOWN_ALL: &str = "XENDOMAINS_SHUTDOWN_ALL";
@@ -28,16 +28,16 @@ pub struct XendomainsSnapshot {
     /// The file that makes it save the domUs at shutdown.
     pub saving_set_in: Option<String>,
     /// The domUs that it starts at boot, each with the way to prevent that.
-    pub starts: BTreeMap<DomuName, AutoFix>,
+    pub starts: BTreeMap<DomuName, AutoFolderFix>,
     /// Why it does not shut the domUs down with the host. Older releases do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub no_shutdown: Option<NoShutdown>,
+    pub no_shutdown: Option<NoShutdownReason>,
 }
 
 /// Why the domUs lose their power when their host shuts down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum NoShutdown {
+pub enum NoShutdownReason {
     /// The service is off, and this command enables it.
     Disabled(String),
     /// The settings in this file leave our domUs out.
@@ -57,26 +57,26 @@ pub(crate) struct StopSettings<'a> {
 impl StopSettings<'_> {
     /// Whether these settings leave a domU running that is not in the folder of xendomains (`stop`
     /// in `xendomains.in`). False for a file with none of them, which is Debian's.
-    pub(crate) fn leave_domus_out(&self) -> bool {
+    pub(crate) fn leave_domus_running(&self) -> bool {
         let skips_shutdown_all = self.shutdown_all.is_none_or(str::is_empty);
         skips_shutdown_all && (self.auto_only == Some("true") || self.shutdown == Some(""))
     }
 }
 
-impl NoShutdown {
+impl NoShutdownReason {
     /// What is wrong, and how to correct it.
     pub(crate) fn describe(&self) -> (Message, Advice) {
         let left_out = msg!("xendomains does not shut the domUs down with the host");
         match self {
-            NoShutdown::Disabled(command) => (
+            NoShutdownReason::Disabled(command) => (
                 msg!("xendomains is off, so nothing shuts the domUs down with the host"),
                 Advice::Fix(command.clone()),
             ),
-            NoShutdown::Settings(file) => {
+            NoShutdownReason::Settings(file) => {
                 let setting = format!("{SHUTDOWN_ALL}=\"-a -w\"");
                 (left_out, Advice::Do(msg!("Set {} in {}.", setting, file)))
             }
-            NoShutdown::OpenRc => {
+            NoShutdownReason::OpenRc => {
                 let advice = msg!(
                     "Run {} from an executable file {}.",
                     "xl shutdown --all --wait",
@@ -91,7 +91,7 @@ impl NoShutdown {
 /// How to keep xendomains from starting a domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum AutoFix {
+pub enum AutoFolderFix {
     /// This command takes the config out of the folder of xendomains.
     Command(String),
     /// The config is where it belongs, and the setting in this file is wrong.
@@ -102,26 +102,26 @@ pub enum AutoFix {
 
 impl XendomainsSnapshot {
     /// What xendomains does as far as the configs show, for a release that does not send it.
-    pub(crate) fn by_configs(configs: &[Config]) -> XendomainsSnapshot {
+    pub(crate) fn inferred_from_configs(configs: &[ConfigSummary]) -> XendomainsSnapshot {
         let folder = format!("{USUAL_AUTO_FOLDER}/");
         let mut observed = XendomainsSnapshot::default();
         for config in configs {
             if let Some(path) = config.files().find(|file| file.starts_with(&folder)) {
                 observed
                     .starts
-                    .insert(config.domu.clone(), AutoFix::ByHand(path.clone()));
+                    .insert(config.domu.clone(), AutoFolderFix::ByHand(path.clone()));
             }
         }
         observed
     }
 }
 
-impl AutoFix {
+impl AutoFolderFix {
     pub(crate) fn advice(&self) -> Advice {
         match self {
-            AutoFix::Command(command) => Advice::Fix(command.clone()),
-            AutoFix::ClearSetting(file) => clear_setting(AUTO, file),
-            AutoFix::ByHand(path) => Advice::Do(msg!(
+            AutoFolderFix::Command(command) => Advice::Fix(command.clone()),
+            AutoFolderFix::ClearSetting(file) => clear_setting(AUTO_SETTING, file),
+            AutoFolderFix::ByHand(path) => Advice::Do(msg!(
                 "Keep its config in /etc/xen/drbd-auto/ instead of {}.",
                 path
             )),

@@ -3,20 +3,20 @@
 //! drbdadm has limits of its own, but waits 121 s for a promotion on 8.3, and up to 600 s in later
 //! versions.
 
-use crate::core::drbd::{Configured, DrbdVersion, Options};
+use crate::core::drbd::{DrbdVersion, Options, ResourceConfig};
 use crate::core::names::ResourceName;
-use crate::drbd::command_error::{DrbdCommandError, Why};
+use crate::drbd::command_error::{DrbdCommandError, DrbdFailureKind};
 use crate::drbd::show::strength;
 use crate::system::Call;
 use std::time::Duration;
 
 /// The time limit of queries; drbdadm itself ends the short ones after 5 s.
-pub(super) const QUERY: Duration = Duration::from_secs(10);
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit of changes to options and connections: the kernel may have to ask the peer.
-pub(super) const CHANGE: Duration = Duration::from_secs(30);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit of role changes: the kernel tries again after its ping timeout, and fencing
 /// handlers run meanwhile.
-pub(super) const ROLE: Duration = Duration::from_secs(150);
+pub(super) const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The call that prints the present state, and then every change until it is killed.
 pub fn events2() -> Call {
@@ -27,23 +27,23 @@ pub fn events2() -> Call {
 
 /// The call that prints all of drbd.conf. For `--dry-run` see [`crate::drbd::dump_xml`].
 pub fn dump_xml() -> Call {
-    Call::new("drbdadm", ["dump-xml", "--dry-run"]).within(QUERY)
+    Call::new("drbdadm", ["dump-xml", "--dry-run"]).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// The call that prints the options in force for every resource that is up (8.4 and 9;
 /// drbdsetup(8), `show`).
 pub(crate) fn show_all() -> Call {
-    Call::new("drbdsetup", ["show"]).within(QUERY)
+    Call::new("drbdsetup", ["show"]).with_time_limit(QUERY_TIMEOUT)
 }
 
 pub(super) fn change(args: &[&str], limit: Duration) -> Call {
     Call::new("drbdadm", args.iter().copied())
-        .within(limit)
-        .changing()
+        .with_time_limit(limit)
+        .marked_as_change()
 }
 
 /// What `drbdadm primary` runs: one call on DRBD 9, and one for each volume on DRBD 8.
-pub(super) fn primary(version: DrbdVersion, configured: &Configured) -> Vec<Call> {
+pub(super) fn primary(version: DrbdVersion, configured: &ResourceConfig) -> Vec<Call> {
     let minors = configured.volumes.iter().map(|v| v.minor.to_string());
     match version {
         DrbdVersion::V9 => vec![set_role(["primary", configured.resource.as_str()])],
@@ -53,7 +53,9 @@ pub(super) fn primary(version: DrbdVersion, configured: &Configured) -> Vec<Call
 }
 
 fn set_role(args: [&str; 2]) -> Call {
-    Call::new("drbdsetup", args).within(ROLE).changing()
+    Call::new("drbdsetup", args)
+        .with_time_limit(ROLE_CHANGE_TIMEOUT)
+        .marked_as_change()
 }
 
 /// The calls that change the options from `present` to `wanted`; none when they are the same.
@@ -82,7 +84,7 @@ pub fn set_options(
             };
             let fencing = &wanted.fencing;
             Err(DrbdCommandError {
-                why: Why::Other,
+                kind: DrbdFailureKind::Other,
                 text: format!(
                     "DRBD 8.3 takes these options from drbd.conf only: resource {resource} {{ \
                      disk {{ fencing {fencing}; }} {net} }}, then drbdadm adjust {resource}"
@@ -93,11 +95,14 @@ pub fn set_options(
             let mut calls = vec![];
             if wanted.fencing != present.fencing {
                 // This sets it for all volumes, on this host only.
-                calls.push(change(&["disk-options", &fencing, name], CHANGE));
+                calls.push(change(&["disk-options", &fencing, name], CHANGE_TIMEOUT));
             }
             if wanted.two_primaries != present.two_primaries {
                 // A connected peer gets the same setting.
-                calls.push(change(&["net-options", two_primaries, name], CHANGE));
+                calls.push(change(
+                    &["net-options", two_primaries, name],
+                    CHANGE_TIMEOUT,
+                ));
             }
             let relaxes = strength(&wanted.fencing) < strength(&present.fencing);
             if relaxes && !wanted.two_primaries {
@@ -113,7 +118,10 @@ pub fn set_options(
 /// drbd.conf.
 pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
     let (fencing, two_primaries) = flags(wanted);
-    change(&["net-options", &fencing, two_primaries, target], CHANGE)
+    change(
+        &["net-options", &fencing, two_primaries, target],
+        CHANGE_TIMEOUT,
+    )
 }
 
 fn flags(options: &Options) -> (String, &'static str) {

@@ -11,14 +11,14 @@ use thiserror::Error;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{text}")]
 pub struct DrbdCommandError {
-    pub why: Why,
+    pub kind: DrbdFailureKind,
     /// The command and what it has printed.
     pub(super) text: String,
 }
 
 /// The reasons that decide what is done next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Why {
+pub enum DrbdFailureKind {
     /// Another change of state is under way (-18, -19, -23), or DRBD has not told the peer of the
     /// last one yet: the peer is Primary (-1), or both are (164).
     Transient,
@@ -26,7 +26,7 @@ pub enum Why {
     HeldOpen,
     /// The data may be old: no UpToDate disk (-2, exit 17), no quorum (-25), or with `fencing` a
     /// peer that cannot be asked (-7).
-    NotSafe,
+    DataMayBeOld,
     /// 102: on 8.4 also when the resource is connected or connecting already.
     AddressInUse,
     Other,
@@ -40,28 +40,28 @@ impl DrbdCommandError {
             _ => vec![],
         };
         DrbdCommandError {
-            why: Why::Other,
+            kind: DrbdFailureKind::Other,
             text: [&[error.to_string()], &detail[..]].concat().join("; "),
         }
     }
 }
 
 /// Whether a command has succeeded, and if not, why.
-pub(crate) fn judge(call: &Call, output: &Output) -> Result<(), DrbdCommandError> {
+pub(crate) fn check_output(call: &Call, output: &Output) -> Result<(), DrbdCommandError> {
     // `secondary`, `disconnect`, `detach` and `down` exit 0 when there is no module (drbdsetup.c,
     // `drbdsetup_main`).
-    if output.ok() && !lacks_module(&output.stderr) {
+    if output.is_success() && !lacks_module(&output.stderr) {
         return Ok(());
     }
     let text = [lines(&output.stderr), lines(&output.stdout)].concat();
-    let ended = output.ended;
+    let ended = output.status;
     Err(DrbdCommandError {
-        why: match (kernel_number(&output.stderr), output.code()) {
-            (Some(-1 | -18 | -19 | -23 | 164), _) => Why::Transient,
-            (Some(-12), _) => Why::HeldOpen,
-            (Some(-2 | -7 | -25), _) | (None, Some(17)) => Why::NotSafe,
-            (Some(102), _) => Why::AddressInUse,
-            _ => Why::Other,
+        kind: match (kernel_error_number(&output.stderr), output.code()) {
+            (Some(-1 | -18 | -19 | -23 | 164), _) => DrbdFailureKind::Transient,
+            (Some(-12), _) => DrbdFailureKind::HeldOpen,
+            (Some(-2 | -7 | -25), _) | (None, Some(17)) => DrbdFailureKind::DataMayBeOld,
+            (Some(102), _) => DrbdFailureKind::AddressInUse,
+            _ => DrbdFailureKind::Other,
         },
         text: format!("{call}: {ended}: {}", text.join("; ")),
     })
@@ -89,7 +89,7 @@ pub(crate) fn lines(text: &str) -> Vec<String> {
 }
 
 /// The error number of the first message that has one.
-fn kernel_number(stderr: &str) -> Option<i32> {
+fn kernel_error_number(stderr: &str) -> Option<i32> {
     stderr.lines().find_map(|line| {
         let (_, rest) = line
             .split_once("State change failed: (")
@@ -106,13 +106,13 @@ mod tests {
     use crate::system::ExitStatus;
 
     fn ended(exit: i32, stderr: &str) -> Result<(), DrbdCommandError> {
-        let call = argv::change(&["primary", "r0"], argv::ROLE);
+        let call = argv::change(&["primary", "r0"], argv::ROLE_CHANGE_TIMEOUT);
         let output = Output {
-            ended: ExitStatus::Exit(exit),
+            status: ExitStatus::Exit(exit),
             stdout: String::new(),
             stderr: stderr.to_string(),
         };
-        judge(&call, &output)
+        check_output(&call, &output)
     }
 
     #[test]
@@ -121,76 +121,111 @@ mod tests {
             (
                 11,
                 "drbdadm-8.4-primary-peer-is-primary.stderr.txt",
-                Why::Transient,
+                DrbdFailureKind::Transient,
             ),
             (
                 11,
                 "drbdadm-9.2-primary-peer-is-primary.stderr.txt",
-                Why::Transient,
+                DrbdFailureKind::Transient,
             ),
             (
                 10,
                 "drbdadm-9.2-net-options-both-primary.stderr.txt",
-                Why::Transient,
+                DrbdFailureKind::Transient,
             ),
             (
                 17,
                 "drbdadm-8.4-primary-inconsistent.stderr.txt",
-                Why::NotSafe,
+                DrbdFailureKind::DataMayBeOld,
             ),
             (
                 17,
                 "drbdadm-9.2-primary-inconsistent.stderr.txt",
-                Why::NotSafe,
+                DrbdFailureKind::DataMayBeOld,
             ),
             (
                 11,
                 "drbdadm-9.2-primary-peer-not-outdated.stderr.txt",
-                Why::NotSafe,
+                DrbdFailureKind::DataMayBeOld,
             ),
             (
                 11,
                 "drbdadm-8.4-secondary-held-open.stderr.txt",
-                Why::HeldOpen,
+                DrbdFailureKind::HeldOpen,
             ),
             (
                 10,
                 "drbdadm-8.4-connect-connecting-already.stderr.txt",
-                Why::AddressInUse,
+                DrbdFailureKind::AddressInUse,
             ),
-            (10, "drbdadm-8.4-primary-not-up.stderr.txt", Why::Other),
-            (10, "drbdadm-8.4-connect-not-up.stderr.txt", Why::Other),
-            (10, "drbdadm-9.2-secondary-not-up.stderr.txt", Why::Other),
-            (10, "drbdadm-9.2-role-not-up.stderr.txt", Why::Other),
+            (
+                10,
+                "drbdadm-8.4-primary-not-up.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
+            (
+                10,
+                "drbdadm-8.4-connect-not-up.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
+            (
+                10,
+                "drbdadm-9.2-secondary-not-up.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
+            (
+                10,
+                "drbdadm-9.2-role-not-up.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
             (
                 10,
                 "drbdadm-8.4-disconnect-not-connected.stderr.txt",
-                Why::Other,
+                DrbdFailureKind::Other,
             ),
             (
                 1,
                 "drbdadm-8.4-primary-not-in-the-file.stderr.txt",
-                Why::Other,
+                DrbdFailureKind::Other,
             ),
-            (20, "drbdadm-8.3-primary-no-module.stderr.txt", Why::Other),
-            (20, "drbdadm-8.4-primary-no-module.stderr.txt", Why::Other),
-            (20, "drbdadm-9.22-primary-no-module.stderr.txt", Why::Other),
+            (
+                20,
+                "drbdadm-8.3-primary-no-module.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
+            (
+                20,
+                "drbdadm-8.4-primary-no-module.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
+            (
+                20,
+                "drbdadm-9.22-primary-no-module.stderr.txt",
+                DrbdFailureKind::Other,
+            ),
             // No success.
             (
                 0,
                 "drbdadm-9.22-secondary-no-module-exit-0.stderr.txt",
-                Why::Other,
+                DrbdFailureKind::Other,
             ),
         ] {
-            assert_eq!(ended(exit, &recorded(name)).unwrap_err().why, why, "{name}");
+            assert_eq!(
+                ended(exit, &recorded(name)).unwrap_err().kind,
+                why,
+                "{name}"
+            );
         }
-        assert_eq!(ended(17, "").unwrap_err().why, Why::NotSafe);
+        assert_eq!(
+            ended(17, "").unwrap_err().kind,
+            DrbdFailureKind::DataMayBeOld
+        );
     }
 
     #[test]
     fn in_9_the_kernel_names_the_openers() {
         let error = ended(11, &recorded("drbdadm-9.2-secondary-held-open.stderr.txt")).unwrap_err();
-        assert_eq!(error.why, Why::HeldOpen);
+        assert_eq!(error.kind, DrbdFailureKind::HeldOpen);
         assert_eq!(
             error.to_string(),
             "drbdadm primary r0: exit 11: r0: State change failed: (-12) Device is held open by \
@@ -202,21 +237,21 @@ mod tests {
     #[test]
     fn the_other_numbers_of_the_table() {
         for (number, expected) in [
-            (-18, Why::Transient),
-            (-19, Why::Transient),
-            (-23, Why::Transient),
-            (-25, Why::NotSafe),
-            (-99, Why::Other),
+            (-18, DrbdFailureKind::Transient),
+            (-19, DrbdFailureKind::Transient),
+            (-23, DrbdFailureKind::Transient),
+            (-25, DrbdFailureKind::DataMayBeOld),
+            (-99, DrbdFailureKind::Other),
         ] {
             let text = format!("r0: State change failed: ({number}) Some text\n");
-            assert_eq!(ended(11, &text).unwrap_err().why, expected, "{number}");
+            assert_eq!(ended(11, &text).unwrap_err().kind, expected, "{number}");
         }
     }
 
     #[test]
     fn an_unknown_failure_is_quoted_in_full() {
         let error = ended(20, "one\n\n two \n").unwrap_err();
-        assert_eq!(error.why, Why::Other);
+        assert_eq!(error.kind, DrbdFailureKind::Other);
         assert_eq!(error.to_string(), "drbdadm primary r0: exit 20: one; two");
     }
 

@@ -27,7 +27,8 @@
 use crate::core::domu_config::is_drbd_device;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
 use crate::core::drbd::{
-    Configured, ConfiguredPeer, ConfiguredVolume, Fencing, LeftOut, NO_DISK, Options, Protocol,
+    ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Options, Protocol, ResourceConfig,
+    UnusableResource,
 };
 use crate::core::inventory::AfterSplitBrain;
 use crate::core::names::{HostName, ResourceName, unique};
@@ -38,11 +39,11 @@ use std::net::IpAddr;
 
 /// The parts of drbd.conf that concern this host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Configuration {
+pub struct ParsedDrbdConf {
     /// The resources that have a section for this host.
-    pub resources: Vec<Configured>,
+    pub resources: Vec<ResourceConfig>,
     /// The resources that cannot be used.
-    pub left_out: Vec<LeftOut>,
+    pub unusable_resources: Vec<UnusableResource>,
     /// Every `after-sb-…` option that is not `disconnect`, the default: DRBD resolves such a split
     /// brain itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
@@ -65,8 +66,8 @@ pub struct Configuration {
 
 /// Reads a dump; `host` is this host's `uname -n`. `Err` says why it is not a dump.
 ///
-/// `Configured::auto_promote` only has a meaning on DRBD 9.
-pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, String> {
+/// `ResourceConfig::auto_promote` only has a meaning on DRBD 9.
+pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, String> {
     // drbdadm 9 opens `<template file="…">` and never closes it (`adm_dump_xml`), which is no XML.
     // The resource has the template's options already.
     let is_template = |line: &&str| {
@@ -77,23 +78,23 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
     let text = lines.collect::<Vec<&str>>().join("\n");
     let document = Document::parse(&text).map_err(|e| e.to_string())?;
     let root = document.root_element();
-    let common = elements(root, "common").next();
-    let mut found = Configuration::default();
+    let common = children_named(root, "common").next();
+    let mut found = ParsedDrbdConf::default();
     let resources: Vec<Node<'_, '_>> = match root.tag_name().name() {
         "resource" => vec![root],
-        "config" => elements(root, "resource").collect(),
+        "config" => children_named(root, "resource").collect(),
         other => return Err(format!("the outermost element is <{other}>, not <config>")),
     };
-    let hosts = within(root, "host").filter_map(|host| host.attribute("name"));
+    let hosts = descendants_named(root, "host").filter_map(|host| host.attribute("name"));
     let hosts: BTreeSet<&str> = hosts.collect();
     found.hosts = hosts.into_iter().map(String::from).collect();
-    found.waits_at_boot = !within(root, "option").any(|option| {
+    found.waits_at_boot = !descendants_named(root, "option").any(|option| {
         option.attribute("name") == Some("wfc-timeout") && option.attribute("value") != Some("0")
     });
     for resource in resources {
         // A closure, so that an error leaves out only this resource.
         let mut read = || {
-            if let Some(our_resource) = OurResource::find(resource, common, host)? {
+            if let Some(our_resource) = LocalResource::find(resource, common, host)? {
                 let configured = our_resource.configured(host)?;
                 let policies = our_resource.after_split_brain(&configured.resource);
                 found.after_split_brain.extend(policies);
@@ -116,7 +117,7 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
             Ok(())
         };
         if let Err(why) = read() {
-            found.left_out.push(LeftOut {
+            found.unusable_resources.push(UnusableResource {
                 resource: resource.attribute("name").unwrap_or_default().to_string(),
                 devices: devices(resource),
                 why,
@@ -131,13 +132,13 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<Configuration, Str
 fn devices(resource: Node<'_, '_>) -> Vec<String> {
     let minor = |device: Node<'_, '_>| device.attribute("minor").map(|n| format!("/dev/drbd{n}"));
     let name = |device: Node<'_, '_>| device.text().map(|name| name.trim().to_string());
-    let devices = within(resource, "device");
+    let devices = descendants_named(resource, "device");
     let names = devices.flat_map(|device| [minor(device), name(device)]);
     names.flatten().collect()
 }
 
 /// A resource that has a section for this host.
-struct OurResource<'a, 'i> {
+struct LocalResource<'a, 'i> {
     resource: Node<'a, 'i>,
     common: Option<Node<'a, 'i>>,
     /// The section of this host.
@@ -150,7 +151,7 @@ struct OurResource<'a, 'i> {
     our_connections: Vec<Node<'a, 'i>>,
 }
 
-impl<'a, 'i> OurResource<'a, 'i> {
+impl<'a, 'i> LocalResource<'a, 'i> {
     /// Finds this host's section in a resource. `Ok(None)`: the resource is not on this host.
     fn find(
         resource: Node<'a, 'i>,
@@ -161,9 +162,9 @@ impl<'a, 'i> OurResource<'a, 'i> {
             return Ok(None);
         };
         let names = names_of(section);
-        let connections: Vec<Node<'a, 'i>> = elements(resource, "connection").collect();
-        let our_connections = connections.iter().filter(|c| joins(**c, &names));
-        Ok(Some(OurResource {
+        let connections: Vec<Node<'a, 'i>> = children_named(resource, "connection").collect();
+        let our_connections = connections.iter().filter(|c| has_end_named(**c, &names));
+        Ok(Some(LocalResource {
             resource,
             common,
             section,
@@ -174,10 +175,10 @@ impl<'a, 'i> OurResource<'a, 'i> {
     }
 
     /// The resource as this host sees it in drbd.conf.
-    fn configured(&self, host: &str) -> Result<Configured, String> {
+    fn configured(&self, host: &str) -> Result<ResourceConfig, String> {
         let name = self.resource.attribute("name").ok_or("it has no name")?;
         let name = name.parse().map_err(|e| format!("{e}"))?;
-        let mut volume_nodes: Vec<Node<'a, 'i>> = elements(self.section, "volume").collect();
+        let mut volume_nodes: Vec<Node<'a, 'i>> = children_named(self.section, "volume").collect();
         if volume_nodes.is_empty() {
             // 8.3 has its one volume directly in the host's section.
             volume_nodes = vec![self.section];
@@ -191,7 +192,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
         }
         let word = |name| self.option(&[self.section], "options", name);
         let options = self.options(&volume_nodes);
-        Ok(Configured {
+        Ok(ResourceConfig {
             resource: name,
             volumes,
             peers: self.peers(host, &volume_nodes, &options),
@@ -213,7 +214,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
     /// Whether only one side of a cut can have this `quorum`. DRBD takes a number as it is
     /// (`calc_quorum_at`), and counts only the hosts with a disk.
     fn is_majority(&self, quorum: &str) -> bool {
-        let disks = elements(self.resource, "host").filter(|host| !is_diskless(*host));
+        let disks = children_named(self.resource, "host").filter(|host| !is_diskless(*host));
         match quorum.parse::<usize>() {
             Ok(number) => number > disks.count() / 2,
             Err(_) => matches!(quorum, "majority" | "all"),
@@ -227,7 +228,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
             ([], []) => std::slice::from_ref(&self.resource),
             // No connection names this host, as with `floating`, so any of them may be ours.
             ([], all) => all,
-            (ours, _) => ours,
+            (own, _) => own,
         }
     }
 
@@ -285,12 +286,13 @@ impl<'a, 'i> OurResource<'a, 'i> {
         let ends = self
             .our_connections
             .iter()
-            .flat_map(|connection| within(*connection, "host"));
+            .flat_map(|connection| descendants_named(*connection, "host"));
         let mut found = Vec::new();
-        for section in elements(self.resource, "host").chain(ends) {
+        for section in children_named(self.resource, "host").chain(ends) {
             if let [name] = names_of(section)[..]
                 && !self.names.contains(&name)
-                && let Some(address) = elements(section, "address").find_map(|node| node.text())
+                && let Some(address) =
+                    children_named(section, "address").find_map(|node| node.text())
                 && let (Ok(host), Ok(address)) = (name.parse(), address.trim().parse())
             {
                 found.push((host, address));
@@ -324,15 +326,17 @@ impl<'a, 'i> OurResource<'a, 'i> {
             // With `floating` sections it is not known which connection leads where.
             if self.names.is_empty() || names.is_empty() {
                 return ConfiguredPeer {
-                    connected: true,
+                    has_connection: true,
                     protocol: self.protocol_of(None),
                     policies: self.policies_of(self.net_places()),
                     diskless: is_diskless(section),
                     ..ConfiguredPeer::default()
                 };
             }
-            let mut ours = self.our_connections.iter();
-            let connection = ours.find(|c| joins(**c, &names)).copied();
+            let mut own_connections = self.our_connections.iter();
+            let connection = own_connections
+                .find(|c| has_end_named(**c, &names))
+                .copied();
             let name = connection.and_then(|c| {
                 c.attribute("name")
                     .or_else(|| self.option(&[c], "net", "_name"))
@@ -343,7 +347,7 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 name: Some(name.map_or_else(|| names.join("_"), str::to_string)),
                 hosts: hosts.map(|name| name.to_string()).collect(),
                 // Without connection sections (8.x) all hosts of the resource are connected.
-                connected: self.connections.is_empty() || connection.is_some(),
+                has_connection: self.connections.is_empty() || connection.is_some(),
                 options: connection
                     .map(|connection| self.options_of(connection, volumes))
                     .filter(|options| options != resource_options),
@@ -355,7 +359,8 @@ impl<'a, 'i> OurResource<'a, 'i> {
                 diskless: is_diskless(section),
             }
         };
-        let others = elements(self.resource, "host").filter(|section| *section != self.section);
+        let others =
+            children_named(self.resource, "host").filter(|section| *section != self.section);
         // A host in the same section as this one has no DRBD connection to it, but may use the same
         // disk.
         let same_section = self
@@ -405,12 +410,14 @@ fn short_name(name: &str) -> String {
 /// The section of this host: the one with exactly its name, else the only one whose name agrees up
 /// to the first dot, else the first one if all are `floating`.
 fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node<'a, 'i>>, String> {
-    let hosts: Vec<Node<'a, 'i>> = elements(resource, "host").collect();
+    let hosts: Vec<Node<'a, 'i>> = children_named(resource, "host").collect();
     // drbdadm accepts `on _this_host` as well (`set_me_in_resource`).
-    let is_ours = |name: &&str| [host, "_this_host"].contains(name);
-    let mut ours = hosts.iter().filter(|h| names_of(**h).iter().any(is_ours));
-    if let Some(ours) = ours.next() {
-        return Ok(Some(*ours));
+    let is_this_host = |name: &&str| [host, "_this_host"].contains(name);
+    let mut exact = hosts
+        .iter()
+        .filter(|h| names_of(**h).iter().any(is_this_host));
+    if let Some(section) = exact.next() {
+        return Ok(Some(*section));
     }
     let is_similar = |name: &&str| short_name(name) == short_name(host);
     let mut similar = hosts
@@ -418,7 +425,7 @@ fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node
         .filter(|h| names_of(**h).iter().any(is_similar));
     match (similar.next(), similar.next()) {
         (None, _) => {}
-        (Some(ours), None) => return Ok(Some(*ours)),
+        (Some(section), None) => return Ok(Some(*section)),
         _ => {
             let why = format!("several of its sections could be this host, {host}");
             return Err(why);
@@ -445,7 +452,7 @@ fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node
 /// resource has no other volume.
 fn volume(place: Node<'_, '_>, is_only: bool) -> Option<ConfiguredVolume> {
     let number = place.attribute("vnr").unwrap_or("0").parse().ok()?;
-    let device = elements(place, "device").next()?;
+    let device = children_named(place, "device").next()?;
     let minor = device.attribute("minor")?.parse().ok()?;
     let text = |node: Node<'_, '_>| node.text().map(str::trim).unwrap_or("").to_string();
     Some(ConfiguredVolume {
@@ -464,7 +471,7 @@ fn volume(place: Node<'_, '_>, is_only: bool) -> Option<ConfiguredVolume> {
 
 /// The lower disk of a volume. drbdadm dumps `disk none` as an empty element.
 fn lower_disk<'a>(place: Node<'a, '_>) -> &'a str {
-    let Some(disk) = elements(place, "disk").next() else {
+    let Some(disk) = children_named(place, "disk").next() else {
         return "";
     };
     disk.text()
@@ -474,20 +481,20 @@ fn lower_disk<'a>(place: Node<'a, '_>) -> &'a str {
 }
 
 fn is_diskless(host: Node<'_, '_>) -> bool {
-    let disks: Vec<&str> = elements(host, "volume").map(lower_disk).collect();
+    let disks: Vec<&str> = children_named(host, "volume").map(lower_disk).collect();
     !disks.is_empty() && disks.iter().all(|disk| *disk == NO_DISK)
 }
 
 /// Whether a connection has one of these names at an end. A section of two hosts is called
 /// `alpha_beta` there.
-fn joins(connection: Node<'_, '_>, names: &[&str]) -> bool {
-    let mut ends = within(connection, "host").filter_map(|host| host.attribute("name"));
+fn has_end_named(connection: Node<'_, '_>, names: &[&str]) -> bool {
+    let mut ends = descendants_named(connection, "host").filter_map(|host| host.attribute("name"));
     ends.any(|end| names.contains(&end) || end == names.join("_"))
 }
 
 /// An option in a section of this place; one without a value is on.
 fn option<'a>(place: Node<'a, '_>, section: &str, name: &str) -> Option<&'a str> {
-    elements(place, "section")
+    children_named(place, "section")
         .filter(|s| s.attribute("name") == Some(section))
         .flat_map(|s| s.children().filter(|o| o.has_tag_name("option")))
         .find(|o| o.attribute("name") == Some(name))
@@ -495,13 +502,19 @@ fn option<'a>(place: Node<'a, '_>, section: &str, name: &str) -> Option<&'a str>
 }
 
 /// The elements of this name at any depth.
-fn within<'a, 'i>(node: Node<'a, 'i>, name: &'static str) -> impl Iterator<Item = Node<'a, 'i>> {
+fn descendants_named<'a, 'i>(
+    node: Node<'a, 'i>,
+    name: &'static str,
+) -> impl Iterator<Item = Node<'a, 'i>> {
     node.descendants()
         .filter(move |inner| inner.has_tag_name(name))
 }
 
 /// The direct children of this name.
-fn elements<'a, 'i>(node: Node<'a, 'i>, name: &'static str) -> impl Iterator<Item = Node<'a, 'i>> {
+fn children_named<'a, 'i>(
+    node: Node<'a, 'i>,
+    name: &'static str,
+) -> impl Iterator<Item = Node<'a, 'i>> {
     node.children()
         .filter(move |child| child.has_tag_name(name))
 }

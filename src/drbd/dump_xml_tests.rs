@@ -1,12 +1,12 @@
 use super::*;
 use crate::drbd::testing::recorded;
 
-fn on(name: &str, host: &str) -> Configuration {
+fn on(name: &str, host: &str) -> ParsedDrbdConf {
     configuration(&recorded(name), host).unwrap()
 }
 
-fn summary(configuration: &Configuration) -> Vec<String> {
-    let line = |c: &Configured| {
+fn summary(configuration: &ParsedDrbdConf) -> Vec<String> {
+    let line = |c: &ResourceConfig| {
         let minors: Vec<String> = c.volumes.iter().map(|v| v.minor.to_string()).collect();
         format!(
             "{} {} two={} {} auto={}",
@@ -41,7 +41,7 @@ fn the_real_84_pair() {
     let found = on("drbdadm-8.4-dump-xml-one-resource.txt", "dom0-b");
     assert_eq!(summary(&found), ["r0 0 two=true dont-care auto=true"]);
     let elsewhere = on("drbdadm-8.4-dump-xml-one-resource.txt", "dom0-c");
-    assert!(elsewhere.resources.is_empty() && elsewhere.left_out.is_empty());
+    assert!(elsewhere.resources.is_empty() && elsewhere.unusable_resources.is_empty());
     assert_eq!(elsewhere.hosts, ["dom0-a", "dom0-b"]);
 }
 
@@ -86,8 +86,12 @@ fn a_quorum_counts_only_if_it_is_more_than_half_of_the_disks() {
     }
 }
 
-fn left_out(found: &Configuration) -> Vec<String> {
-    found.left_out.iter().map(LeftOut::to_string).collect()
+fn left_out(found: &ParsedDrbdConf) -> Vec<String> {
+    found
+        .unusable_resources
+        .iter()
+        .map(UnusableResource::to_string)
+        .collect()
 }
 
 const STACKED: &str =
@@ -145,7 +149,7 @@ fn of_three_hosts_only_the_connections_of_this_one_count() {
 
 /// `resource: peers`. A peer without a connection is in (), one without a name is `?`; its hosts
 /// follow in [] if they differ from its name.
-fn peers(configuration: &Configuration) -> Vec<String> {
+fn peers(configuration: &ParsedDrbdConf) -> Vec<String> {
     let word = |p: &ConfiguredPeer| {
         let name = p.name.clone().unwrap_or_else(|| "?".to_string());
         let name = if p.hosts.concat() == name || p.name.is_none() {
@@ -153,13 +157,13 @@ fn peers(configuration: &Configuration) -> Vec<String> {
         } else {
             format!("{name}[{}]", p.hosts.join(" "))
         };
-        if p.connected {
+        if p.has_connection {
             name
         } else {
             format!("({name})")
         }
     };
-    let line = |c: &Configured| {
+    let line = |c: &ResourceConfig| {
         format!(
             "{}: {}",
             c.resource,
@@ -411,7 +415,7 @@ fn a_resource_not_understood_does_not_hide_the_others() {
             <resource name=\"good\"><host name=\"a\"><device minor=\"2\"/></host></resource></config>";
     let found = configuration(text, "a").unwrap();
     assert_eq!(summary(&found), ["good 2 two=false dont-care auto=true"]);
-    assert_eq!(found.left_out.len(), 4);
+    assert_eq!(found.unusable_resources.len(), 4);
 }
 
 #[test]
@@ -447,7 +451,7 @@ fn each_connection_has_its_own_options_and_protocol() {
     let peers: Vec<_> = web
         .peers
         .iter()
-        .map(|peer| (peer.called(), peer.protocol.clone(), peer.diskless))
+        .map(|peer| (peer.display_name(), peer.protocol.clone(), peer.diskless))
         .collect();
     assert_eq!(
         peers,

@@ -6,13 +6,13 @@
 //!
 //! Unknown keys are ignored, because newer tools add them (`open`, `force-io-failures`). So are
 //! `path` and `helper`, which say nothing about roles. A line with any other object or action is
-//! kept with its resource ([`Replica::strange`]): a newer DRBD may report another host with it.
-//! When a line about a known object lacks its volume or its peer, something about a disk or a peer
-//! was not understood, and the state never becomes complete.
+//! kept with its resource ([`Replica::unrecognized_line`]): a newer DRBD may report another host
+//! with it. When a line about a known object lacks its volume or its peer, something about a disk
+//! or a peer was not understood, and the state never becomes complete.
 
-use crate::core::drbd::{Peer, PeerVolume, Replica, Role, Suspension, UNNAMED, Volume};
+use crate::core::drbd::{Peer, PeerVolume, Replica, Role, Suspension, UNNAMED_PEER, Volume};
 use crate::core::names::ResourceName;
-use crate::drbd::hundredths;
+use crate::drbd::parse_percent_in_hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ const NOT_REPORTED: &str = "(not said)";
 
 /// The key under which a line of an unknown kind is kept with its resource. It has a blank, so it
 /// cannot be a key of DRBD.
-const STRANGE: &str = "strange line";
+const UNRECOGNIZED_LINE: &str = "strange line";
 
 /// What the lines have said about the objects of one resource, as `key:value` pairs.
 ///
@@ -42,7 +42,7 @@ pub(crate) struct Events2State {
 
 impl Events2State {
     /// Reads the output of `--now`.
-    pub(crate) fn of(text: &str) -> Events2State {
+    pub(crate) fn parse(text: &str) -> Events2State {
         let mut state = Events2State::default();
         text.lines().for_each(|line| state.apply(line));
         state
@@ -76,15 +76,15 @@ impl Events2State {
                 if let Some(Ok(name)) = keys.get("name").map(|name| name.parse()) {
                     let objects = self.resources.entry(name).or_default();
                     let words = objects.entry((None, None)).or_default();
-                    let strange = words.entry(STRANGE.to_string());
-                    strange.or_insert_with(|| shortened(line.trim(), 200));
+                    let first_line = words.entry(UNRECOGNIZED_LINE.to_string());
+                    first_line.or_insert_with(|| shortened(line.trim(), 200));
                 }
             }
         }
     }
 
     /// Whether the end of the present state was read, and every line was understood.
-    pub(crate) fn complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.end_seen && self.not_understood.is_none()
     }
 
@@ -161,7 +161,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
         let peer = peer.as_ref().map(|id| {
             let peer = peers.entry(id).or_insert_with(|| Peer {
                 // 8.4 leaves the name out while StandAlone (seen on 8.4.11).
-                name: UNNAMED.to_string(),
+                name: UNNAMED_PEER.to_string(),
                 connection: NOT_REPORTED.into(),
                 role: Role::Unknown,
                 volumes: vec![],
@@ -176,7 +176,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 replica.role = role;
                 replica.may_promote = flag("may_promote");
                 replica.suspended = get("suspended").map(suspensions).unwrap_or_default();
-                replica.strange = get(STRANGE).map(String::from);
+                replica.unrecognized_line = get(UNRECOGNIZED_LINE).map(String::from);
             }
             (None, Some(number)) => replica.volumes.push(Volume {
                 number,
@@ -193,12 +193,12 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 disk: word("peer-disk").into(),
                 replication: word("replication").into(),
                 client: flag("peer-client") == Some(true),
-                unsent: match get("out-of-sync") {
+                out_of_sync_kib: match get("out-of-sync") {
                     Some(kib) => kib.parse().ok(),
                     // Among the statistics, a zero is left out.
                     None => get("sent").map(|_| 0),
                 },
-                done: get("done").and_then(hundredths),
+                sync_progress: get("done").and_then(parse_percent_in_hundredths),
             }),
         }
     }

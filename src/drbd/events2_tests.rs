@@ -5,8 +5,8 @@ use crate::core::drbd::{Connection, Disk, Replication};
 use crate::drbd::testing::{recorded, replica};
 
 fn snapshot(name: &str) -> Events2State {
-    let state = Events2State::of(&recorded(name));
-    assert!(state.complete(), "{name}: {:?}", state.not_understood());
+    let state = Events2State::parse(&recorded(name));
+    assert!(state.is_complete(), "{name}: {:?}", state.not_understood());
     state
 }
 
@@ -157,7 +157,7 @@ fn a_change_line_may_come_before_the_end_of_the_dump() {
 #[test]
 fn skipped_lines_are_harmless() {
     let state = snapshot("drbdsetup-9.2-events2-timestamps-skipped.txt");
-    assert!(state.complete());
+    assert!(state.is_complete());
     let r0 = replica(&state, "r0");
     assert_eq!(
         (&r0.peers[0].connection, &r0.peers[0].role),
@@ -205,7 +205,7 @@ fn destroy_takes_a_resource_out_of_the_picture() {
             .is_empty()
     );
     let lines: Vec<&str> = text.lines().collect();
-    let state = Events2State::of(&lines[..lines.len() - 3].join("\n"));
+    let state = Events2State::parse(&lines[..lines.len() - 3].join("\n"));
     let web = replica(&state, "web");
     assert_eq!((web.volumes.len(), web.peers.len()), (1, 0));
 }
@@ -273,11 +273,15 @@ fn unknown_objects_keys_and_words_are_no_permission() {
     state.apply("exists device name:web volume:0 minor:1 disk:Sparkling quorum:perhaps");
     state.apply("exists connection name:web peer-node-id:1 conn-name:beta connection:Friendly role:Sleeping");
     state.apply("exists -");
-    assert!(state.complete());
+    assert!(state.is_complete());
     let web = replica(&state, "web");
     assert_eq!(web.role, Role::Other("Tertiary".to_string()));
     assert_eq!(
-        (web.may_promote, web.volumes[0].quorum, &web.strange),
+        (
+            web.may_promote,
+            web.volumes[0].quorum,
+            &web.unrecognized_line
+        ),
         (None, None, &None)
     );
     assert!(!web.is_up_to_date() && !web.is_connected() && !web.peers_are_up_to_date());
@@ -291,20 +295,20 @@ fn a_kind_of_line_that_is_not_known_is_remembered_with_its_resource() {
         "dance connection name:r0 peer-node-id:7 role:Primary",
         "change a-b name:r0",
     ] {
-        let mut state = Events2State::of(&healthy.replace("exists -\n", ""));
+        let mut state = Events2State::parse(&healthy.replace("exists -\n", ""));
         state.apply(line);
         state.apply("exists -");
-        assert!(state.complete());
-        let strange = |name: &str| replica(&state, name).strange;
+        assert!(state.is_complete());
+        let strange = |name: &str| replica(&state, name).unrecognized_line;
         assert_eq!(strange("r0").as_deref(), Some(line));
         assert!(
             state
                 .replicas()
                 .iter()
-                .all(|r| r.resource == *"r0" || r.strange.is_none())
+                .all(|r| r.resource == *"r0" || r.unrecognized_line.is_none())
         );
         state.apply("create resource name:r0 role:Secondary");
-        assert_eq!(replica(&state, "r0").strange, None);
+        assert_eq!(replica(&state, "r0").unrecognized_line, None);
     }
     for known in [
         "exists path name:r0 peer-node-id:1 conn-name:b local:ipv4:10.0.0.1:7789 peer:ipv4:10.0.0.2:7789 established:yes",
@@ -318,8 +322,8 @@ fn a_kind_of_line_that_is_not_known_is_remembered_with_its_resource() {
     ] {
         let with_it = format!("{healthy}{known}\n");
         assert_eq!(
-            Events2State::of(&with_it),
-            Events2State::of(&healthy),
+            Events2State::parse(&with_it),
+            Events2State::parse(&healthy),
             "{known}"
         );
     }
@@ -332,10 +336,10 @@ fn every_kind_of_line_that_was_ever_recorded_is_known() {
         .filter(|(name, _)| name.contains("events2"))
     {
         assert!(
-            Events2State::of(&text)
+            Events2State::parse(&text)
                 .replicas()
                 .iter()
-                .all(|r| r.strange.is_none()),
+                .all(|r| r.unrecognized_line.is_none()),
             "{name}"
         );
     }
@@ -350,10 +354,10 @@ fn a_line_that_hides_which_disk_it_means_keeps_the_picture_open() {
         "exists resource role:Primary",
         "exists peer-device name:web peer-node-id:1 replication:Off",
     ] {
-        let mut state = Events2State::of("exists resource name:web role:Secondary\n");
+        let mut state = Events2State::parse("exists resource name:web role:Secondary\n");
         state.apply(line);
         state.apply("exists -");
-        assert!(!state.complete(), "{line}");
+        assert!(!state.is_complete(), "{line}");
         assert_eq!(state.not_understood(), Some(line));
     }
 }
@@ -361,7 +365,7 @@ fn a_line_that_hides_which_disk_it_means_keeps_the_picture_open() {
 #[test]
 fn a_peer_without_a_disk_may_have_none_on_purpose() {
     let client = |line: &str| {
-        let mut state = Events2State::of("exists resource name:web role:Secondary\n");
+        let mut state = Events2State::parse("exists resource name:web role:Secondary\n");
         state.apply(
             "exists peer-device name:web peer-node-id:1 volume:0 replication:Established peer-disk:Diskless peer-client:yes",
         );
@@ -379,7 +383,7 @@ fn a_peer_without_a_disk_may_have_none_on_purpose() {
 
 #[test]
 fn what_was_never_said_is_no_permission() {
-    let state = Events2State::of(
+    let state = Events2State::parse(
         "exists peer-device name:web peer-node-id:1 conn-name:beta volume:0 replication:Established peer-disk:UpToDate\n\
          exists device name:web volume:0\nexists -\n",
     );
@@ -390,7 +394,7 @@ fn what_was_never_said_is_no_permission() {
 
 #[test]
 fn create_begins_anew_and_change_keeps_what_it_does_not_name() {
-    let mut state = Events2State::of(
+    let mut state = Events2State::parse(
         "exists resource name:web role:Primary\n\
          exists device name:web volume:0 minor:1 disk:UpToDate quorum:yes\n\
          exists connection name:web peer-node-id:1 conn-name:beta connection:Connected role:Primary\nexists -\n",
@@ -413,7 +417,7 @@ fn create_begins_anew_and_change_keeps_what_it_does_not_name() {
 
 #[test]
 fn a_late_destroy_brings_nothing_back_and_a_rename_takes_all_along() {
-    let mut state = Events2State::of("exists resource name:old role:Secondary\nexists -\n");
+    let mut state = Events2State::parse("exists resource name:old role:Secondary\nexists -\n");
     state.apply("destroy device name:gone volume:0");
     state.apply("rename resource name:old new_name:new");
     let names: Vec<String> = state
@@ -446,8 +450,12 @@ fn statistics_without_out_of_sync_mean_zero() {
         ("done:14.07 sent:8 out-of-sync:24", Some(24), Some(1407)),
     ] {
         let line = format!("exists peer-device name:web peer-node-id:1 volume:0 {words}");
-        let replicas = Events2State::of(&line).replicas();
+        let replicas = Events2State::parse(&line).replicas();
         let volume = &replicas[0].peers[0].volumes[0];
-        assert_eq!((volume.unsent, volume.done), (unsent, done), "{words}");
+        assert_eq!(
+            (volume.out_of_sync_kib, volume.sync_progress),
+            (unsent, done),
+            "{words}"
+        );
     }
 }

@@ -9,26 +9,27 @@ use proptest::sample::select;
 use std::path::Path;
 
 fn read_by_all(text: &str) {
-    Events2State::of(text).replicas();
+    Events2State::parse(text).replicas();
     let _ = proc_drbd::major_version(text);
     let _ = proc_drbd::version_of_tool(text);
     let _ = dump_xml::configuration(text, "alpha");
     if let Ok(minors) = proc_drbd::minors(text) {
         proc_drbd::replicas(&minors, &[]);
     }
-    let _ = show::Shown::of(text).map(|shown| shown.resource("r0", false));
-    let _ = show::of_minors(&[text.to_string()], false);
+    let _ = show::ShowOutput::parse(text).map(|shown| shown.resource_options("r0", false));
+    let _ = show::options_of_minors(&[text.to_string()], false);
     read_as_a_command(text);
 }
 
 fn read_as_a_command(text: &str) {
     for exit in [0, 10, 20] {
         let output = Output {
-            ended: ExitStatus::Exit(exit),
+            status: ExitStatus::Exit(exit),
             stdout: text.to_string(),
             stderr: text.to_string(),
         };
-        if let Err(error) = command_error::judge(&Call::new("drbdadm", ["primary"]), &output) {
+        if let Err(error) = command_error::check_output(&Call::new("drbdadm", ["primary"]), &output)
+        {
             let _ = error.to_string();
         }
     }
@@ -54,11 +55,12 @@ fn every_recording_cut_off_at_every_byte() {
             } else if name.contains("events2") {
                 let ended = cut.lines().any(|line| line.ends_with("exists -"));
                 assert!(
-                    ended || !Events2State::of(&cut).complete(),
+                    ended || !Events2State::parse(&cut).is_complete(),
                     "{name} cut off at {end}"
                 );
             } else if name.contains("-show-") {
-                let answer = show::Shown::of(&cut).and_then(|shown| shown.resource("r0", false));
+                let answer = show::ShowOutput::parse(&cut)
+                    .and_then(|shown| shown.resource_options("r0", false));
                 assert!(
                     whole || answer.is_none(),
                     "{name} cut off at {end}: {answer:?}"
@@ -93,9 +95,9 @@ fn the_order_of_the_exists_lines_does_not_matter() {
         let is_one_dump =
             text.ends_with("exists -\n") && text.lines().all(|line| line.starts_with("exists "));
         if is_one_dump {
-            let expected = Events2State::of(&text);
+            let expected = Events2State::parse(&text);
             check(50, shuffled(&text), |text| {
-                assert_eq!(Events2State::of(&text), expected, "{name}");
+                assert_eq!(Events2State::parse(&text), expected, "{name}");
             });
         }
     }

@@ -1,9 +1,9 @@
 //! `drbdadm get-gi`: the UUIDs of the data generations, a line for each volume.
 
-use super::argv::QUERY;
-use super::{DrbdError, answer, checked, not_understood};
+use super::argv::QUERY_TIMEOUT;
+use super::{DrbdError, not_understood, run_query, stdout_if_ok};
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
-use crate::core::drbd::{Configured, Peer};
+use crate::core::drbd::{Peer, ResourceConfig};
 use crate::core::names::ResourceName;
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;
@@ -20,17 +20,17 @@ const AT_ONCE: usize = 8;
 /// The UUIDs of each volume that the metadata here has for this peer (8.4 and 9).
 pub(crate) fn uuids(
     system: &dyn System,
-    file: &Configured,
+    file: &ResourceConfig,
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
     let call = call_about(file, peer);
-    volumes_of(file, &call, &answer(system, &call)?)
+    volumes_of(file, &call, &run_query(system, &call)?)
 }
 
 /// Like [`uuids`], for several resources side by side.
 pub(crate) fn uuids_of_each(
     system: &dyn System,
-    wanted: &[(&Configured, &Peer)],
+    wanted: &[(&ResourceConfig, &Peer)],
 ) -> Vec<Result<Vec<VolumeUuids>, DrbdError>> {
     let calls: Vec<Call> = wanted
         .iter()
@@ -41,22 +41,26 @@ pub(crate) fn uuids_of_each(
     for (((file, _), call), output) in wanted.iter().zip(&calls).zip(outputs) {
         let text = output
             .map_err(DrbdError::from)
-            .and_then(|output| checked(call, output));
+            .and_then(|output| stdout_if_ok(call, output));
         found.push(text.and_then(|text| volumes_of(file, call, &text)));
     }
     found
 }
 
-fn call_about(file: &Configured, peer: &Peer) -> Call {
+fn call_about(file: &ResourceConfig, peer: &Peer) -> Call {
     let target = if file.peers.len() > 1 {
-        file.operand_for(&peer.name)
+        file.connection_operand(&peer.name)
     } else {
         file.resource.to_string()
     };
-    Call::new("drbdadm", ["get-gi", &target]).within(QUERY)
+    Call::new("drbdadm", ["get-gi", &target]).with_time_limit(QUERY_TIMEOUT)
 }
 
-fn volumes_of(file: &Configured, call: &Call, text: &str) -> Result<Vec<VolumeUuids>, DrbdError> {
+fn volumes_of(
+    file: &ResourceConfig,
+    call: &Call,
+    text: &str,
+) -> Result<Vec<VolumeUuids>, DrbdError> {
     let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume).collect();
     volumes
         .filter(|volumes| volumes.len() == file.volumes.len())
@@ -74,7 +78,7 @@ pub(crate) fn generations(
     }
     let calls: Vec<Call> = names
         .iter()
-        .map(|name| Call::new("drbdadm", ["get-gi", name.as_str()]).within(QUERY))
+        .map(|name| Call::new("drbdadm", ["get-gi", name.as_str()]).with_time_limit(QUERY_TIMEOUT))
         .collect();
     let outputs = system.run_all(&calls, AT_ONCE);
     for ((name, call), output) in names.iter().zip(&calls).zip(outputs) {
@@ -90,7 +94,7 @@ pub(crate) fn generations(
 
 /// Reads the lines of a whole resource: one for each volume and peer.
 fn generation(call: &Call, output: Result<Output, CallError>) -> Result<DataGeneration, DrbdError> {
-    let text = checked(call, output?)?;
+    let text = stdout_if_ok(call, output?)?;
     let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume_for_generation).collect();
     match volumes {
         Some(volumes) if !volumes.is_empty() => Ok(DataGeneration::of(&volumes)),
@@ -135,11 +139,19 @@ fn uuid(field: &str) -> Option<u64> {
 
 /// Makes a Primary begin a new data generation, by reading a block of each volume. While a peer is
 /// absent, DRBD 9 does not begin one before the first I/O request.
-pub(crate) fn begin_generation(system: &dyn System, file: &Configured) -> Result<(), DrbdError> {
+pub(crate) fn begin_generation(
+    system: &dyn System,
+    file: &ResourceConfig,
+) -> Result<(), DrbdError> {
     for volume in &file.volumes {
         let input = format!("if=/dev/drbd{}", volume.minor);
         let words = [&input, "of=/dev/null", "bs=4096", "count=1", "iflag=direct"];
-        answer(system, &Call::new("dd", words).within(QUERY).changing())?;
+        run_query(
+            system,
+            &Call::new("dd", words)
+                .with_time_limit(QUERY_TIMEOUT)
+                .marked_as_change(),
+        )?;
     }
     Ok(())
 }
@@ -158,8 +170,8 @@ mod tests {
         let mut file = configured("r0", &["beta", "gamma"]);
         file.peers[1].name = Some("gamma_delta".into());
         file.peers[1].hosts.push("delta".into());
-        assert_eq!(file.operand_for("beta"), "r0:beta");
-        assert_eq!(file.operand_for("gamma_delta"), "r0:gamma");
+        assert_eq!(file.connection_operand("beta"), "r0:beta");
+        assert_eq!(file.connection_operand("gamma_delta"), "r0:gamma");
     }
 
     #[test]

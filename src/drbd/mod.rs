@@ -23,16 +23,16 @@ pub(crate) mod testing;
 pub(crate) mod tests;
 
 pub(crate) use crate::drbd::command_error::DrbdCommandError;
-pub use crate::drbd::command_error::Why;
-pub(crate) use crate::drbd::dump_xml::Configuration;
+pub use crate::drbd::command_error::DrbdFailureKind;
+pub(crate) use crate::drbd::dump_xml::ParsedDrbdConf;
 pub(crate) use crate::drbd::events2::Events2State;
-pub use crate::drbd::show::Shown;
+pub use crate::drbd::show::ShowOutput;
 
 use crate::core::drbd::connect::ConnectPermit;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Configured, DrbdVersion, OptionChange, Options, Peer, Replica};
+use crate::core::drbd::{DrbdVersion, OptionChange, Options, Peer, Replica, ResourceConfig};
 use crate::core::names::ResourceName;
-use crate::drbd::argv::{CHANGE, QUERY, ROLE};
+use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;
 use std::io;
@@ -64,7 +64,7 @@ pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdErr
             None => Err(not_understood(PROC_DRBD, "there is no version line")),
         };
     }
-    let version = Call::new("drbdadm", ["--version"]).within(QUERY);
+    let version = Call::new("drbdadm", ["--version"]).with_time_limit(QUERY_TIMEOUT);
     match system.run(&version) {
         Ok(output) => Ok(proc_drbd::version_of_tool(&output.stdout)),
         Err(CallError::NotFound(_)) => Ok(None),
@@ -73,7 +73,7 @@ pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdErr
 }
 
 /// The progress of a resync in percent, of the volume that is least complete.
-pub(crate) fn resync_done(system: &dyn System, resource: &ResourceName) -> Option<u8> {
+pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Option<u8> {
     // Since 8.4.6.
     let status = query(&["status", resource.as_str()]);
     let output = system.run(&status).ok()?;
@@ -83,7 +83,7 @@ pub(crate) fn resync_done(system: &dyn System, resource: &ResourceName) -> Optio
 }
 
 /// Reads a percentage such as `14.07`, in hundredths of a percent.
-fn hundredths(percent: &str) -> Option<u16> {
+fn parse_percent_in_hundredths(percent: &str) -> Option<u16> {
     let percent: f32 = percent.parse().ok()?;
     (0.0..=100.0)
         .contains(&percent)
@@ -97,7 +97,7 @@ fn hundredths(percent: &str) -> Option<u16> {
 pub fn replicas(
     system: &dyn System,
     version: DrbdVersion,
-    configured: &[Configured],
+    configured: &[ResourceConfig],
 ) -> Result<Vec<Replica>, DrbdError> {
     if version == DrbdVersion::V9 {
         // Without the statistics it does not show what an online verify has found.
@@ -117,10 +117,10 @@ pub fn replicas(
 /// Reads the replicas from `drbdsetup events2 --now` (9, and 8.4.6 and later).
 fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica>, DrbdError> {
     let call = query(words);
-    let state = Events2State::of(&answer(system, &call)?);
+    let state = Events2State::parse(&run_query(system, &call)?);
     match state.not_understood() {
         Some(line) => Err(not_understood(&call.to_string(), line)),
-        None if state.complete() => Ok(state.replicas()),
+        None if state.is_complete() => Ok(state.replicas()),
         None => Err(not_understood(&call.to_string(), "it has no end")),
     }
 }
@@ -130,14 +130,14 @@ fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica
 pub fn configuration(
     dump: Result<Output, CallError>,
     host: &str,
-) -> Result<Configuration, DrbdError> {
+) -> Result<ParsedDrbdConf, DrbdError> {
     let call = argv::dump_xml();
     let output = dump?;
     if output.code() == Some(1) && output.stderr.contains("no resources defined!") {
         // 8.3 prints this when drbd.conf has no resource; later versions dump an empty <config>.
-        return Ok(Configuration::default());
+        return Ok(ParsedDrbdConf::default());
     }
-    dump_xml::configuration(&checked(&call, output)?, host)
+    dump_xml::configuration(&stdout_if_ok(&call, output)?, host)
         .map_err(|what| not_understood(&call.to_string(), &what))
 }
 
@@ -156,10 +156,10 @@ pub(crate) fn minors_in_84_mode(system: &dyn System) -> Vec<u32> {
 
 /// The options of all resources that are up, from the output of [`argv::show_all`]; empty after a
 /// failure.
-pub fn shown(answer: Result<Output, CallError>) -> Shown {
-    let output = answer.ok().filter(Output::ok);
+pub fn parse_show_all(answer: Result<Output, CallError>) -> ShowOutput {
+    let output = answer.ok().filter(Output::is_success);
     output
-        .and_then(|output| Shown::of(&output.stdout))
+        .and_then(|output| ShowOutput::parse(&output.stdout))
         .unwrap_or_default()
 }
 
@@ -179,8 +179,8 @@ pub struct RunningOptions {
 pub(crate) fn running_options(
     system: &dyn System,
     version: DrbdVersion,
-    configured: &Configured,
-    shown: Option<&Shown>,
+    configured: &ResourceConfig,
+    shown: Option<&ShowOutput>,
 ) -> Option<RunningOptions> {
     let name = configured.resource.as_str();
     if let Some(shown) = shown.filter(|shown| shown.has(name)) {
@@ -189,28 +189,31 @@ pub(crate) fn running_options(
     if version == DrbdVersion::V83 {
         let minors = configured.volumes.iter().map(|volume| volume.minor);
         let show = |minor: u32| query(&[&minor.to_string(), "show"]);
-        let texts = minors.map(|minor| answer(system, &show(minor)).ok());
+        let texts = minors.map(|minor| run_query(system, &show(minor)).ok());
         let two_primaries_in_file = configured.options.two_primaries;
         return Some(RunningOptions {
-            options: show::of_minors(&texts.collect::<Option<Vec<_>>>()?, two_primaries_in_file)?,
+            options: show::options_of_minors(
+                &texts.collect::<Option<Vec<_>>>()?,
+                two_primaries_in_file,
+            )?,
             connections: BTreeMap::new(),
             policies: Vec::new(),
         });
     }
-    let text = answer(system, &query(&["show", name])).ok()?;
-    options_in(&Shown::of(&text)?, configured)
+    let text = run_query(system, &query(&["show", name])).ok()?;
+    options_in(&ShowOutput::parse(&text)?, configured)
 }
 
-fn options_in(shown: &Shown, configured: &Configured) -> Option<RunningOptions> {
+fn options_in(shown: &ShowOutput, configured: &ResourceConfig) -> Option<RunningOptions> {
     let name = configured.resource.as_str();
     let peers = &configured.peers;
     let connections = if peers.len() > 1 && peers.iter().all(|peer| peer.name.is_some()) {
-        shown.connections(name)
+        shown.connection_options(name)
     } else {
         BTreeMap::new()
     };
     Some(RunningOptions {
-        options: shown.resource(name, configured.options.two_primaries)?,
+        options: shown.resource_options(name, configured.options.two_primaries)?,
         connections,
         policies: shown.policies(name),
     })
@@ -218,14 +221,14 @@ fn options_in(shown: &Shown, configured: &Configured) -> Option<RunningOptions> 
 
 /// Makes this host Primary. Succeeds also when it is Primary already.
 pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
-    act(system, &["primary", resource.as_str()], ROLE)
+    run_drbdadm(system, &["primary", resource.as_str()], ROLE_CHANGE_TIMEOUT)
 }
 
 /// Promotes a resource without `drbdadm`, which would read all of drbd.conf to make these calls.
 pub(crate) fn promote_directly(
     system: &dyn System,
     version: DrbdVersion,
-    configured: &Configured,
+    configured: &ResourceConfig,
 ) -> Result<(), DrbdCommandError> {
     let calls = argv::primary(version, configured);
     calls.iter().try_for_each(|call| run(system, call))
@@ -243,13 +246,21 @@ pub(crate) fn promote_by_force(
         DrbdVersion::V83 => &["--", "--overwrite-data-of-peer", "primary"],
         DrbdVersion::V84 | DrbdVersion::V9 => &["primary", "--force"],
     };
-    act(system, &[words, &[resource.as_str()]].concat(), ROLE)
+    run_drbdadm(
+        system,
+        &[words, &[resource.as_str()]].concat(),
+        ROLE_CHANGE_TIMEOUT,
+    )
 }
 
 /// Makes this host Secondary. Succeeds also when it is Secondary already. Without a module it may
 /// exit 0 without a message, so look at the role afterwards.
 pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
-    act(system, &["secondary", resource.as_str()], ROLE)
+    run_drbdadm(
+        system,
+        &["secondary", resource.as_str()],
+        ROLE_CHANGE_TIMEOUT,
+    )
 }
 
 /// Marks the disk here as Outdated: it cannot become Primary before a resync. DRBD refuses this on
@@ -257,15 +268,18 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
 pub fn outdate(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    file: &Configured,
+    file: &ResourceConfig,
 ) -> Result<(), DrbdCommandError> {
     if version != Some(DrbdVersion::V9) {
-        return act(system, &["outdate", file.resource.as_str()], CHANGE);
+        return run_drbdadm(system, &["outdate", file.resource.as_str()], CHANGE_TIMEOUT);
     }
     // The drbdadm of 9 runs `drbdsetup outdate RESOURCE MINOR`, but drbdsetup takes only a minor.
     for volume in &file.volumes {
         let call = Call::new("drbdsetup", ["outdate", &volume.minor.to_string()]);
-        run(system, &call.within(CHANGE).changing())?;
+        run(
+            system,
+            &call.with_time_limit(CHANGE_TIMEOUT).marked_as_change(),
+        )?;
     }
     Ok(())
 }
@@ -290,17 +304,17 @@ fn set_options(
 pub(crate) fn change_options(
     system: &dyn System,
     version: DrbdVersion,
-    file: &Configured,
+    file: &ResourceConfig,
     changes: &[OptionChange],
 ) -> Result<(), DrbdCommandError> {
     let resource = &file.resource;
     for change in changes {
         match &change.connection {
             Some(name) => {
-                let target = file.operand_for(name);
+                let target = file.connection_operand(name);
                 run(system, &argv::net_options(&target, &change.wanted))?;
             }
-            None => set_options(system, version, resource, &change.wanted, &change.now)?,
+            None => set_options(system, version, resource, &change.wanted, &change.current)?,
         }
     }
     Ok(())
@@ -308,7 +322,7 @@ pub(crate) fn change_options(
 
 /// One connection of a resource.
 pub(crate) struct PeerConnection<'a> {
-    pub file: &'a Configured,
+    pub file: &'a ResourceConfig,
     pub peer: &'a Peer,
 }
 
@@ -319,9 +333,9 @@ impl PeerConnection<'_> {
         system: &dyn System,
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
-        match act(system, &["connect", &self.target()], CHANGE) {
+        match run_drbdadm(system, &["connect", &self.target()], CHANGE_TIMEOUT) {
             // 8.4 is connecting already.
-            Err(error) if error.why == Why::AddressInUse => Ok(()),
+            Err(error) if error.kind == DrbdFailureKind::AddressInUse => Ok(()),
             ended => ended,
         }
     }
@@ -330,20 +344,20 @@ impl PeerConnection<'_> {
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
         // Even with `floating` sections, this must not end the other connections.
         let target = if self.peer.is_named() {
-            self.file.operand_for(&self.peer.name)
+            self.file.connection_operand(&self.peer.name)
         } else {
             self.target()
         };
-        act(system, &["disconnect", &target], CHANGE)
+        run_drbdadm(system, &["disconnect", &target], CHANGE_TIMEOUT)
     }
 
     /// Copies the marked blocks to the peer, which then takes this host's data generation (DRBD 9).
     pub(crate) fn resync(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        let target = self.file.operand_for(&self.peer.name);
-        act(
+        let target = self.file.connection_operand(&self.peer.name);
+        run_drbdadm(
             system,
             &["invalidate-remote", "--reset-bitmap=no", &target],
-            CHANGE,
+            CHANGE_TIMEOUT,
         )
     }
 
@@ -359,22 +373,26 @@ impl PeerConnection<'_> {
             DrbdVersion::V83 => &["--", "--discard-my-data", "connect"],
             DrbdVersion::V84 | DrbdVersion::V9 => &["connect", "--discard-my-data"],
         };
-        act(system, &[words, &[&self.target()]].concat(), CHANGE)
+        run_drbdadm(system, &[words, &[&self.target()]].concat(), CHANGE_TIMEOUT)
     }
 
     fn target(&self) -> String {
-        self.file.operand_towards(self.peer)
+        self.file.connect_operand(self.peer)
     }
 }
 
-fn act(system: &dyn System, words: &[&str], limit: Duration) -> Result<(), DrbdCommandError> {
+fn run_drbdadm(
+    system: &dyn System,
+    words: &[&str],
+    limit: Duration,
+) -> Result<(), DrbdCommandError> {
     run(system, &argv::change(words, limit))
 }
 
 fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
     let output = system.run(call);
     let output = output.map_err(|error| DrbdCommandError::not_run(&error))?;
-    command_error::judge(call, &output)
+    command_error::check_output(call, &output)
 }
 
 /// The text of `/proc/drbd`. `None` if the file does not exist.
@@ -387,22 +405,22 @@ fn proc_drbd(system: &dyn System) -> Result<Option<String>, DrbdError> {
 }
 
 fn query(words: &[&str]) -> Call {
-    Call::new("drbdsetup", words.iter().copied()).within(QUERY)
+    Call::new("drbdsetup", words.iter().copied()).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// The standard output of a query.
-fn answer(system: &dyn System, call: &Call) -> Result<String, DrbdError> {
-    checked(call, system.run(call)?)
+fn run_query(system: &dyn System, call: &Call) -> Result<String, DrbdError> {
+    stdout_if_ok(call, system.run(call)?)
 }
 
 /// The standard output of a query that has succeeded. The error has the first lines of its stderr.
-fn checked(call: &Call, output: Output) -> Result<String, DrbdError> {
-    if output.ok() {
+fn stdout_if_ok(call: &Call, output: Output) -> Result<String, DrbdError> {
+    if output.is_success() {
         return Ok(output.stdout);
     }
     let mut text = command_error::lines(&output.stderr);
     text.truncate(5);
-    let (ended, text) = (output.ended, text.join("; "));
+    let (ended, text) = (output.status, text.join("; "));
     Err(DrbdError(format!("{call}: {ended}: {text}")))
 }
 

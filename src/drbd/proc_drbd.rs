@@ -16,10 +16,10 @@
 //! found by their keys and not by their position.
 
 use crate::core::drbd::{
-    Configured, ConfiguredVolume, Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica,
-    Replication, Role, Suspension, UNNAMED, Volume,
+    ConfiguredVolume, Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Replication,
+    ResourceConfig, Role, Suspension, UNNAMED_PEER, Volume,
 };
-use crate::drbd::hundredths;
+use crate::drbd::parse_percent_in_hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;
 
@@ -78,10 +78,10 @@ pub(crate) struct Minor {
     pub roles: (Role, Role),
     /// The state of the disk here, and that of the peer's.
     pub disks: (Disk, Disk),
-    /// `oos`: see [`PeerVolume::unsent`].
-    pub unsent: Option<u64>,
-    /// See [`PeerVolume::done`].
-    pub done: Option<u16>,
+    /// `oos`: see [`PeerVolume::out_of_sync_kib`].
+    pub out_of_sync_kib: Option<u64>,
+    /// See [`PeerVolume::sync_progress`].
+    pub sync_progress: Option<u16>,
     pub is_suspended: bool,
 }
 
@@ -95,8 +95,8 @@ impl Minor {
             replication: Replication::Off,
             roles: (Role::Secondary, Role::Unknown),
             disks: (Disk::Diskless, Disk::Unknown),
-            unsent: None,
-            done: None,
+            out_of_sync_kib: None,
+            sync_progress: None,
             is_suspended: false,
         }
     }
@@ -124,7 +124,7 @@ pub(crate) fn minors(text: &str) -> Result<Vec<Minor>, String> {
 /// makes the resource Primary, here as on the peer, because a Primary must not be overlooked; else
 /// a role that is not `Secondary` counts. The connection is the first that is not `Connected`. If a
 /// volume is missing while others of its resource are up, its disk is `Diskless`.
-pub(crate) fn replicas(minors: &[Minor], configured: &[Configured]) -> Vec<Replica> {
+pub(crate) fn replicas(minors: &[Minor], configured: &[ResourceConfig]) -> Vec<Replica> {
     configured
         .iter()
         .filter_map(|configured| replica(minors, configured))
@@ -132,18 +132,18 @@ pub(crate) fn replicas(minors: &[Minor], configured: &[Configured]) -> Vec<Repli
 }
 
 /// Builds the replica of a resource from its minors. `None` if none of them is up.
-fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
+fn replica(minors: &[Minor], configured: &ResourceConfig) -> Option<Replica> {
     let find = |volume: &ConfiguredVolume| minors.iter().find(|m| m.minor == volume.minor);
     let up: Vec<&Minor> = configured.volumes.iter().filter_map(find).collect();
     let mut connections = up.iter().map(|m| &m.connection);
     // If no minor is up, there is no connection either, and the `?` returns `None`.
     let mut peer = Peer {
-        name: UNNAMED.to_string(),
+        name: UNNAMED_PEER.to_string(),
         connection: connections
             .find(|c| **c != Connection::Connected)
             .or(up.first().map(|m| &m.connection))?
             .clone(),
-        role: most_dangerous(up.iter().map(|m| &m.roles.1)),
+        role: combined_role(up.iter().map(|m| &m.roles.1)),
         volumes: vec![],
     };
     let mut volumes = vec![];
@@ -161,13 +161,13 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
             disk: minor.disks.1.clone(),
             replication: minor.replication.clone(),
             client: false,
-            unsent: minor.unsent,
-            done: minor.done,
+            out_of_sync_kib: minor.out_of_sync_kib,
+            sync_progress: minor.sync_progress,
         });
     }
     let is_suspended = up.iter().any(|minor| minor.is_suspended);
     Some(Replica {
-        role: most_dangerous(up.iter().map(|m| &m.roles.0)),
+        role: combined_role(up.iter().map(|m| &m.roles.0)),
         volumes,
         peers: vec![peer],
         suspended: Vec::from_iter(is_suspended.then_some(Suspension::Unexplained)),
@@ -177,7 +177,7 @@ fn replica(minors: &[Minor], configured: &Configured) -> Option<Replica> {
 
 /// The role that counts for several volumes: Primary if any is, else a role that this version does
 /// not know, else Unknown. It is Secondary only when all are.
-fn most_dangerous<'a>(roles: impl Iterator<Item = &'a Role>) -> Role {
+fn combined_role<'a>(roles: impl Iterator<Item = &'a Role>) -> Role {
     let danger = |role: &Role| match role {
         Role::Primary => 3,
         Role::Other(_) => 2,
@@ -217,11 +217,11 @@ fn minor(line: &str, below: &[&str]) -> Option<Minor> {
         replication,
         roles: (role.into(), peer_role.into()),
         disks: (disk.into(), peer_disk.into()),
-        unsent: below
+        out_of_sync_kib: below
             .iter()
             .flat_map(|line| line.split_whitespace())
             .find_map(|word| word.strip_prefix("oos:")?.parse().ok()),
-        done: below.iter().find_map(|line| progress(line)),
+        sync_progress: below.iter().find_map(|line| progress(line)),
         // The last word has the flags, and begins with `r` while I/O is running.
         is_suspended: rest
             .split_whitespace()
@@ -235,7 +235,7 @@ fn minor(line: &str, below: &[&str]) -> Option<Minor> {
 fn progress(line: &str) -> Option<u16> {
     let (before, _) = line.split_once('%')?;
     let (_, percent) = before.rsplit_once(':')?;
-    hundredths(percent.trim())
+    parse_percent_in_hundredths(percent.trim())
 }
 
 /// Splits the one word of 8.x into the connection and the replication: `SyncSource` means
@@ -260,7 +260,7 @@ mod tests {
         minors(&recorded(name)).unwrap()
     }
 
-    fn configured(name: &str, minors: &[u32]) -> Configured {
+    fn configured(name: &str, minors: &[u32]) -> ResourceConfig {
         let volumes = minors
             .iter()
             .zip(0..)
@@ -271,7 +271,7 @@ mod tests {
                 disk: "/dev/vg/lv".to_string(),
                 implicit: false,
             });
-        Configured {
+        ResourceConfig {
             resource: name.parse().unwrap(),
             volumes: volumes.collect(),
             options: Options::default(),
@@ -342,14 +342,14 @@ mod tests {
     #[test]
     fn what_the_peer_does_not_have_is_in_the_second_line() {
         let minors = shown("proc-drbd-8.4.11-split-brain.txt");
-        let unsent: Vec<Option<u64>> = minors.iter().map(|minor| minor.unsent).collect();
+        let unsent: Vec<Option<u64>> = minors.iter().map(|minor| minor.out_of_sync_kib).collect();
         assert_eq!(unsent, [Some(0), Some(192)]);
     }
 
     #[test]
     fn the_progress_of_a_resync_belongs_to_the_minor_above_it() {
         let minors = shown("proc-drbd-8.4.11-syncsource.txt");
-        let done: Vec<Option<u16>> = minors.iter().map(|minor| minor.done).collect();
+        let done: Vec<Option<u16>> = minors.iter().map(|minor| minor.sync_progress).collect();
         assert_eq!(done, [Some(630), None]);
     }
 

@@ -18,45 +18,45 @@ use std::collections::BTreeMap;
 
 /// The output of `drbdsetup show` (8.4 and 9), for one resource or for all that are up.
 #[derive(Debug, Clone, Default)]
-pub struct Shown(Vec<Section>);
+pub struct ShowOutput(Vec<Section>);
 
-impl Shown {
+impl ShowOutput {
     /// Parses the output. `None` if it is incomplete.
-    pub fn of(text: &str) -> Option<Shown> {
-        sections(text).map(Shown)
+    pub fn parse(text: &str) -> Option<ShowOutput> {
+        sections(text).map(ShowOutput)
     }
 
     /// The options of one resource. Of several connections (9) or volumes (8.4) the weakest
     /// `fencing` counts, and two Primaries are allowed if any connection allows them.
     ///
-    /// `by_file` is whether drbd.conf allows two Primaries. It counts if the kernel has no net
-    /// options: DRBD 8.x drops them with the connection, and reads drbd.conf when it connects.
-    pub fn resource(&self, resource: &str, by_file: bool) -> Option<Options> {
+    /// `allowed_in_file` is whether drbd.conf allows two Primaries. It counts if the kernel has no
+    /// net options: DRBD 8.x drops them with the connection, and reads drbd.conf when it connects.
+    pub fn resource_options(&self, resource: &str, allowed_in_file: bool) -> Option<Options> {
         let resource = self.section(resource)?;
-        let connections: Vec<&Section> = resource.inner("connection").collect();
+        let connections: Vec<&Section> = resource.subsections("connection").collect();
         if !connections.is_empty() {
-            let mut nets = connections.iter().flat_map(|c| c.inner("net"));
+            let mut nets = connections.iter().flat_map(|c| c.subsections("net"));
             return Some(Options {
                 two_primaries: nets.any(Section::two_primaries),
-                fencing: weakest(connections.iter().map(|c| fencing_of(c.inner("net")))),
+                fencing: weakest(connections.iter().map(|c| fencing_of(c.subsections("net")))),
             });
         }
         // Without connections, as on 8.4, `fencing` is an option of each volume.
-        let hosts = resource.inner("_this_host");
-        let volumes = hosts.flat_map(|host| host.inner("volume"));
-        let mut nets = resource.inner("net").map(Section::two_primaries);
+        let hosts = resource.subsections("_this_host");
+        let volumes = hosts.flat_map(|host| host.subsections("volume"));
+        let mut nets = resource.subsections("net").map(Section::two_primaries);
         Some(Options {
-            two_primaries: nets.next().unwrap_or(by_file),
-            fencing: weakest(volumes.map(|volume| fencing_of(volume.inner("disk")))),
+            two_primaries: nets.next().unwrap_or(allowed_in_file),
+            fencing: weakest(volumes.map(|volume| fencing_of(volume.subsections("disk")))),
         })
     }
 
     /// DRBD 9: the options of each connection of a resource, by its name. Empty if one of them has
     /// no name.
-    pub fn connections(&self, resource: &str) -> BTreeMap<String, Options> {
+    pub fn connection_options(&self, resource: &str) -> BTreeMap<String, Options> {
         self.section(resource)
             .into_iter()
-            .flat_map(|resource| resource.inner("connection"))
+            .flat_map(|resource| resource.subsections("connection"))
             .map(named_options)
             .collect::<Option<_>>()
             .unwrap_or_default()
@@ -67,8 +67,8 @@ impl Shown {
     pub(crate) fn policies(&self, resource: &str) -> Vec<SplitBrainPolicies> {
         self.section(resource)
             .into_iter()
-            .flat_map(|resource| resource.inner("connection"))
-            .flat_map(|connection| connection.inner("net"))
+            .flat_map(|resource| resource.subsections("connection"))
+            .flat_map(|connection| connection.subsections("net"))
             .map(|net| SplitBrainPolicies::read(|option| net.value(option)))
             .filter(|policies| !policies.is_default())
             .collect()
@@ -84,8 +84,8 @@ impl Shown {
 }
 
 fn named_options(connection: &Section) -> Option<(String, Options)> {
-    let net = connection.inner("net").next()?;
-    let name = net.inner("_name").next()?.words.get(1)?;
+    let net = connection.subsections("net").next()?;
+    let name = net.subsections("_name").next()?.words.get(1)?;
     let options = Options {
         two_primaries: net.two_primaries(),
         fencing: net.fencing().unwrap_or(Fencing::DontCare),
@@ -94,8 +94,8 @@ fn named_options(connection: &Section) -> Option<(String, Options)> {
 }
 
 /// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
-/// minors. `None`: it is not up. `by_file`: see [`Shown::resource`].
-pub(crate) fn of_minors(texts: &[String], by_file: bool) -> Option<Options> {
+/// minors. `None`: it is not up. `allowed_in_file`: see [`ShowOutput::resource_options`].
+pub(crate) fn options_of_minors(texts: &[String], allowed_in_file: bool) -> Option<Options> {
     let minor = |text: &String| {
         let sections = sections(text)?;
         let minor = Section {
@@ -103,15 +103,15 @@ pub(crate) fn of_minors(texts: &[String], by_file: bool) -> Option<Options> {
             ..Section::default()
         };
         // A minor without this section is not up.
-        minor.inner("_this_host").next()?;
-        let two_primaries = minor.inner("net").next().map(Section::two_primaries);
-        Some((two_primaries, fencing_of(minor.inner("disk"))))
+        minor.subsections("_this_host").next()?;
+        let two_primaries = minor.subsections("net").next().map(Section::two_primaries);
+        Some((two_primaries, fencing_of(minor.subsections("disk"))))
     };
     let minors: Vec<(Option<bool>, Fencing)> = texts.iter().map(minor).collect::<Option<_>>()?;
     let (allowed, fencings): (Vec<_>, Vec<_>) = minors.into_iter().unzip();
     let allowed: Option<Vec<bool>> = allowed.into_iter().collect();
     (!fencings.is_empty()).then(|| Options {
-        two_primaries: allowed.map_or(by_file, |allowed| allowed.contains(&true)),
+        two_primaries: allowed.map_or(allowed_in_file, |allowed| allowed.contains(&true)),
         fencing: weakest(fencings),
     })
 }
@@ -147,14 +147,18 @@ struct Section {
 }
 
 impl Section {
-    fn inner<'a>(&'a self, name: &'static str) -> impl Iterator<Item = &'a Section> {
+    fn subsections<'a>(&'a self, name: &'static str) -> impl Iterator<Item = &'a Section> {
         self.sections
             .iter()
             .filter(move |s| s.words.first().is_some_and(|word| word == name))
     }
 
     fn value(&self, option: &'static str) -> Option<&str> {
-        self.inner(option).next()?.words.get(1).map(String::as_str)
+        self.subsections(option)
+            .next()?
+            .words
+            .get(1)
+            .map(String::as_str)
     }
 
     fn fencing(&self) -> Option<Fencing> {
@@ -163,14 +167,14 @@ impl Section {
 
     /// Whether this section allows two Primaries. Any value but `no` does.
     fn two_primaries(&self) -> bool {
-        let mut options = self.inner("allow-two-primaries");
+        let mut options = self.subsections("allow-two-primaries");
         options.any(|option| option.words.get(1).is_none_or(|word| word != "no"))
     }
 }
 
 /// How deep sections may be nested. DRBD needs five levels, and the limit keeps garbage from
 /// growing the stack without end.
-const DEEPEST: usize = 20;
+const MAX_DEPTH: usize = 20;
 
 /// The outermost sections. `None` if the text ends inside a section, because an option may be
 /// missing.
@@ -183,7 +187,7 @@ fn sections(text: &str) -> Option<Vec<Section>> {
         match c {
             _ if c.is_whitespace() => {}
             '#' => while chars.next().is_some_and(|c| c != '\n') {},
-            '{' if open.len() > DEEPEST => return None,
+            '{' if open.len() > MAX_DEPTH => return None,
             '{' | ';' => {
                 let words = std::mem::take(&mut words);
                 let sections = vec![];
@@ -245,20 +249,20 @@ mod tests {
     }
 
     fn of_resource(text: &str, resource: &str) -> InForce {
-        let shown = Shown::of(text).unwrap();
-        in_force(|by_file| shown.resource(resource, by_file))
+        let shown = ShowOutput::parse(text).unwrap();
+        in_force(|allowed_in_file| shown.resource_options(resource, allowed_in_file))
     }
 
     fn of_minors(texts: &[&str]) -> InForce {
         let texts: Vec<String> = texts.iter().map(|text| text.to_string()).collect();
-        in_force(|by_file| super::of_minors(&texts, by_file))
+        in_force(|allowed_in_file| super::options_of_minors(&texts, allowed_in_file))
     }
 
     #[test]
     fn the_policies_in_force_are_read() {
         let text = "resource r0 { connection { net { } } \
                     connection { net { after-sb-1pri discard-secondary; } } }";
-        let policies = Shown::of(text).unwrap().policies("r0");
+        let policies = ShowOutput::parse(text).unwrap().policies("r0");
         assert_eq!(policies.len(), 1);
         assert_eq!(policies[0].get("after-sb-1pri"), "discard-secondary");
     }
@@ -310,7 +314,7 @@ mod tests {
             of_resource(text, "db"),
             options(true, Fencing::ResourceOnly)
         );
-        let connections = Shown::of(text).unwrap().connections("db");
+        let connections = ShowOutput::parse(text).unwrap().connection_options("db");
         assert_eq!(connections["b"].fencing, Fencing::Stonith);
         assert!(!connections["b"].two_primaries && connections["c"].two_primaries);
         let no_net = text.replace("net { fencing resource-and-stonith; _name \"b\"; }", "");
@@ -392,9 +396,9 @@ mod tests {
             "resource r0 { net { x } }",
             "word",
         ] {
-            assert!(Shown::of(text).is_none(), "{text}");
+            assert!(ShowOutput::parse(text).is_none(), "{text}");
         }
-        assert!(Shown::of(&"{".repeat(100_000)).is_none());
+        assert!(ShowOutput::parse(&"{".repeat(100_000)).is_none());
     }
 
     #[test]

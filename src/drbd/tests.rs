@@ -1,9 +1,9 @@
 //! Runs the queries and commands against a [`FakeSystem`] with recorded output.
 
 use super::*;
-use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::drbd::{Connection, Fencing, Role};
-use crate::core::drbd::{UNNAMED, testing as fixtures};
+use crate::core::drbd::{UNNAMED_PEER, testing as fixtures};
 use crate::drbd::testing::recorded;
 use crate::system::fake::FakeSystem;
 
@@ -29,11 +29,11 @@ fn open() -> Options {
 }
 
 /// What drbd.conf says, from the recorded dump of `system`.
-fn configuration(system: &FakeSystem, host: &str) -> Result<Configuration, DrbdError> {
+fn configuration(system: &FakeSystem, host: &str) -> Result<ParsedDrbdConf, DrbdError> {
     super::configuration(system.run(&argv::dump_xml()), host)
 }
 
-fn in_conf(name: &str, minor: u32) -> Configured {
+fn in_conf(name: &str, minor: u32) -> ResourceConfig {
     let dump = format!(
         "<config><resource name=\"{name}\"><host name=\"a\"><volume vnr=\"0\">\
          <device minor=\"{minor}\"/></volume></host></resource></config>"
@@ -48,7 +48,7 @@ fn in_conf(name: &str, minor: u32) -> Configured {
 fn the_generation_is_that_of_the_loaded_module() {
     let system = FakeSystem::new().file(PROC_DRBD, &recorded("proc-drbd-8.4.11-none-up.txt"));
     assert_eq!(major_version(&system).unwrap(), Some(DrbdVersion::V84));
-    assert!(system.asked().is_empty(), "drbdadm was not needed");
+    assert!(system.command_lines().is_empty(), "drbdadm was not needed");
     let system = FakeSystem::new().file(PROC_DRBD, "hello\n");
     assert!(major_version(&system).is_err());
 }
@@ -94,7 +94,7 @@ fn all_resources_come_from_one_question() {
         ["r0", "r1"]
     );
     assert_eq!(replicas[0].peers[0].role, Role::Primary);
-    assert_eq!(system.asked(), [EVENTS2]);
+    assert_eq!(system.command_lines(), [EVENTS2]);
     assert_eq!(
         system.calls()[0].limit,
         Some(std::time::Duration::from_secs(10))
@@ -137,7 +137,7 @@ fn an_84_is_read_from_proc() {
     let replicas = replicas(&system, DrbdVersion::V84, &[in_conf("r0", 0)]).unwrap();
     assert_eq!(replicas.len(), 1, "the other minor is not in this file");
     assert!(replicas[0].peer_is_primary());
-    assert!(system.asked().is_empty());
+    assert!(system.command_lines().is_empty());
 }
 
 #[test]
@@ -190,7 +190,13 @@ fn a_plain_dump_fails_while_the_link_is_not_up_hence_the_dry_run() {
     let system =
         FakeSystem::new().answers(DUMP, 0, &recorded("drbdadm-9.22-dump-xml-dry-run.txt"), "");
     assert_eq!(configuration(&system, "alpha").unwrap().resources.len(), 4);
-    assert_eq!(configuration(&system, "alpha").unwrap().left_out.len(), 1);
+    assert_eq!(
+        configuration(&system, "alpha")
+            .unwrap()
+            .unusable_resources
+            .len(),
+        1
+    );
 }
 
 #[test]
@@ -268,13 +274,16 @@ fn an_84_without_a_connection_will_have_the_network_options_of_the_file() {
 #[test]
 fn the_commands_say_what_they_should() {
     let commands = [
-        ("drbdadm primary r0", ROLE),
-        ("drbdadm primary --force r0", ROLE),
-        ("drbdadm primary --force r0", ROLE),
-        ("drbdadm -- --overwrite-data-of-peer primary r0", ROLE),
-        ("drbdadm secondary r0", ROLE),
-        ("drbdadm connect r0", CHANGE),
-        ("drbdadm connect r0:beta", CHANGE),
+        ("drbdadm primary r0", ROLE_CHANGE_TIMEOUT),
+        ("drbdadm primary --force r0", ROLE_CHANGE_TIMEOUT),
+        ("drbdadm primary --force r0", ROLE_CHANGE_TIMEOUT),
+        (
+            "drbdadm -- --overwrite-data-of-peer primary r0",
+            ROLE_CHANGE_TIMEOUT,
+        ),
+        ("drbdadm secondary r0", ROLE_CHANGE_TIMEOUT),
+        ("drbdadm connect r0", CHANGE_TIMEOUT),
+        ("drbdadm connect r0:beta", CHANGE_TIMEOUT),
     ];
     let answered = |system: FakeSystem, (argv, _): &(&str, _)| system.answers(argv, 0, "", "");
     let system = commands.iter().fold(FakeSystem::new(), answered);
@@ -285,9 +294,9 @@ fn the_commands_say_what_they_should() {
     demote(&system, &r0()).unwrap();
     let file = &fixtures::configured("r0", &["beta"]);
     let end = LinkEnd::unknown(&r0(), "beta".to_string());
-    for name in [UNNAMED, "beta"] {
+    for name in [UNNAMED_PEER, "beta"] {
         let peer = &fixtures::healthy("r0", name).peers[0];
-        let permit = may_connect(&end, &end, Intent::Join).unwrap();
+        let permit = may_connect(&end, &end, ConnectIntent::KeepBothSides).unwrap();
         PeerConnection { file, peer }
             .connect(&system, permit)
             .unwrap();
@@ -301,7 +310,7 @@ fn the_commands_say_what_they_should() {
 #[test]
 fn a_promotion_that_does_not_end_is_neither_done_nor_refused() {
     let error = promote(&FakeSystem::new().hangs("drbdadm primary r0"), &r0()).unwrap_err();
-    assert_eq!(error.why, Why::Other);
+    assert_eq!(error.kind, DrbdFailureKind::Other);
     assert!(
         error.to_string().contains("no answer within 150 s"),
         "{error}"
@@ -316,7 +325,7 @@ fn options_are_set_in_one_call_on_9_and_two_on_84_and_none_on_83() {
     let system = FakeSystem::new().answers(both, 0, "", "");
     set_options(&system, DrbdVersion::V9, &r0(), &protected(), &open()).unwrap();
     set_options(&system, DrbdVersion::V9, &r0(), &protected(), &protected()).unwrap();
-    assert_eq!(system.asked(), [both]);
+    assert_eq!(system.command_lines(), [both]);
 
     let (fencing, primaries) = (
         "drbdadm disk-options --fencing=resource-only r0",
@@ -327,8 +336,8 @@ fn options_are_set_in_one_call_on_9_and_two_on_84_and_none_on_83() {
         .answers(fencing, 0, "", "")
         .answers(primaries, 10, "", &refusal);
     let error = set_options(&system, DrbdVersion::V84, &r0(), &protected(), &open()).unwrap_err();
-    assert_eq!(error.why, Why::Transient);
-    assert_eq!(system.asked(), [fencing, primaries]);
+    assert_eq!(error.kind, DrbdFailureKind::Transient);
+    assert_eq!(system.command_lines(), [fencing, primaries]);
 
     let system = FakeSystem::new();
     let error = set_options(&system, DrbdVersion::V83, &r0(), &protected(), &open()).unwrap_err();

@@ -1,4 +1,5 @@
-//! Notes the [`AbandonedData`] of a dead host, and forgets it when an operator has gone back to it.
+//! Records which data a failover leaves behind on a dead host ([`AbandonedData`]), so that it can
+//! later be recognised as old. The notes are removed if an operator starts the domU on that data.
 
 use crate::core::contact::Ability;
 use crate::core::dead_host::DeadHost;
@@ -11,8 +12,13 @@ use crate::host::store::domu_notes;
 use crate::msg;
 use crate::peer::RemoteHost;
 
-/// Notes for the domU of each disk which data stays behind on the dead host.
-pub(super) fn note(context: Context<'_>, dead: &DeadHost, owners: &[(ResourceName, DomuName)]) {
+/// Records, in the notes of each disk's domU, which data stays behind on the dead host. `owners`
+/// has each disk with its domU.
+pub(super) fn record_abandoned_data(
+    context: Context<'_>,
+    dead: &DeadHost,
+    owners: &[(ResourceName, DomuName)],
+) {
     for (resource, domu) in owners {
         let Some(uuids) = dead.disks.get(resource) else {
             continue;
@@ -22,24 +28,25 @@ pub(super) fn note(context: Context<'_>, dead: &DeadHost, owners: &[(ResourceNam
             host: dead.host.clone(),
             uuids: uuids.clone(),
         };
-        if let Err(why) = domu_notes::abandon(context.system, domu, abandoned) {
+        if let Err(why) = domu_notes::save_abandoned_data(context.system, domu, abandoned) {
             context.warn(msg!("Warning: {}", why));
         }
     }
 }
 
 /// Removes the notes on all hosts, after the domU was started here on the old data.
-pub(super) fn accept(context: Context<'_>, in_fleet: &Domu<'_>) {
+pub(super) fn accept_old_data_on_all_hosts(context: Context<'_>, in_fleet: &Domu<'_>) {
     let (us, domu) = (in_fleet.here().host, &in_fleet.name);
     if let Err(why) = domu_notes::accept_old_data(context.system, domu) {
         context.warn(msg!("Warning: {}", why));
     }
+    // The first host is this one.
     for there in &in_fleet.hosts[1..] {
-        if !there.release.has(Ability::DataGenerations) || there.disks.is_empty() {
+        if !there.release.supports(Ability::DataGenerations) || there.disks.is_empty() {
             continue;
         }
         let peer = RemoteHost::new(context.system, us, there.host);
-        if let Err(error) = peer.lifecycle(domu, &LifecycleRequest::AcceptOldData) {
+        if let Err(error) = peer.request_lifecycle(domu, &LifecycleRequest::AcceptOldData) {
             context.warn(msg!("Warning: {}", error.message()));
         }
     }

@@ -1,4 +1,5 @@
-//! What a failover says about the lists of domUs that the dead hosts had sent.
+//! What a failover takes from the lists of domUs that the dead hosts had sent to their standbys:
+//! the start order, and warnings where a list and the configs disagree.
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::fleet::{Domu, Fleet, Orphans};
@@ -17,42 +18,44 @@ pub(super) fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
     }
     domus.sort_by_key(|domu| {
         let file = files.get(domu).copied().flatten().unwrap_or_default();
-        start_order(&fleet.here.lists, domu, file)
+        start_order(&fleet.here.received_lists, domu, file)
     });
 }
 
-/// The warning for those of the `ready` domUs that no list vouches for.
-pub(super) fn guess_warning(
+/// The warning for those of the `ready` domUs that are in no current list, so that it is only a
+/// guess that they were running.
+pub(super) fn guessed_domus_warning(
     orphans: &Orphans,
     ready: &[DomuName],
     dead: &[HostName],
 ) -> Option<Message> {
     let mut guessed = ready.to_vec();
-    guessed.retain(|domu| orphans.guessed.contains(domu));
-    (!guessed.is_empty()).then(|| {
-        msg!(
-            "No current list of {} has these, so they are a guess: {}",
-            join(dead, ", "),
-            join(guessed, ", ")
-        )
-    })
+    guessed.retain(|domu| orphans.guessed_to_have_run.contains(domu));
+    if guessed.is_empty() {
+        return None;
+    }
+    Some(msg!(
+        "No current list of {} has these, so they are a guess: {}",
+        join(dead, ", "),
+        join(guessed, ", ")
+    ))
 }
 
 /// The warning for a domU whose config has other disks than the lists show it last used. A failover
 /// by name starts it all the same.
 pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
-    let reason = domu.other_disks(None)?;
+    let reason = domu.skip_reason_for_other_disks(None)?;
     Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))
 }
 
 /// Names the domUs of the dead hosts for which no host has a config. Returns whether there is one.
-pub(super) fn report_without_config(
+pub(super) fn report_domus_without_config(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &Fleet,
     dead: &[HostName],
 ) -> bool {
-    let mut domus = fleet.listed_without_config(dead);
+    let mut domus = fleet.wanted_domus_without_config(dead);
     domus.retain(|domu| !args.except.contains(domu));
     for domu in &domus {
         let why = msg!("no config for it on this host");

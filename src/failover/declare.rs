@@ -1,4 +1,7 @@
-//! Saves the operator's declaration that hosts are dead.
+//! Saves the operator's declaration that hosts are dead, so that later starts do not wait for them.
+//!
+//! The declaration counts only for disks that are *ahead* of the dead host: they have begun a new
+//! DRBD data generation without it. Their bitmap UUIDs prove that, and are saved with it.
 
 use super::abandoned;
 use crate::core::advice::Advice;
@@ -25,21 +28,25 @@ use crate::system::{System, To};
 use std::collections::BTreeMap;
 
 /// Saves the declaration and its takeovers. The disks of stopped domUs first begin a new data
-/// generation, because it counts only for disks that are ahead of the dead host.
+/// generation, because the declaration counts only for disks that are ahead of the dead host.
 ///
 /// Returns [`Exit::Failed`] after a warning if it cannot be saved: later starts then wait.
-pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declaration) -> Exit {
+pub(super) fn save_declaration(
+    context: Context<'_>,
+    us: &HostName,
+    declaration: &Declaration,
+) -> Exit {
     let system = context.system;
-    for domu in &declaration.stopped {
-        if let Err(failure) = begin_generations(context, us, domu, &declaration.hosts) {
+    for domu in &declaration.stopped_domus {
+        if let Err(failure) = begin_data_generations(context, us, domu, &declaration.hosts) {
             context.warn(msg!("Warning: {}: {}", domu, failure.text()));
         }
     }
     for change in &declaration.takeovers {
         placement::save_or_warn(context, change);
     }
-    if !declaration.not_at_boot.is_empty() {
-        let domus = join(&declaration.not_at_boot, ", ");
+    if !declaration.domus_without_autostart.is_empty() {
+        let domus = join(&declaration.domus_without_autostart, ", ");
         let text = msg!(
             "Warning: these domUs run, but no host would start them at boot: {}",
             domus
@@ -50,29 +57,35 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
         );
         context
             .console
-            .advise(To::Warning, &text, &[Advice::Do(advice)], 2);
+            .print_with_advice(To::Warning, &text, &[Advice::Do(advice)], 2);
     }
     let drbd = inspect::drbd_state(system, us);
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
         // `unproved` collects the disks for which the host will not count as dead.
-        let (disks, mut unproved) = prove_ahead(system, &drbd, &declaration.disks, host);
-        unproved.extend(not_yet_declared(system, &drbd, &declaration.doubtful, host));
-        let tiebreakers = declaration.without_metadata.iter();
-        unproved.extend(
-            tiebreakers.filter_map(|(diskless, name)| diskless.same_host(host).then_some(name)),
-        );
+        let (disks, mut unproved) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
+        unproved.extend(disks_not_yet_declared(
+            system,
+            &drbd,
+            &declaration.possibly_stale_disks,
+            host,
+        ));
+        for (tiebreaker, resource) in &declaration.shared_tiebreakers {
+            if tiebreaker.same_host(host) {
+                unproved.push(resource);
+            }
+        }
         // Two domUs may read the same disk, so it can be in both lists. Then its proof counts.
         unproved.retain(|name| !disks.contains_key(name));
         let dead = DeadHost {
             host: host.clone(),
             since: Moment::from(system.now()),
-            by: history::who(context).unwrap_or_else(|| us.to_string()),
+            declared_by: history::requester(context).unwrap_or_else(|| us.to_string()),
             reason: context.reason.unwrap_or_default().to_string(),
             disks,
             domus: declaration.domus.clone(),
         };
-        abandoned::note(context, &dead, &declaration.owners);
+        abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
         if let Err(why) = dead_hosts::add(system, dead) {
             context.warn(msg!("Warning: {}", why));
             exit = Exit::Failed;
@@ -98,7 +111,7 @@ pub(super) fn declare(context: Context<'_>, us: &HostName, declaration: &Declara
 
 /// The disks among these of which the absent host has a replica, and for which it does not count as
 /// dead.
-fn not_yet_declared<'a>(
+fn disks_not_yet_declared<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
@@ -111,17 +124,17 @@ fn not_yet_declared<'a>(
             .any(|link| link.leads_to(host))
     });
     for dead in drbd.dead_peers(system, &dead_hosts::read(system), &names) {
-        if dead.host.same_host(host) && dead.check().is_ok() {
+        if dead.host.same_host(host) && dead.check_still_counts().is_ok() {
             names.retain(|name| **name != dead.resource);
         }
     }
     names
 }
 
-/// Sorts the disks of which the absent host has a replica: those that are ahead of it, with their
-/// bitmap UUIDs, and the others. On DRBD 9, a Primary that is not ahead yet is first made to begin
-/// a new data generation.
-fn prove_ahead<'a>(
+/// Splits the disks of which the absent host has a replica. Returns those that are ahead of it,
+/// with their bitmap UUIDs, and then the others. On DRBD 9, a Primary that is not ahead yet is
+/// first made to begin a new data generation.
+fn prove_disks_ahead<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
@@ -150,7 +163,7 @@ fn prove_ahead<'a>(
 
 /// Makes the disks of a stopped domU Primary for a moment, so that they begin a new data
 /// generation. Does nothing if they are ahead of the hosts already, or on DRBD 8.3.
-fn begin_generations(
+fn begin_data_generations(
     context: Context<'_>,
     us: &HostName,
     domu: &DomuName,
@@ -167,14 +180,21 @@ fn begin_generations(
         cause: StartCause::FailoverOfHost,
         trust_quorum: false,
     };
-    let inquiry = &mut StartInquiry::new(system, &host_state).only_connected(&host_state, &planned);
+    let inquiry =
+        &mut StartInquiry::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
-    let is_ahead = |host| prove_ahead(system, drbd, disks, host).1.is_empty();
+    let is_ahead = |host| {
+        let (_, not_ahead) = prove_disks_ahead(system, drbd, disks, host);
+        not_ahead.is_empty()
+    };
     if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
         return Ok(());
     }
-    if !disks.iter().all(|name| is_current(drbd, name, hosts)) {
+    if !disks
+        .iter()
+        .all(|name| is_up_to_date_with_only_dead_absent(drbd, name, hosts))
+    {
         return Err(failed(msg!("DRBD has changed meanwhile")));
     }
     let claim = starter.claim(check);
@@ -188,9 +208,13 @@ fn begin_generations(
 }
 
 /// Whether the disk is UpToDate, and only the dead hosts are absent.
-fn is_current(drbd: &DrbdState, name: &ResourceName, dead: &[HostName]) -> bool {
+fn is_up_to_date_with_only_dead_absent(
+    drbd: &DrbdState,
+    name: &ResourceName,
+    dead: &[HostName],
+) -> bool {
     let mut absent = drbd.absent_links(name).into_iter();
-    drbd.shown(name)
+    drbd.kernel_replica(name)
         .is_some_and(|replica| replica.is_up_to_date())
         && absent.all(|link| dead.iter().any(|host| link.leads_only_to(host)))
 }

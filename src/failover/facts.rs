@@ -1,11 +1,12 @@
-//! Gathers what [`crate::core::failover`] decides by.
+//! Gathers the facts for the failover of one domU, from this host and the others, and has
+//! [`crate::core::failover`] decide on them.
 
 use super::silence;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::exit::CommandResult;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
 use crate::core::fleet::Fleet;
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
@@ -13,7 +14,7 @@ use crate::host::context::Context;
 use crate::start::procedure::StartCheck;
 use crate::system::System;
 
-/// What DRBD here says about a failover.
+/// The facts for a failover that this host knows without asking another one.
 pub(super) fn local_facts(
     system: &dyn System,
     check: &StartCheck<'_>,
@@ -23,17 +24,18 @@ pub(super) fn local_facts(
     let mut ahead = disks.clone();
     let is_for_cluster = check.wanted.cause.is_for_cluster();
     // For a start by the cluster, no disk counts as ahead.
-    ahead.retain(|name| !is_for_cluster && check.host_state.drbd.is_newest(system, name));
+    ahead.retain(|name| !is_for_cluster && check.host_state.drbd.has_newest_data(system, name));
     LocalFacts {
         disks,
-        ahead,
+        disks_ahead_of_absent_hosts: ahead,
         accepts_old_data: args.accept_old_data,
         permit: check.permit.clone(),
     }
 }
 
-/// Asks every host that this one knows, and decides.
-pub(super) fn plan(
+/// Asks every host that this one knows about the domU, and decides on its failover. Returns the
+/// plan, and the answers on which it is based.
+pub(super) fn ask_hosts_and_plan(
     context: Context<'_>,
     check: &StartCheck<'_>,
     snapshot: &DomuSnapshot,
@@ -43,20 +45,18 @@ pub(super) fn plan(
     let name = &snapshot.domu;
     let shared = snapshot.shared_replicas.iter();
     let mut resources = local.disks.clone();
-    resources.extend(
-        shared
-            .clone()
-            .map(|resource| resource.replica.resource.clone()),
-    );
+    for resource in &snapshot.shared_replicas {
+        resources.push(resource.replica.resource.clone());
+    }
     let mut here = own_inventory::for_start(context, check.host_state.clone(), &resources)?;
-    here.ends = vec![snapshot.clone()];
+    here.snapshots = vec![snapshot.clone()];
     let request = FleetRequest {
-        scopes: vec![Scope {
+        scopes: vec![InventoryScope {
             domus: vec![(name.clone(), resources)],
             health: false,
         }],
-        without_key: WithoutKey::CallAnyway,
-        failed: Vec::new(),
+        without_key: WithoutKey::ConnectAnyway,
+        earlier_failures: Vec::new(),
     };
     let mut to_ask = args.dead.clone();
     for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
@@ -69,7 +69,8 @@ pub(super) fn plan(
     // promotion, so its tiebreakers are asked as witnesses instead.
     let links = shared.flat_map(ResourceSnapshot::links);
     let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
-    let mut fleet = fleet::ask_with_strangers(context.system, here, &request, &to_ask, &witnesses);
+    let mut fleet =
+        fleet::ask_with_optional_hosts(context.system, here, &request, &to_ask, &witnesses);
     // The decision may first ask for witnesses. It is then made again with their answers.
     loop {
         silence::share_responses(context.system, &fleet, &args.dead);

@@ -1,7 +1,8 @@
 //! `xen-migrate failover DOMU --reason TEXT`: starts the domU here after the operator has confirmed
 //! that its host is dead. `xen-drbd-auto force-start` is its older name.
 //!
-//! [`crate::core::failover`] decides whether it may.
+//! [`crate::core::failover`] decides whether it may. Begin to read at `one.rs` for one domU, and at
+//! `whole_host.rs` for `failover ALL --host HOST`, which runs such a failover for each domU.
 
 mod abandoned;
 mod by_lists;
@@ -32,12 +33,12 @@ use crate::core::start::StartCause;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, conflicts};
 use crate::host::store::maintenance;
-use crate::migration::verbosity::{self, Chosen};
+use crate::migration::verbosity::{self, VerbosityFilter};
 use crate::msg;
 use crate::system::To;
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
-    verbosity::with(context, args.verbosity, &|context| dispatch(context, args))
+    verbosity::run_with(context, args.verbosity, &|context| dispatch(context, args))
 }
 
 fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
@@ -69,7 +70,7 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
         (DomuArgument::All, None) => usage(msg!("which host is dead? Add: --host HOST")),
         (DomuArgument::Domu(_), Some(host)) => {
             let failure = Failure::new(Exit::Usage, msg!("--host goes with ALL"));
-            Err(failure.advise(Advice::failover_all_if_dead(host)))
+            Err(failure.with_advice(Advice::failover_all_if_dead(host)))
         }
         (DomuArgument::Domu(_), None) if !args.except.is_empty() => {
             usage(msg!("--except goes with ALL"))
@@ -94,14 +95,16 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
 /// Warns if this host is in maintenance. A failover starts domUs during a maintenance, but nothing
 /// else does. Only the operator knows whether the work on this host is done.
 fn warn_of_maintenance(context: Context<'_>) {
-    if let Some(mark) = maintenance::mark(context.system) {
+    if let Some(mark) = maintenance::description(context.system) {
         let text = msg!(
             "Warning: no domU starts at boot while this host is {}.",
             mark
         );
         let end = OwnCommand::EndMaintenance.to_string();
         let advice = Advice::If(msg!("it is over"), end);
-        context.console.advise(To::Warning, &text, &[advice], 2);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &[advice], 2);
     }
 }
 
@@ -121,16 +124,17 @@ fn refuse_if_clustered(context: Context<'_>, domu: &DomuName) -> Result<(), Fail
         msg!("that host is off and cannot be fenced"),
         "stonith_admin --confirm HOST".to_string(),
     );
-    Err(Failure::new(Exit::Refused, text).advise(advice))
+    Err(Failure::new(Exit::Refused, text).with_advice(advice))
 }
 
-/// Starts a domU of a cluster. That its hosts were fenced replaces the operator's confirmation.
-pub(crate) fn after_fencing(
+/// Fails a domU over for Pacemaker. The cluster has fenced the dead hosts, so no operator has to
+/// confirm that they are off.
+pub(crate) fn start_after_fencing(
     context: Context<'_>,
     domu: &DomuName,
     fenced: Vec<HostName>,
 ) -> CommandResult {
-    let console = Chosen {
+    let console = VerbosityFilter {
         console: context.console,
         verbosity: Verbosity {
             verbose: false,

@@ -1,12 +1,16 @@
-//! The failover of one domU: the checks, the question, the start, and the state files afterwards.
+//! The failover of one domU: makes the checks, has the operator confirm that its host is off,
+//! starts the domU, and updates the state files.
+//!
+//! It runs for `failover DOMU`, for each domU of a `failover ALL`, and for Pacemaker after fencing.
+//! The [`StartCause`] tells these apart.
 
 use super::abandoned;
 use super::by_lists;
-use super::declare::declare;
+use super::declare::save_declaration;
 use super::facts;
 use super::queue::{QueuePlace, QueuedStart};
 use super::running;
-use super::silence::Silence;
+use super::silence::SilenceCheck;
 use super::start::{self, CheckedFailover};
 use super::whole_host;
 use crate::cli::xen_migrate::FailoverArgs;
@@ -16,7 +20,7 @@ use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::failover::check_confirmed;
-use crate::core::failover::{Declaration, FailoverPlan, LocalCopies, local_copies};
+use crate::core::failover::{Declaration, FailoverPlan, LocalDomains, check_local_domains};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::history::Operation;
 use crate::core::message::{Message, ToMessage};
@@ -33,10 +37,10 @@ use crate::host::observe::hostname;
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::parsed_configs::ConfigCache;
 use crate::host::store::{config_copies, parsed_configs};
-use crate::migration::replicas::{self, Repair};
+use crate::migration::replicas::{self, RepairScope};
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::standby;
@@ -44,11 +48,11 @@ use crate::start::inquiry::StartInquiry;
 use crate::start::procedure::{self, StartResult};
 use crate::start::single;
 use crate::system::To;
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 
 /// Whether the checks are made before or after the operator's confirmation.
 #[derive(PartialEq, Eq)]
-enum Pass {
+enum CheckPass {
     First,
     /// The operator has confirmed that these hosts are off.
     AfterConfirmation(Vec<HostName>),
@@ -59,7 +63,7 @@ enum AttemptEnd {
     Done(Exit),
     AlreadyRunning,
     /// All checks have passed, and the operator must confirm that these hosts are off.
-    Confirm(Vec<HostName>),
+    NeedsConfirmation(Vec<HostName>),
 }
 
 /// Fails one domU over. No lock is held while the operator answers, so all checks are repeated
@@ -70,124 +74,110 @@ pub(super) fn run(
     args: &FailoverArgs,
     cause: StartCause,
 ) -> CommandResult {
-    let mut end = attempt(context, domu, args, cause, Pass::First)?;
+    let mut end = attempt_failover(context, domu, args, cause, CheckPass::First)?;
     if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
-        whole_host::declare_for_running(context, args, domu)?;
+        whole_host::declare_dead_for_running_domu(context, args, domu)?;
     }
-    if let AttemptEnd::Confirm(dead) = end {
-        context.confirm(&match &dead[..] {
+    if let AttemptEnd::NeedsConfirmation(dead) = end {
+        let question = match &dead[..] {
             [] => msg!("Is its host switched off? [y/N]"),
             [host] => msg!("Is {} switched off? [y/N]", host),
             hosts => msg!(
                 "Are all of these switched off: {}? [y/N]",
                 join(hosts, ", ")
             ),
-        })?;
-        end = attempt(context, domu, args, cause, Pass::AfterConfirmation(dead))?;
+        };
+        context.confirm(&question)?;
+        end = attempt_failover(
+            context,
+            domu,
+            args,
+            cause,
+            CheckPass::AfterConfirmation(dead),
+        )?;
     }
     Ok(match end {
         AttemptEnd::Done(exit) => exit,
-        AttemptEnd::AlreadyRunning | AttemptEnd::Confirm(_) => Exit::Done,
+        AttemptEnd::AlreadyRunning | AttemptEnd::NeedsConfirmation(_) => Exit::Done,
     })
 }
 
 /// Makes all checks, starts the domU and records that. The first pass ends after the checks if the
 /// operator has to confirm.
-fn attempt(
+fn attempt_failover(
     context: Context<'_>,
     domu: &DomuName,
     args: &FailoverArgs,
     cause: StartCause,
-    pass: Pass,
+    pass: CheckPass,
 ) -> CommandResult<AttemptEnd> {
     let (system, console) = (context.system, context.console);
-    let is_one_of_all = cause == StartCause::FailoverOfHost;
-    let place = is_one_of_all.then(|| QueuePlace::join(context, domu, &args.after));
+    let is_part_of_failover_all = cause == StartCause::FailoverOfHost;
+    let queue_place = is_part_of_failover_all.then(|| QueuePlace::join(context, domu, &args.after));
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
     let host_state = session::host_state(context)?;
-    if is_one_of_all {
+    if is_part_of_failover_all {
         host_state
-            .configs
-            .adopt(parsed_configs::read(system, ConfigCache::Failover));
+            .config_reader
+            .import_cache(parsed_configs::read(system, ConfigCache::Failover));
     }
     // Check this host, and then ask the others.
-    let here = host_state.snapshot_to_permit(system, domu, &[]);
-    let copies = local_copies(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
-    if copies == LocalCopies::AlreadyRunning {
+    let here = host_state.minimal_snapshot(system, domu, &[]);
+    let domains =
+        check_local_domains(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    if domains == LocalDomains::AlreadyRunning {
         print_already_running(context, &here);
         return Ok(AttemptEnd::AlreadyRunning);
     }
     standby::copies::make_if_missing(system, &host_state, domu);
     let planned = single::find_config(context, &host_state, domu)
-        .map_err(|failure| on_another_host(context, domu).unwrap_or(failure))?;
+        .map_err(|failure| failure_if_startable_elsewhere(context, domu).unwrap_or(failure))?;
     let wanted = WantedStart {
         planned: &planned,
         cause,
         trust_quorum: false,
     };
-    let inquiry = &mut StartInquiry::new(system, &host_state).only_connected(&host_state, &planned);
+    let inquiry =
+        &mut StartInquiry::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
     let boot_state = autostart_files::boot_state(system, console);
     let check = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
     let snapshot = check.snapshot(system);
-    let (plan, fleet) = facts::plan(context, &check, &snapshot, args)?;
-    let queued = place.map(|place| {
-        let silence = Silence::of(system, &plan, &fleet, &check.host_state.drbd);
+    let (plan, fleet) = facts::ask_hosts_and_plan(context, &check, &snapshot, args)?;
+    let queued = queue_place.map(|place| {
+        let silence = SilenceCheck::from_plan(system, &plan, &fleet, &check.host_state.drbd);
         QueuedStart::new(place, silence)
     });
-    if let Pass::AfterConfirmation(confirmed) = &pass {
+    if let CheckPass::AfterConfirmation(confirmed) = &pass {
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     }
 
     let in_fleet = fleet.domu(domu);
-    let others: Vec<_> = in_fleet.hosts[1..]
+    let peer_snapshots: Vec<_> = in_fleet.hosts[1..]
         .iter()
-        .filter_map(|on| on.snapshot)
+        .filter_map(|there| there.snapshot)
         .collect();
-    let old_data = disk_doubts::old_data(system, &check.host_state, &planned, &others);
-    if pass == Pass::First {
-        for warning in &plan.warnings {
-            console.print_message(To::Warning, warning);
-        }
-        for warning in local_disks::warnings(&planned.disks) {
-            console.print_message(To::Warning, &warning);
-        }
-        // These are printed as errors, because `failover ALL` runs this with `--quiet`.
-        for doubt in unique(plan.permit.doubts().iter().chain(&old_data)) {
-            console.print_message(To::Err, &doubt.warning());
-        }
-        for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
-            let text = msg!("Warning: {}: {}", domu, lost.describe(&us));
-            console.advise(To::Err, &text, &[lost.advice()], 2);
-        }
-        if let Some(text) = by_lists::other_disks_warning(&in_fleet) {
-            console.print_message(To::Err, &text);
-        }
-        if let Some(origin) = config_copies::origin(context, domu, &planned.path) {
-            console.print_message(To::Err, &origin);
-        }
-        if let Some(mark) = fleet.domu(domu).mark().filter(|mark| mark.off) {
-            console.print_message(
-                To::Warning,
-                &msg!("Warning: {} was {}", domu, mark.describe()),
-            );
-        }
+    let old_data =
+        disk_doubts::old_data_doubts(system, &check.host_state, &planned, &peer_snapshots);
+    if pass == CheckPass::First {
+        print_warnings(context, &us, &in_fleet, &planned, &plan, &old_data);
     }
     if args.dry_run {
         let text = msg!("Dry run: no changes made. {} could be started here.", domu);
         console.print_message(To::Out, &text);
         return Ok(AttemptEnd::Done(Exit::Done));
     }
+    let has_unconnected_peer = !plan.forced_resources.is_empty();
     // The operator is asked only if a peer is not connected, and only at a terminal.
-    if pass == Pass::First && !args.yes && console.is_attended() && !plan.by_force.is_empty() {
-        return Ok(AttemptEnd::Confirm(plan.dead));
+    if pass == CheckPass::First && !args.yes && console.is_interactive() && has_unconnected_peer {
+        return Ok(AttemptEnd::NeedsConfirmation(plan.dead_hosts));
     }
 
     let reason = Some(args.reason.trim());
     let context = Context { reason, ..context };
-    let mut recording = Recording::begin(context, Operation::Failover, domu).target(&us);
-    if let Some(dead) = plan.returns_from.as_ref().or(plan.dead.first()) {
-        recording = recording.source(dead);
+    let mut recording = HistoryRecorder::begin(context, Operation::Failover, domu).with_target(&us);
+    if let Some(dead) = plan.returns_from.as_ref().or(plan.dead_hosts.first()) {
+        recording = recording.with_source(dead);
     }
     let now = Moment::from(system.now());
     // At its home, the domU gets the state entry of one that returns.
@@ -202,8 +192,8 @@ fn attempt(
     };
     // `unrestored` has the resources whose DRBD options still differ from drbd.conf afterwards.
     let StartResult {
-        result,
-        left: unrestored,
+        outcome: result,
+        resources_to_restore: unrestored,
         ..
     } = start::start(context, &session, args, checked, entry.as_ref(), queued)?;
     let StartOutcome::Started(warning) = &result else {
@@ -216,32 +206,32 @@ fn attempt(
         if unrestored.is_empty() {
             return Err(failure);
         }
-        return Err(failure.advise(Advice::recover(domu)));
+        return Err(failure.with_advice(Advice::recover(domu)));
     };
     // The domU runs. The rest records that, and cleans up.
     recording.end(Exit::Done);
-    reconnect_thirds(&session, &snapshot, &unrestored);
+    reconnect_third_hosts(&session, &snapshot, &unrestored);
     if old_data.iter().any(DiskDoubt::is_old_data) {
-        abandoned::accept(context, &in_fleet);
+        abandoned::accept_old_data_on_all_hosts(context, &in_fleet);
     }
     record_placement(context, &in_fleet, &planned, &plan);
-    if !cause.is_for_cluster() && !plan.by_force.is_empty() {
+    if !cause.is_for_cluster() && has_unconnected_peer {
         let declaration = Declaration {
-            hosts: plan.dead.clone(),
-            disks: plan.by_force.clone(),
+            hosts: plan.dead_hosts.clone(),
+            disks: plan.forced_resources.clone(),
             domus: vec![domu.clone()],
-            owners: plan
-                .by_force
+            disk_owners: plan
+                .forced_resources
                 .iter()
                 .map(|name| (name.clone(), domu.clone()))
                 .collect(),
             ..Declaration::default()
         };
-        declare(context, &us, &declaration);
+        save_declaration(context, &us, &declaration);
     }
     let reminder = match &entry {
-        Some(entry) => record_at_home(&mut session, &fleet, entry, &unrestored)?,
-        None => record_as_guest(&session, &here, &plan)?,
+        Some(entry) => update_state_file_at_home(&mut session, &fleet, entry, &unrestored)?,
+        None => update_state_file_away_from_home(&session, &here, &plan)?,
     };
     if !warning.is_empty() {
         console.print_message(To::Err, &msg!("{}: {}", domu, warning));
@@ -251,8 +241,8 @@ fn attempt(
         console.print_message(To::Warning, &reminder);
     }
     drop(session);
-    if cause == StartCause::Failover && !plan.by_force.is_empty() {
-        running::declare_for_others(context, domu, &plan.dead);
+    if cause == StartCause::Failover && has_unconnected_peer {
+        running::declare_dead_for_other_domus(context, domu, &plan.dead_hosts);
     }
     // `failover ALL` compares the disks when all its domUs run.
     if cause == StartCause::Failover && !snapshot.hosts_to_compare_with().is_empty() {
@@ -260,15 +250,57 @@ fn attempt(
             context,
             &us,
             domu,
-            Repair::Generations,
+            RepairScope::Generations,
         )));
     }
     Ok(AttemptEnd::Done(Exit::Done))
 }
 
+/// Prints what the operator should know before the domU is started.
+fn print_warnings(
+    context: Context<'_>,
+    us: &HostName,
+    in_fleet: &Domu<'_>,
+    planned: &PlannedStart,
+    plan: &FailoverPlan,
+    old_data: &[DiskDoubt],
+) {
+    let (console, domu) = (context.console, &in_fleet.name);
+    for warning in &plan.warnings {
+        console.print_message(To::Warning, warning);
+    }
+    for warning in local_disks::warnings(&planned.disks) {
+        console.print_message(To::Warning, &warning);
+    }
+    // These are printed as errors, because `failover ALL` runs this with `--quiet`.
+    for doubt in unique(plan.permit.doubts().iter().chain(old_data)) {
+        console.print_message(To::Err, &doubt.warning());
+    }
+    for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
+        let text = msg!("Warning: {}: {}", domu, lost.describe(us));
+        console.print_with_advice(To::Err, &text, &[lost.advice()], 2);
+    }
+    if let Some(text) = by_lists::other_disks_warning(in_fleet) {
+        console.print_message(To::Err, &text);
+    }
+    if let Some(origin) = config_copies::notice_about_origin(context, domu, &planned.path) {
+        console.print_message(To::Err, &origin);
+    }
+    if let Some(mark) = in_fleet.stop_mark().filter(|mark| mark.off) {
+        console.print_message(
+            To::Warning,
+            &msg!("Warning: {} was {}", domu, mark.describe()),
+        );
+    }
+}
+
 /// Reconnects the third hosts that an interrupted migration has disconnected. Nothing would do that
 /// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
-fn reconnect_thirds(session: &Session<'_>, before: &DomuSnapshot, unrestored: &[ResourceName]) {
+fn reconnect_third_hosts(
+    session: &Session<'_>,
+    before: &DomuSnapshot,
+    unrestored: &[ResourceName],
+) {
     let Some(entry) = &before.state_entry else {
         return;
     };
@@ -282,7 +314,8 @@ fn reconnect_thirds(session: &Session<'_>, before: &DomuSnapshot, unrestored: &[
     }
 }
 
-/// Saves that the domU is wanted, and that this host keeps it.
+/// Records that the domU should run. Unless Pacemaker has started it, also records that it runs
+/// on this host now.
 fn record_placement(
     context: Context<'_>,
     domu: &Domu<'_>,
@@ -290,25 +323,25 @@ fn record_placement(
     plan: &FailoverPlan,
 ) {
     let us = domu.here().host;
-    // The mark comes first, because only a mark replaces notes that are damaged.
-    let order = placement::order(context, us);
+    // The start mark comes first, because only a mark replaces notes that are damaged.
+    let order = placement::stop_or_start_order(context, us);
     placement::record(context, domu, PlacementEvent::Started(&order));
     if plan.permit.cause().is_for_cluster() {
         return;
     }
     // After a forced promotion the home counts as lost even if it answers: it may have lost its
     // disk.
-    let home = domu.home().filter(|_| !plan.by_force.is_empty());
-    let lost: Vec<HostName> = plan.dead.iter().chain(home).cloned().collect();
+    let home = domu.home().filter(|_| !plan.forced_resources.is_empty());
+    let lost: Vec<HostName> = plan.dead_hosts.iter().chain(home).cloned().collect();
     // These warnings must get past the `--quiet` of `failover ALL`.
     let as_error = |_, line: &str| context.console.say(To::Err, line);
     let context = Context {
-        console: &Redirected::new(context.console, &as_error),
+        console: &RedirectedConsole::new(context.console, &as_error),
         ..context
     };
     let event = PlacementEvent::RunsOn {
         host: us,
-        lost: &lost,
+        lost_hosts: &lost,
     };
     placement::record(context, domu, event);
     if planned.disks.iter().any(DiskSnapshot::is_local) {
@@ -324,11 +357,11 @@ fn print_already_running(context: Context<'_>, here: &DomuSnapshot) {
     {
         context
             .console
-            .print_message(To::Err, &recover_later(entry));
+            .print_message(To::Err, &recover_reminder(entry));
     }
 }
 
-fn recover_later(entry: &StateEntry) -> Message {
+fn recover_reminder(entry: &StateEntry) -> Message {
     msg!(
         "When {} is back: {}",
         entry.host,
@@ -336,24 +369,26 @@ fn recover_later(entry: &StateEntry) -> Message {
     )
 }
 
-/// The failure for a domU that has no config or disk here, if another host has them.
-fn on_another_host(context: Context<'_>, name: &DomuName) -> Option<Failure> {
+/// A more helpful failure for a domU that has no config or disk here: it names a host that can
+/// start the domU. `None` if no such host is found, or if the domU has a domain on any host.
+fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Option<Failure> {
     let fleet = fleet::ask_all(context, std::slice::from_ref(name)).ok()?;
     let domu = fleet.domu(name);
-    if domu.hosts.iter().any(|on| !on.copies.is_empty()) {
+    if domu.hosts.iter().any(|on_host| !on_host.domains.is_empty()) {
         return None;
     }
-    let host = domu.hosts[1..].iter().find(|on| on.can_start())?.host;
+    let other_hosts = &domu.hosts[1..];
+    let host = other_hosts.iter().find(|there| there.can_start())?.host;
     let text = msg!("{} cannot start here, but {} has its disks.", name, host);
-    let advice = OwnCommand::failover(name).fix().on(host);
-    Some(Failure::new(Exit::Usage, text).advise(advice))
+    let advice = OwnCommand::failover(name).as_fix().on(host);
+    Some(Failure::new(Exit::Usage, text).with_advice(advice))
 }
 
 /// The state entry of a domU at its home while `recover` has something left to do.
 fn cleanup_entry(entry: &StateEntry, unrestored: &[ResourceName]) -> StateEntry {
     StateEntry {
         state: MigrationState::Here,
-        open: unrestored.to_vec(),
+        resources_to_restore: unrestored.to_vec(),
         ..entry.clone()
     }
 }
@@ -366,42 +401,42 @@ fn restore_state_entry(
     unrestored: &[ResourceName],
 ) -> CommandResult<()> {
     let action = match before.state_entry.clone() {
-        None if unrestored.is_empty() => Action::ClearStatus,
-        None => Action::WriteStatus(cleanup_entry(entry, unrestored)),
-        Some(state_entry) if unrestored.is_empty() => Action::WriteStatus(state_entry),
-        Some(state_entry) => Action::WriteStatus(StateEntry {
-            open: unrestored.to_vec(),
+        None if unrestored.is_empty() => Action::RemoveStateEntry,
+        None => Action::WriteStateEntry(cleanup_entry(entry, unrestored)),
+        Some(state_entry) if unrestored.is_empty() => Action::WriteStateEntry(state_entry),
+        Some(state_entry) => Action::WriteStateEntry(StateEntry {
+            resources_to_restore: unrestored.to_vec(),
             ..state_entry
         }),
     };
-    start::save(session, entry, action)
+    start::update_state_entry(session, entry, action)
 }
 
 /// Updates the state file of the domU's home after the start. If the host that had the domU does
 /// not answer, or options are still to be restored, the entry stays. The reminder to run `recover`
 /// is returned then.
-fn record_at_home(
+fn update_state_file_at_home(
     session: &mut Session<'_>,
     fleet: &Fleet,
     entry: &StateEntry,
     unrestored: &[ResourceName],
 ) -> CommandResult<Option<Message>> {
-    if release_from_peers(session, fleet, entry) && unrestored.is_empty() {
-        start::save(session, entry, Action::ClearStatus)?;
+    if remove_visitor_entries_on_peers(session, fleet, entry) && unrestored.is_empty() {
+        start::update_state_entry(session, entry, Action::RemoveStateEntry)?;
         return Ok(None);
     }
-    start::save(
+    start::update_state_entry(
         session,
         entry,
-        Action::WriteStatus(cleanup_entry(entry, unrestored)),
+        Action::WriteStateEntry(cleanup_entry(entry, unrestored)),
     )?;
-    Ok(Some(recover_later(entry)))
+    Ok(Some(recover_reminder(entry)))
 }
 
 /// Updates the state file after a start on a host that is not the domU's home. That ends an
 /// interrupted migration to or from this host, which only a failover can do if the other host is
 /// dead. Returns the reminder to run `rebalance`, if the start went ahead without a dead host.
-fn record_as_guest(
+fn update_state_file_away_from_home(
     session: &Session<'_>,
     before: &DomuSnapshot,
     plan: &FailoverPlan,
@@ -409,26 +444,30 @@ fn record_as_guest(
     if let Some(entry) = &before.state_entry {
         match entry.state {
             MigrationState::Passed => {
-                start::save(session, entry, Action::WriteStatus(entry.here_again()))?;
+                start::update_state_entry(
+                    session,
+                    entry,
+                    Action::WriteStateEntry(entry.as_visiting_again()),
+                )?;
             }
             MigrationState::Arriving | MigrationState::Leaving => {
-                start::save(session, entry, Action::Arrived)?;
+                start::update_state_entry(session, entry, Action::RecordArrival)?;
             }
             MigrationState::Here | MigrationState::Visiting
-                if entry.is_unfinished() && has_host(&plan.dead, &entry.host) =>
+                if entry.is_unfinished() && has_host(&plan.dead_hosts, &entry.host) =>
             {
                 let now = Moment::from(session.context.system.now());
-                for step in cleanup::without_peer(before, entry, now) {
-                    start::save(session, entry, step.action)?;
+                for step in cleanup::steps_without_peer(before, entry, now) {
+                    start::update_state_entry(session, entry, step.action)?;
                 }
             }
             _ => {}
         }
     }
-    if plan.by_force.is_empty() || plan.dead.is_empty() {
+    if plan.forced_resources.is_empty() || plan.dead_hosts.is_empty() {
         return Ok(None);
     }
-    let dead = join(&plan.dead, ", ");
+    let dead = join(&plan.dead_hosts, ", ");
     Ok(Some(msg!(
         "When {} is back: {}",
         dead,
@@ -438,7 +477,11 @@ fn record_as_guest(
 
 /// Removes the entry of the domU on every host that answers and still has it as a visitor from
 /// here. Returns whether the host of `entry` answers and has no such entry any more.
-fn release_from_peers(session: &mut Session<'_>, fleet: &Fleet, entry: &StateEntry) -> bool {
+fn remove_visitor_entries_on_peers(
+    session: &mut Session<'_>,
+    fleet: &Fleet,
+    entry: &StateEntry,
+) -> bool {
     let us = &fleet.here.host;
     let mut is_released = false;
     for there in &fleet.domu(&entry.domu).hosts[1..] {

@@ -1,4 +1,5 @@
-//! Reports the domUs that may be down although `failover ALL` cannot see that.
+//! Reports the domUs that may be down although `failover ALL` has not selected them, for example
+//! because a host has not answered, a DRBD resource is down, or a config cannot be read.
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -11,7 +12,7 @@ use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
-use crate::host::observe::inspect::KnownHost;
+use crate::host::observe::inspect::HostStateCache;
 use crate::host::placement;
 use crate::host::store::autostart_files;
 use crate::migration::session;
@@ -20,16 +21,16 @@ use crate::peer::ssh;
 use crate::system::To;
 use std::cell::LazyCell;
 
-/// Prints all these reports, and returns whether a domU may be down. `known` has the domUs that the
-/// failover has handled.
-pub(super) fn print(
+/// Prints the reports of this module, except that on broken configs, and returns whether a domU may
+/// be down. `known` has the domUs that the failover has handled.
+pub(super) fn report_overlooked_domus(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &Fleet,
     dead: &[HostName],
     known: &[Domu<'_>],
 ) -> bool {
-    let mut may_be_down = report_silent_hosts(context, fleet, dead);
+    let mut may_be_down = report_incomplete_answers(context, fleet, dead);
     let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
     let mut reported: Vec<&DomuName> = known
         .iter()
@@ -41,7 +42,7 @@ pub(super) fn print(
         if !host.read_errors.is_empty() {
             continue;
         }
-        let resources = shared_with(host, dead);
+        let resources = resources_shared_with(host, dead);
         // A domU whose disks are all down, and that no table has, is not in `known`. Only its
         // config shows it.
         for config in &host.configs {
@@ -50,17 +51,16 @@ pub(super) fn print(
             let mut with_dead_host = config
                 .all_resources()
                 .filter(|resource| resources.contains(resource));
-            if let Some(name) = with_dead_host
-                .find(is_down)
-                .filter(|_| !reported.contains(&domu))
+            if let Some(name) = with_dead_host.find(is_down)
+                && !reported.contains(&domu)
             {
                 reported.push(domu);
-                may_be_down |= report_down(context, fleet, domu, name, &host.host);
+                may_be_down |= report_resource_down(context, fleet, domu, name, &host.host);
             }
         }
     }
     may_be_down |= report_unnamed_peers(context, dead, known);
-    warn_of_unused(context, fleet, dead);
+    warn_of_unused_resources(context, fleet, dead);
     warn_of_unnamed_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
     may_be_down
@@ -80,8 +80,10 @@ fn report_unnamed_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'
             dead,
             reason: None,
         };
-        let advice = failover.when(msg!("that is {}", join(dead, ", ")));
-        context.console.advise(To::Err, &text, &[advice], 2);
+        let advice = failover.as_fix_if(msg!("that is {}", join(dead, ", ")));
+        context
+            .console
+            .print_with_advice(To::Err, &text, &[advice], 2);
         may_be_down = true;
     }
     may_be_down
@@ -89,13 +91,14 @@ fn report_unnamed_peers(context: Context<'_>, dead: &[HostName], domus: &[Domu<'
 
 /// Names the hosts that should have reported their domUs and have not, or not completely. Returns
 /// whether a domU may be overlooked because of that.
-fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
+fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> bool {
     let print = |what: Message| context.err(msg!("Cannot check whether a domU is down: {}", what));
     let mut may_be_down = false;
     for host in fleet.inventories() {
         // The read errors of another host do not matter if its drbd.conf shows that it has no
         // resource with the dead hosts.
-        let is_unaffected = !host.configured.is_empty() && shared_with(host, dead).is_empty();
+        let is_unaffected =
+            !host.configured.is_empty() && resources_shared_with(host, dead).is_empty();
         if host.host == fleet.here.host || !is_unaffected {
             for what in &host.read_errors {
                 print(msg!("{}: {}", host.host, what));
@@ -105,7 +108,7 @@ fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -
     }
     for (host, no_answer) in fleet.up_without_answer() {
         if !has_host(dead, host) {
-            print(no_answer.about(host));
+            print(no_answer.describe_with_host(host));
             // A host without a migration key never hears from the others, so for it a missing
             // answer does not make the result incomplete.
             may_be_down |= ssh::has_key(context.system, &fleet.here.host);
@@ -116,7 +119,7 @@ fn report_silent_hosts(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -
 
 /// The resources that a host shares with the dead ones. A `floating` resource may be shared with
 /// any host.
-fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
+fn resources_shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
     let files = host.configured.iter();
     let files =
         files.filter(|file| file.is_floating() || dead.iter().any(|host| file.has_host(host)));
@@ -125,14 +128,18 @@ fn shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceNa
 
 /// The message for a domU that was stopped on purpose. It says by whom and when, because the dead
 /// host may have started it since, and told nobody.
-pub(super) fn kept_off(context: Context<'_>, domu: &DomuName, mark: &StopMark) -> Message {
-    let since = context.console.time(mark.since);
+pub(super) fn stopped_on_purpose_message(
+    context: Context<'_>,
+    domu: &DomuName,
+    mark: &StopMark,
+) -> Message {
+    let since = context.console.format_time(mark.since);
     msg!("{} is not started: {} ({})", domu, mark.describe(), since)
 }
 
 /// Reports a domU whose resource is down, and returns whether it should run. Without fencing, DRBD
 /// will call that disk UpToDate, so this is the only warning.
-fn report_down(
+fn report_resource_down(
     context: Context<'_>,
     fleet: &Fleet,
     domu: &DomuName,
@@ -144,8 +151,8 @@ fn report_down(
         name,
         host
     );
-    if let Some(mark) = fleet.domu(domu).mark().filter(|mark| mark.off) {
-        context.out(kept_off(context, domu, mark));
+    if let Some(mark) = fleet.domu(domu).stop_mark().filter(|mark| mark.off) {
+        context.out(stopped_on_purpose_message(context, domu, mark));
         context.warn(msg!("Warning: {}", why));
         return false;
     }
@@ -159,27 +166,29 @@ fn report_down(
         .into_iter()
         .flat_map(|inventory| &inventory.configured);
     let file = files.find(|file| file.resource == *name);
-    let up = connect::checked(up, file, None)
+    let up = connect::guard_adjust_advice(up, file, None)
         .on(host)
         .as_seen_from(&fleet.here.host);
-    context.console.advise(To::Err, &text, &[up], 2);
+    context.console.print_with_advice(To::Err, &text, &[up], 2);
     true
 }
 
-/// Warns of guests that hang. One that has lost its quorum with the dead host still counts as
-/// running.
+/// Warns of guests that hang. A domU whose disk has lost its quorum through the host's death still
+/// counts as running, so the failover does not start it.
 fn warn_of_hangs(context: Context<'_>, us: &HostName, domus: &[Domu<'_>]) {
     for found in domus.iter().flat_map(Domu::problems) {
         if found.problem.is_hang() {
             let note = found.note(us);
             let text = msg!("Warning: {}: {}", found.domu, note.what);
-            context.console.advise(To::Err, &text, &note.advice, 2);
+            context
+                .console
+                .print_with_advice(To::Err, &text, &note.advice, 2);
         }
     }
 }
 
 /// Warns of the dead hosts' resources that no config names. They may be those of retired domUs.
-fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
+fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
     let (here, inventories) = (&fleet.here, fleet.inventories());
     let has_config = |name: &ResourceName| {
         let mut configs = inventories.iter().flat_map(|inventory| &inventory.configs);
@@ -190,13 +199,13 @@ fn warn_of_unused(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) {
         let mut files = here.configured.iter();
         files.any(|file| file.resource == *name && file.is_diskless())
     };
-    let mut unused = shared_with(here, dead);
+    let mut unused = resources_shared_with(here, dead);
     unused.retain(|name| !is_diskless(name));
     unused.retain(|name| !has_config(name) && !here.replica(name).is_some_and(is_in_use));
     if here.read_errors.is_empty() && !unused.is_empty() {
         context.warn(msg!(
             "Warning: no domU can be started on these DRBD resources of {}, because no readable config names them: {}",
-join(dead, ", "),
+            join(dead, ", "),
             join(unused, ", ")
         ));
     }
@@ -210,9 +219,12 @@ fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostN
         files.any(|file| file.resource == **name && file.options.two_primaries)
     };
     let host_state = LazyCell::new(|| session::host_state(context));
-    for name in shared_with(here, dead).into_iter().filter(allows_two) {
+    for name in resources_shared_with(here, dead)
+        .into_iter()
+        .filter(allows_two)
+    {
         let Ok(host_state) = &*host_state else { return };
-        let volumes = host_state.unnamed_volumes(context.system, name);
+        let volumes = host_state.unreferenced_logical_volumes(context.system, name);
         if !volumes.is_empty() {
             context.warn(msg!(
                 "Warning: no domU can be started here on these volumes of {}, because no readable config names them: {}",
@@ -228,9 +240,9 @@ fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostN
 pub(super) fn report_broken_configs(
     context: Context<'_>,
     args: &FailoverArgs,
-    known: KnownHost,
+    this_host: HostStateCache,
 ) -> bool {
-    let Ok(here) = known.inspect(context.system) else {
+    let Ok(here) = this_host.inspect(context.system) else {
         return false;
     };
     let mut may_be_down = false;
@@ -245,7 +257,7 @@ pub(super) fn report_broken_configs(
         }
     }
     let marks = placement::marks(context.system);
-    for (domu, why) in here.domus_without_disk(context.system) {
+    for (domu, why) in here.domus_with_unusable_disk(context.system) {
         if args.except.contains(domu) {
             continue;
         }
@@ -253,9 +265,11 @@ pub(super) fn report_broken_configs(
         let see = Advice::Do(msg!(
             "See \"When a host is dead\" in docs/shared-storage.md."
         ));
-        let mut advice = here.how_to_prepare_for(context.system, domu);
+        let mut advice = here.advice_for_missing_disk(context.system, domu);
         advice.push(see);
-        context.console.advise(To::Err, &text, &advice, 2);
+        context
+            .console
+            .print_with_advice(To::Err, &text, &advice, 2);
         // A domU that was stopped on purpose is named, but does not count.
         may_be_down |= marks.get(domu).is_none_or(|mark| !mark.off);
     }

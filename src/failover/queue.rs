@@ -1,12 +1,12 @@
-//! Keeps the start order among the failovers of one `failover ALL`, which are processes of their
-//! own.
+//! Keeps the start order in a `failover ALL`, which runs the failover of each domU as a separate
+//! process.
 //!
 //! Only their calls of `xl create` run one after the other. A failover promotes its disks while the
 //! domU before it is being created, and checks and records its domU while the next one is. Each
 //! shows its progress by releasing two locks in turn. The locks end with the process, so one that
 //! is killed holds nobody up.
 
-use super::silence::Silence;
+use super::silence::SilenceCheck;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::host::context::Context;
@@ -16,33 +16,33 @@ use crate::system::{LockGuard, SleepEnd, System};
 use std::time::Duration;
 
 /// How long a failover waits for an earlier one. One that hangs must not keep the other domUs down.
-const LONGEST_WAIT: Duration = Duration::from_secs(120);
+const MAX_WAIT: Duration = Duration::from_secs(120);
 
 /// How long a new process may take to join the queue.
-const JOINING_TIME: Duration = Duration::from_secs(2);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a failover checks whether it may go on, when it is about to be its turn. Every delay
 /// then keeps a domU down.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How often a failover checks whether it may go on, while it is further back in the queue.
-const SLOW_POLL: Duration = Duration::from_millis(200);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Held until the creation of the domU begins.
+/// The name of the lock that a failover holds until the creation of its domU begins.
 fn queued_lock(domu: &DomuName) -> String {
     format!("queued-{domu}")
 }
 
-/// Held until the creation of the domU has ended.
+/// The name of the lock that a failover holds until the creation of its domU has ended.
 fn uncreated_lock(domu: &DomuName) -> String {
     format!("uncreated-{domu}")
 }
 
 /// Waits until the failover of this domU is in the queue, so that the next one cannot overtake it.
 pub(super) fn wait_until_joined(system: &dyn System, domu: &DomuName) {
-    let until = system.clock() + JOINING_TIME;
+    let until = system.clock() + JOIN_TIMEOUT;
     while system.lock_holder(&uncreated_lock(domu)).is_none() && system.clock() < until {
-        system.sleep_uninterrupted(POLL);
+        system.sleep_uninterrupted(POLL_INTERVAL);
     }
 }
 
@@ -50,10 +50,10 @@ pub(super) fn wait_until_joined(system: &dyn System, domu: &DomuName) {
 pub(super) struct QueuePlace<'a> {
     context: Context<'a>,
     /// The domUs before this one, in their order.
-    earlier: &'a [DomuName],
+    earlier_domus: &'a [DomuName],
     /// The guards of [`queued_lock`] and [`uncreated_lock`]. Setting one to `None` releases it.
-    queued: Option<Box<dyn LockGuard>>,
-    uncreated: Option<Box<dyn LockGuard>>,
+    queued_guard: Option<Box<dyn LockGuard>>,
+    uncreated_guard: Option<Box<dyn LockGuard>>,
 }
 
 impl<'a> QueuePlace<'a> {
@@ -63,83 +63,92 @@ impl<'a> QueuePlace<'a> {
         let purpose = format!("xen-migrate failover {domu}");
         QueuePlace {
             context,
-            earlier,
-            queued: context.system.lock(&queued_lock(domu), &purpose).ok(),
-            uncreated: context.system.lock(&uncreated_lock(domu), &purpose).ok(),
+            earlier_domus: earlier,
+            queued_guard: context.system.lock(&queued_lock(domu), &purpose).ok(),
+            uncreated_guard: context.system.lock(&uncreated_lock(domu), &purpose).ok(),
         }
     }
 
     /// Waits until nobody holds the lock, but no longer than `until`.
-    fn wait_for(&self, lock: &str, poll: Duration, until: Duration) -> SleepEnd {
+    fn wait_for_release(&self, lock: &str, poll: Duration, until: Duration) -> SleepEnd {
         let system = self.context.system;
         while system.lock_holder(lock).is_some() && system.clock() < until {
-            if self.context.sleep(poll) == SleepEnd::Stopped {
-                return SleepEnd::Stopped;
+            if self.context.sleep(poll) == SleepEnd::Interrupted {
+                return SleepEnd::Interrupted;
             }
         }
-        SleepEnd::Over
+        SleepEnd::Elapsed
     }
 }
 
 /// A failover in the queue that has passed its checks.
 pub(super) struct QueuedStart<'a> {
     place: QueuePlace<'a>,
-    pub silence: Silence,
-    /// When it stops waiting for the previous failover. Zero until `wait_until_next` sets it.
-    until: Duration,
+    /// Checks that the dead hosts stay silent while this failover waits.
+    pub silence_check: SilenceCheck,
+    /// When it stops waiting for the previous failover. Zero until `wait_until_next_in_line`
+    /// sets it.
+    wait_deadline: Duration,
 }
 
 impl<'a> QueuedStart<'a> {
-    pub(super) fn new(place: QueuePlace<'a>, silence: Silence) -> Self {
+    pub(super) fn new(place: QueuePlace<'a>, silence: SilenceCheck) -> Self {
         QueuedStart {
-            until: Duration::ZERO,
+            wait_deadline: Duration::ZERO,
             place,
-            silence,
+            silence_check: silence,
         }
     }
 
     /// Waits until the domU before this one is being created.
-    pub(super) fn wait_until_next(&mut self) -> SleepEnd {
+    pub(super) fn wait_until_next_in_line(&mut self) -> SleepEnd {
         let system = self.place.context.system;
-        let Some((previous, others)) = self.place.earlier.split_last() else {
-            return SleepEnd::Over;
+        let Some((previous, others)) = self.place.earlier_domus.split_last() else {
+            return SleepEnd::Elapsed;
         };
         // Each earlier domU gets the full waiting time, so that slow starts, or one that hangs, do
         // not change the order of the rest.
         for domu in others {
-            let until = system.clock() + LONGEST_WAIT;
-            if self.place.wait_for(&uncreated_lock(domu), SLOW_POLL, until) == SleepEnd::Stopped {
-                return SleepEnd::Stopped;
+            let until = system.clock() + MAX_WAIT;
+            if self
+                .place
+                .wait_for_release(&uncreated_lock(domu), SLOW_POLL_INTERVAL, until)
+                == SleepEnd::Interrupted
+            {
+                return SleepEnd::Interrupted;
             }
         }
-        self.until = system.clock() + LONGEST_WAIT;
+        self.wait_deadline = system.clock() + MAX_WAIT;
         self.place
-            .wait_for(&queued_lock(previous), POLL, self.until)
+            .wait_for_release(&queued_lock(previous), POLL_INTERVAL, self.wait_deadline)
     }
 }
 
 impl CreationTurn for QueuedStart<'_> {
     fn wait(&mut self) -> Result<(), Message> {
         let system = self.place.context.system;
-        if let Some(previous) = self.place.earlier.last() {
-            self.place
-                .wait_for(&uncreated_lock(previous), POLL, self.until);
+        if let Some(previous) = self.place.earlier_domus.last() {
+            self.place.wait_for_release(
+                &uncreated_lock(previous),
+                POLL_INTERVAL,
+                self.wait_deadline,
+            );
         }
         // The dead hosts must still be silent. That is checked even if there was no wait, because
         // the promotion may have taken long.
-        if !system.stopping() {
-            self.silence.check_probes(system)?;
-            self.silence.check_drbd_now(system)?;
+        if !system.is_stop_requested() {
+            self.silence_check.check_probes(system)?;
+            self.silence_check.check_drbd_now(system)?;
         }
-        if system.stopping() {
+        if system.is_stop_requested() {
             return Err(msg!("cancelled"));
         }
-        self.place.queued = None;
+        self.place.queued_guard = None;
         Ok(())
     }
 
     fn pass_on(&mut self) {
-        self.place.queued = None;
-        self.place.uncreated = None;
+        self.place.queued_guard = None;
+        self.place.uncreated_guard = None;
     }
 }

@@ -3,13 +3,14 @@
 
 use super::by_lists;
 use super::overlooked;
-use super::whole_host::{OrphanSelection, named_dead, ready_on};
+use super::whole_host::{OrphanSelection, named_dead_hosts, orphans_ready_on};
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{Connection, Disk};
 use crate::core::failover::{
-    Declaration, asynchronous_loss, doubts, mutual_warning, quorum_warning, unasked_tiebreakers,
+    Declaration, async_protocol_warning, mutual_failover_warning, quorum_warning,
+    unasked_tiebreaker_warnings, witness_doubts,
 };
 use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
 use crate::core::message::Message;
@@ -22,21 +23,26 @@ use crate::system::{To, quoted};
 use std::slice;
 
 /// Prints the domUs that will not be started, and the warnings that come before any question.
-/// Returns whether a domU may be down that the selection lacks.
+/// Returns whether a domU that is not in the selection may be down.
 pub(super) fn print_findings(
     context: Context<'_>,
     args: &FailoverArgs,
     selection: &OrphanSelection<'_>,
 ) -> bool {
     let (fleet, all_dead) = (selection.fleet, selection.all_dead);
-    print_kept_off(context, args, &selection.orphans);
+    print_stopped_on_purpose(context, args, &selection.orphans);
     print_skipped(context, args, &fleet.here.host, &selection.orphans);
-    warn_of_stopped(context, &selection.declaration);
-    for doubt in unique(doubts(fleet, all_dead).into_iter().map(|(_, doubt)| doubt)) {
+    warn_of_possibly_stale_stopped_domus(context, &selection.declaration);
+    for doubt in unique(
+        witness_doubts(fleet, all_dead)
+            .into_iter()
+            .map(|(_, doubt)| doubt),
+    ) {
         context.warn(doubt);
     }
-    let may_be_down = overlooked::print(context, args, fleet, all_dead, &selection.domus);
-    let lacks_config = by_lists::report_without_config(context, args, fleet, all_dead);
+    let may_be_down =
+        overlooked::report_overlooked_domus(context, args, fleet, all_dead, &selection.domus);
+    let lacks_config = by_lists::report_domus_without_config(context, args, fleet, all_dead);
     may_be_down || lacks_config
 }
 
@@ -48,18 +54,18 @@ pub(super) fn print_nothing_to_start(
     has_overlooked: bool,
 ) {
     let orphans = &selection.orphans;
-    let text = if !selection.has_excepted_orphans
-        && orphans.kept_off.is_empty()
-        && orphans.skipped.is_empty()
-        && !has_overlooked
-    {
+    let has_named_a_domu = selection.has_excepted_orphans
+        || !orphans.kept_off.is_empty()
+        || !orphans.skipped.is_empty()
+        || has_overlooked;
+    let text = if has_named_a_domu {
         msg!(
-            "Nothing to start: no domU of {} is down.",
+            "Nothing to start: no other domU of {} is down.",
             join(selection.all_dead, ", ")
         )
     } else {
         msg!(
-            "Nothing to start: no other domU of {} is down.",
+            "Nothing to start: no domU of {} is down.",
             join(selection.all_dead, ", ")
         )
     };
@@ -77,7 +83,7 @@ pub(super) fn print_risks(
     uncertain: &[DomuName],
 ) {
     let us = &fleet.here.host;
-    let dead = join(named_dead(args, dead), ", ");
+    let dead = join(named_dead_hosts(args, dead), ", ");
     let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
     context.console.print_message(To::Out, &text);
     let text = msg!(
@@ -85,12 +91,13 @@ pub(super) fn print_risks(
         dead
     );
     context.console.print_message(To::Err, &text);
-    let named = fleet.named(domus);
+    let named = fleet.domus_named(domus);
     let disks = named.iter().flat_map(|domu| &domu.here().disks);
-    let unasked = named
+    let tiebreaker_warnings = named
         .iter()
-        .flat_map(|domu| unasked_tiebreakers(fleet, domu.here()));
-    for text in unique(unasked.chain(disks.clone().filter_map(asynchronous_loss))) {
+        .flat_map(|domu| unasked_tiebreaker_warnings(fleet, domu.here()));
+    let protocol_warnings = disks.clone().filter_map(async_protocol_warning);
+    for text in unique(tiebreaker_warnings.chain(protocol_warnings)) {
         context.console.print_message(To::Err, &text);
     }
     if let Some(text) = quorum_warning(disks) {
@@ -103,12 +110,14 @@ pub(super) fn print_risks(
             join(uncertain, ", ")
         );
         context.console.print_message(To::Err, &text);
-        context.console.print_message(To::Err, &mutual_warning());
+        context
+            .console
+            .print_message(To::Err, &mutual_failover_warning());
     }
 }
 
 /// Names the domUs that are left to Pacemaker, if there are any.
-pub(super) fn print_clustered(context: Context<'_>, dead: &HostName, clustered: &Orphans) {
+pub(super) fn print_pacemaker_domus(context: Context<'_>, dead: &HostName, clustered: &Orphans) {
     if clustered.is_empty() {
         return;
     }
@@ -118,12 +127,14 @@ pub(super) fn print_clustered(context: Context<'_>, dead: &HostName, clustered: 
         msg!("{} is off and cannot be fenced", dead),
         format!("stonith_admin --confirm {dead}"),
     );
-    context.console.advise(To::Out, &text, &[advice], 2);
+    context
+        .console
+        .print_with_advice(To::Out, &text, &[advice], 2);
 }
 
 /// Names the domUs whose data may be old, with one command that starts them all. After a power
 /// failure of all hosts that is every domU, so a command for each would be too much.
-pub(super) fn print_uncertain(
+pub(super) fn print_possibly_stale_domus(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -144,13 +155,15 @@ pub(super) fn print_uncertain(
     };
     let command = format!("{again} --accept-old-data");
     let advice = Advice::If(msg!("the last writes may be lost"), command);
-    context.console.advise(To::Out, &text, &[advice], 2);
+    context
+        .console
+        .print_with_advice(To::Out, &text, &[advice], 2);
 }
 
 /// Prints what is left for a person: the domUs that other hosts can start, those whose data may be
 /// old, those that no host can start, and those that may be stopped on purpose or running
 /// elsewhere. The old data of the domUs in `reported` has been mentioned already.
-pub(super) fn print_the_rest(
+pub(super) fn print_remaining_orphans(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -167,14 +180,15 @@ pub(super) fn print_the_rest(
         reason: Some(&reason),
     };
     for inventory in &fleet.inventories()[1..] {
-        let (host, ready) = (&inventory.host, ready_on(orphans, &inventory.host));
+        let (host, ready) = (&inventory.host, orphans_ready_on(orphans, &inventory.host));
         if !ready.is_empty() {
             let text = msg!("Can be started on {}: {}", host, join(ready, ", "));
-            console.advise(To::Out, &text, &[failover_all.fix().on(host)], 2);
+            console.print_with_advice(To::Out, &text, &[failover_all.as_fix().on(host)], 2);
         }
     }
     let mut unstartable = Vec::new();
     for orphan in &orphans.to_start {
+        // `disk` is set if the data on the host that could start the domU may be old.
         match (&orphan.domu, &orphan.start_on, &orphan.disk) {
             (domu, None, _) => unstartable.push(domu),
             (domu, ..) if reported.contains(domu) => {}
@@ -190,8 +204,8 @@ pub(super) fn print_the_rest(
                     host,
                     disk
                 );
-                let advice = failover_if(args, domu, msg!("its last writes may be lost"));
-                console.advise(To::Out, &text, &[advice.on(host).as_seen_from(us)], 2);
+                let advice = failover_advice_if(args, domu, msg!("its last writes may be lost"));
+                console.print_with_advice(To::Out, &text, &[advice.on(host).as_seen_from(us)], 2);
             }
             (_, Some(_), None) => {}
         }
@@ -203,48 +217,52 @@ pub(super) fn print_the_rest(
         );
         console.print_message(To::Err, &text);
         let mut splits = Vec::new();
-        for found in fleet.named(unstartable).iter().flat_map(Domu::problems) {
+        for found in fleet
+            .domus_named(unstartable)
+            .iter()
+            .flat_map(Domu::problems)
+        {
             if let Problem::SharedSplit(split) = found.problem {
                 splits.push(split.note());
             }
         }
         splits.dedup();
         for note in splits {
-            console.advise(To::Err, &note.what, &note.advice, 2);
+            console.print_with_advice(To::Err, &note.what, &note.advice, 2);
         }
     }
     for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
         let home = start_on.as_ref().unwrap_or(us);
-        let advice = failover_if(args, domu, msg!("it should run")).on(home);
+        let advice = failover_advice_if(args, domu, msg!("it should run")).on(home);
         let text = msg!("{} is stopped at its home, {}.", domu, home);
-        console.advise(To::Out, &text, &[advice.as_seen_from(us)], 2);
+        console.print_with_advice(To::Out, &text, &[advice.as_seen_from(us)], 2);
     }
     for (Orphan { domu, start_on, .. }, why) in &orphans.maybe_kept_off {
         let host = start_on.as_ref().unwrap_or(us);
-        let advice = failover_if(args, domu, msg!("it should run")).on(host);
+        let advice = failover_advice_if(args, domu, msg!("it should run")).on(host);
         let text = msg!(
             "{} is not started: cannot read whether it was stopped on purpose ({})",
             domu,
             why
         );
-        console.advise(To::Out, &text, &[advice.as_seen_from(us)], 2);
+        console.print_with_advice(To::Out, &text, &[advice.as_seen_from(us)], 2);
     }
-    for (domu, hosts) in &orphans.elsewhere {
+    for (domu, hosts) in &orphans.maybe_running_elsewhere {
         let hosts = join(hosts, ", ");
         let text = msg!("{} is not started: it may be running on {}.", domu, hosts);
-        console.advise(To::Out, &text, &[OwnCommand::Where(domu).see()], 2);
+        console.print_with_advice(To::Out, &text, &[OwnCommand::Where(domu).as_see()], 2);
     }
 }
 
 /// Warns of further absent hosts for which starts will wait. Their declaration may have been lost
 /// with the dead host.
-pub(super) fn warn_of_absent(
+pub(super) fn warn_of_other_absent_hosts(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     declaration: &Declaration,
 ) {
-    for host in &declaration.also_absent {
+    for host in &declaration.other_absent_hosts {
         let text = msg!(
             "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
             host
@@ -256,22 +274,24 @@ pub(super) fn warn_of_absent(
             except: &args.except,
             reason: Some(&reason),
         };
-        let advice = again.when(msg!("{} is dead", host));
-        context.console.advise(To::Warning, &text, &[advice], 2);
+        let advice = again.as_fix_if(msg!("{} is dead", host));
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &[advice], 2);
     }
 }
 
 /// Warns of survivors that need the declaration too. Those that have a domU to start were named by
-/// [`print_the_rest`].
-pub(super) fn warn_of_survivors(
+/// [`print_remaining_orphans`].
+pub(super) fn warn_of_survivors_to_notify(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     declaration: &Declaration,
     orphans: &Orphans,
 ) {
-    for host in &declaration.also_to_notify {
-        if !ready_on(orphans, host).is_empty() {
+    for host in &declaration.survivors_to_notify {
+        if !orphans_ready_on(orphans, host).is_empty() {
             continue;
         }
         let text = msg!(
@@ -286,27 +306,31 @@ pub(super) fn warn_of_survivors(
             except: &args.except,
             reason: Some(&reason),
         };
-        let advice = again.fix().on(host);
-        context.console.advise(To::Warning, &text, &[advice], 2);
+        let advice = again.as_fix().on(host);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &[advice], 2);
     }
 }
 
-fn warn_of_stopped(context: Context<'_>, declaration: &Declaration) {
-    if declaration.maybe_behind.is_empty() {
+fn warn_of_possibly_stale_stopped_domus(context: Context<'_>, declaration: &Declaration) {
+    if declaration.possibly_stale_domus.is_empty() {
         return;
     }
     context.warn(msg!(
         "Warning: the disks here become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
-        join(&declaration.maybe_behind, ", "),
+        join(&declaration.possibly_stale_domus, ", "),
         join(&declaration.hosts, ", ")
     ));
 }
 
-fn print_kept_off(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
+fn print_stopped_on_purpose(context: Context<'_>, args: &FailoverArgs, orphans: &Orphans) {
     for (domu, mark) in &orphans.kept_off {
-        let text = overlooked::kept_off(context, domu, mark);
-        let advice = failover_if(args, domu, msg!("it should run"));
-        context.console.advise(To::Out, &text, &[advice], 2);
+        let text = overlooked::stopped_on_purpose_message(context, domu, mark);
+        let advice = failover_advice_if(args, domu, msg!("it should run"));
+        context
+            .console
+            .print_with_advice(To::Out, &text, &[advice], 2);
     }
 }
 
@@ -318,9 +342,9 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
         if let SkipReason::Refused(evidence) = reason {
             advice.clone_from(&evidence.advice);
         } else if !matches!(reason, SkipReason::OtherDisks(_)) {
-            advice.push(failover_if(args, domu, msg!("it should run")));
+            advice.push(failover_advice_if(args, domu, msg!("it should run")));
         } else if host == us && config_copies::has_offer(context.system, domu) {
-            advice.push(OwnCommand::ReplaceConfig(domu).fix());
+            advice.push(OwnCommand::ReplaceConfig(domu).as_fix());
             advice.push(Advice::Then(failover_command(args, domu)));
         } else {
             advice.push(Advice::Do(msg!(
@@ -332,23 +356,28 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
             .into_iter()
             .map(|advice| advice.on(host).as_seen_from(us))
             .collect();
-        context.console.advise(To::Out, &text, &advice, 2);
+        context
+            .console
+            .print_with_advice(To::Out, &text, &advice, 2);
     }
 }
 
 /// The advice to fail one domU over by name, under this condition.
-fn failover_if(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
+fn failover_advice_if(args: &FailoverArgs, domu: &DomuName, condition: Message) -> Advice {
     Advice::If(condition, failover_command(args, domu))
 }
 
 /// The failover of one domU, with the options that were typed.
 fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
     // If `--dead` was given, the command names every dead host. Otherwise it names none.
-    let host = args.host.as_ref().filter(|_| !args.dead.is_empty());
+    let dead = match &args.host {
+        Some(host) if !args.dead.is_empty() => named_dead_hosts(args, host),
+        _ => Vec::new(),
+    };
     let reason = quoted(args.reason.trim());
     let command = OwnCommand::Failover {
         domu,
-        dead: &host.map_or_else(Vec::new, |host| named_dead(args, host)),
+        dead: &dead,
         reason: Some(&reason),
     };
     command.to_string()

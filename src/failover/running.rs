@@ -1,31 +1,36 @@
-//! Extends the declaration of a `failover DOMU` to the other domUs that run without the dead host.
+//! Extends the declaration of a `failover DOMU` to the other domUs that run without the dead host,
+//! so that they do not wait for that host at their next start.
 
-use super::declare::declare;
+use super::declare::save_declaration;
 use super::whole_host;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, DrbdLink, Fleet, Orphans};
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::dead_hosts;
 
 /// Declares these hosts dead for every running domU but `started`, whose failover has just done so
 /// for itself. An error changes nothing about that failover: the other domUs then wait at their
 /// next start.
-pub(super) fn declare_for_others(context: Context<'_>, started: &DomuName, dead: &[HostName]) {
-    let hosts = still_awaited(context, started, dead);
+pub(super) fn declare_dead_for_other_domus(
+    context: Context<'_>,
+    started: &DomuName,
+    dead: &[HostName],
+) {
+    let hosts = hosts_still_waited_for(context, started, dead);
     if hosts.is_empty() {
         return;
     }
-    let Ok(fleet) = whole_host::ask_about(context, &hosts) else {
+    let Ok(fleet) = whole_host::ask_fleet_about_dead_hosts(context, &hosts) else {
         return;
     };
-    let mut domus = running(context, &fleet);
-    domus.retain(|domu| domu.name != *started && awaits_any(domu, &hosts));
+    let mut domus = running_domus(context, &fleet);
+    domus.retain(|domu| domu.name != *started && would_wait_for_any(domu, &hosts));
     if !domus.is_empty() && hosts.iter().all(|host| fleet.may_be_dead(host)) {
-        let declaration = Declaration::of_whole_hosts(
+        let declaration = Declaration::for_failover_all(
             &fleet,
             hosts,
             &Vec::from_iter(&domus),
@@ -35,38 +40,43 @@ pub(super) fn declare_for_others(context: Context<'_>, started: &DomuName, dead:
             is_addition: true,
             ..declaration
         };
-        declare(context, &fleet.here.host, &addition);
+        save_declaration(context, &fleet.here.host, &addition);
     }
 }
 
 /// The domUs that run on a host that answers, without those of a cluster.
-fn running<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
-    let cluster = ClusterDomus::started_after_fencing(context.system);
+fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
+    let cluster = ExternallyManagedDomus::started_after_fencing(context.system);
     let mut domus = fleet.domus();
-    domus.retain(|domu| domu.runner().is_some() && !cluster.has(&domu.name));
+    domus.retain(|domu| domu.current_host().is_some() && !cluster.contains(&domu.name));
     domus
 }
 
 /// The named domU and those that run.
-pub(super) fn with_others<'a>(
+pub(super) fn named_and_running_domus<'a>(
     context: Context<'_>,
     fleet: &'a Fleet,
     named: &DomuName,
 ) -> Vec<Domu<'a>> {
-    let mut domus = running(context, fleet);
+    let mut domus = running_domus(context, fleet);
     domus.retain(|domu| domu.name != *named);
     domus.insert(0, fleet.domu(named));
     domus
 }
 
-fn awaits_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
-    let absent = domu.here().absent_and_not_dead();
+/// Whether a start of the domU here would wait for one of these hosts.
+fn would_wait_for_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
+    let absent = domu.here().absent_hosts_not_declared_dead();
     absent.iter().any(|host| has_host(hosts, host))
 }
 
 /// The dead hosts for which a domU that may be running would still wait at its next start. This
 /// host can tell that alone, so usually no other has to be asked.
-fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) -> Vec<HostName> {
+fn hosts_still_waited_for(
+    context: Context<'_>,
+    started: &DomuName,
+    dead: &[HostName],
+) -> Vec<HostName> {
     let declarations = dead_hosts::read(context.system);
     let mut dead = dead.to_vec();
     dead.retain(|host| {
@@ -74,10 +84,10 @@ fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) ->
             .iter()
             .any(|declaration| declaration.host.same_host(host))
     });
-    if dead.is_empty() || context.stopping() {
+    if dead.is_empty() || context.should_stop() {
         return Vec::new();
     }
-    let Ok(here) = own_inventory::inspect(context, &Scope::default(), None) else {
+    let Ok(here) = own_inventory::inspect(context, &InventoryScope::default(), None) else {
         return Vec::new();
     };
     let fleet = Fleet::local(here);
@@ -85,10 +95,10 @@ fn still_awaited(context: Context<'_>, started: &DomuName, dead: &[HostName]) ->
     for domu in fleet.domus().iter().filter(|domu| domu.name != *started) {
         let here = domu.here();
         // Without a domain here or a Primary peer, the domU does not run.
-        if here.copies.is_empty() && !here.links().any(DrbdLink::is_primary) {
+        if here.domains.is_empty() && !here.links().any(DrbdLink::is_primary) {
             continue;
         }
-        for host in here.absent_and_not_dead() {
+        for host in here.absent_hosts_not_declared_dead() {
             if has_host(&dead, &host) {
                 add_host(&mut hosts, &host);
             }

@@ -9,7 +9,7 @@
 
 use crate::core::drbd::Role;
 use crate::core::failover::{FailoverPlan, is_recent_probe};
-use crate::core::fleet::{Fleet, connected_to};
+use crate::core::fleet::{Fleet, resource_connected_to};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName};
 use crate::host::observe::inspect::DrbdState;
@@ -27,8 +27,8 @@ pub(super) struct SharedProbes<'a> {
 }
 
 impl<'a> SharedProbes<'a> {
-    /// Begins to share the probes of the dead `hosts`. `None`: another `failover ALL` shares
-    /// its probes already, and what it has seen must stay.
+    /// Begins to share the probes of the dead `hosts`. Returns `None` if it cannot take the lock:
+    /// another `failover ALL` then shares its probes already, and their results must be kept.
     pub(super) fn begin(
         system: &'a dyn System,
         fleet: &Fleet,
@@ -42,9 +42,9 @@ impl<'a> SharedProbes<'a> {
             .replicas
             .iter()
             .filter(|replica| replica.role == Role::Primary);
-        let own_resources: Vec<ResourceName> =
+        let already_primary: Vec<ResourceName> =
             primaries.map(|replica| replica.resource.clone()).collect();
-        last_probes::begin(system, hosts, &own_resources);
+        last_probes::begin(system, hosts, &already_primary);
         Some(SharedProbes {
             system,
             hosts,
@@ -64,76 +64,82 @@ pub(super) fn share_responses(system: &dyn System, fleet: &Fleet, dead: &[HostNa
     }
 }
 
-/// The hosts on whose silence a start relies.
-pub(super) struct Silence {
+/// Checks again, until the domU is created, that the dead hosts of a plan show no sign of life.
+pub(super) struct SilenceCheck {
     us: HostName,
-    hosts: Vec<HostName>,
+    dead_hosts: Vec<HostName>,
     witnesses: Vec<HostName>,
     /// DRBD at the time of the plan.
-    drbd: DrbdState,
+    drbd_at_plan: DrbdState,
     /// When this process last found the hosts silent.
-    probed: SystemTime,
+    last_silent_at: SystemTime,
 }
 
-impl Silence {
+impl SilenceCheck {
     /// Takes the dead hosts of a plan that has just been made. Making it has probed them, so this
     /// also saves the time of that probe for the other failovers.
-    pub(super) fn of(
+    pub(super) fn from_plan(
         system: &dyn System,
         plan: &FailoverPlan,
         fleet: &Fleet,
         drbd: &DrbdState,
-    ) -> Silence {
+    ) -> SilenceCheck {
         // If all peers are connected, DRBD itself shows that none of them runs the domU.
-        let hosts = if plan.by_force.is_empty() {
+        let hosts = if plan.forced_resources.is_empty() {
             Vec::new()
         } else {
-            plan.dead.clone()
+            plan.dead_hosts.clone()
         };
         let probed = system.now();
-        last_probes::renew(system, &hosts, probed);
-        Silence {
+        last_probes::note_silence(system, &hosts, probed);
+        SilenceCheck {
             us: fleet.here.host.clone(),
-            hosts,
+            dead_hosts: hosts,
             witnesses: fleet.witnesses().into_iter().cloned().collect(),
-            drbd: drbd.clone(),
-            probed,
+            drbd_at_plan: drbd.clone(),
+            last_silent_at: probed,
         }
     }
 
     /// Notes that this process has just found the hosts silent.
     fn note_probe(&mut self, system: &dyn System) {
         let now = system.now();
-        self.probed = now;
-        last_probes::renew(system, &self.hosts, now);
+        self.last_silent_at = now;
+        last_probes::note_silence(system, &self.dead_hosts, now);
     }
 
-    /// Fails if a host has responded to anybody here. Probes them again if the last probe is old.
+    /// Fails if a dead host has responded to any failover on this host. Probes the dead hosts again
+    /// if the last probe is old.
     pub(super) fn check_probes(&mut self, system: &dyn System) -> Result<(), Message> {
         self.check_no_response(system)?;
         if self
-            .hosts
+            .dead_hosts
             .iter()
             .all(|host| self.has_recent_probe(system, host))
         {
             return Ok(());
         }
         let mut peers = Peers::new(system, &self.us);
-        peers.probe(system, &self.hosts, &self.witnesses);
-        if let Some(host) = self.hosts.iter().find(|host| peers.has_responded(host)) {
+        peers.probe(system, &self.dead_hosts, &self.witnesses);
+        if let Some(host) = self
+            .dead_hosts
+            .iter()
+            .find(|host| peers.has_responded(host))
+        {
             return Err(responded_message(host));
         }
         self.note_probe(system);
         self.check_no_response(system)
     }
 
-    /// Fails if DRBD has met one of the hosts since the plan, with the disk of any domU. That sign
-    /// of life is saved, and ends the declaration that the host is dead.
+    /// Fails if DRBD has had contact with a dead host since the plan, on the disk of any domU. That
+    /// sign of life is saved, and ends the declaration that the host is dead.
     pub(super) fn check_drbd(&self, system: &dyn System, now: &DrbdState) -> Result<(), Message> {
-        for host in &self.hosts {
-            let is_connected = connected_to(&now.replicas, &now.files.resources, host).is_some();
+        for host in &self.dead_hosts {
+            let is_connected =
+                resource_connected_to(&now.replicas, &now.conf.resources, host).is_some();
             if is_connected || self.has_failed_handshake(system, now, host) {
-                signs_of_life::note(system, host, "DRBD has met it");
+                signs_of_life::record(system, host, "DRBD has met it");
                 return Err(responded_message(host));
             }
         }
@@ -143,8 +149,8 @@ impl Silence {
     /// Like `check_drbd`, but asks the kernel for the present state itself.
     pub(super) fn check_drbd_now(&self, system: &dyn System) -> Result<(), Message> {
         let now = DrbdState {
-            replicas: self.drbd.replicas_now(system)?,
-            ..self.drbd.clone()
+            replicas: self.drbd_at_plan.query_replicas(system)?,
+            ..self.drbd_at_plan.clone()
         };
         self.check_drbd(system, &now)
     }
@@ -158,19 +164,19 @@ impl Silence {
             let mut links = drbd.absent_links(name).into_iter();
             links.any(|link| link.is_standalone() && link.may_lead_to(host))
         };
-        let own =
-            last_probes::find(system, host).map_or_else(Vec::new, |probe| probe.own_resources);
+        let already_primary = last_probes::find(system, host)
+            .map_or_else(Vec::new, |probe| probe.already_primary_resources);
         now.replicas.iter().any(|replica| {
             let name = &replica.resource;
             replica.role == Role::Primary
-                && !own.contains(name)
+                && !already_primary.contains(name)
                 && is_standalone(now, name)
-                && !is_standalone(&self.drbd, name)
+                && !is_standalone(&self.drbd_at_plan, name)
         })
     }
 
     fn check_no_response(&self, system: &dyn System) -> Result<(), Message> {
-        for host in &self.hosts {
+        for host in &self.dead_hosts {
             if last_probes::find(system, host).is_some_and(|probe| probe.has_responded) {
                 return Err(responded_message(host));
             }
@@ -179,8 +185,8 @@ impl Silence {
     }
 
     fn has_recent_probe(&self, system: &dyn System, host: &HostName) -> bool {
-        let shared = last_probes::find(system, host).and_then(|probe| probe.ended);
-        let last = shared.map_or(self.probed, |ended| ended.max(self.probed));
+        let shared = last_probes::find(system, host).and_then(|probe| probe.last_silent_at);
+        let last = shared.map_or(self.last_silent_at, |ended| ended.max(self.last_silent_at));
         is_recent_probe(last, system.now())
     }
 }

@@ -6,7 +6,7 @@ use super::unfinished;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::action::{Action, Step};
 use crate::core::advice::{Advice, Note};
-use crate::core::autostart::boot_state::REBOOTS_WITHIN;
+use crate::core::autostart::boot_state::REBOOT_GRACE_SECONDS;
 use crate::core::exit::{CommandResult, Failure, failed};
 use crate::core::failover::{FailoverPlan, FailoverRefusal, check_unchanged};
 use crate::core::fleet::DomuOnHost;
@@ -29,7 +29,7 @@ pub(super) struct CheckedFailover<'a> {
     pub plan: &'a FailoverPlan,
 }
 
-/// Starts the domU, unless DRBD has changed since the checks. `entry` is saved before the
+/// Starts the domU, unless DRBD has changed since the checks. The state `entry` is saved before the
 /// promotion. `queued` is the place of the domU in a `failover ALL`.
 pub(super) fn start(
     context: Context<'_>,
@@ -43,42 +43,43 @@ pub(super) fn start(
     let (wanted, before, plan) = (checked.check.wanted, checked.snapshot, checked.plan);
     let refused =
         |why| FailoverRefusal::NotPermitted(Note::new(why, None)).failure(domu, &args.dead);
-    wait_for_reboot(context, before, plan)?;
+    wait_for_possible_reboot(context, before, plan)?;
     if let Some(queued) = &mut queued {
-        if queued.wait_until_next() == SleepEnd::Stopped {
+        if queued.wait_until_next_in_line() == SleepEnd::Interrupted {
             return Err(cancelled());
         }
-        queued.silence.check_probes(system).map_err(refused)?;
+        queued.silence_check.check_probes(system).map_err(refused)?;
     }
     let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
     // `Starter::begin` may have waited minutes for another start, so the probes are checked again.
     if let Some(queued) = &mut queued {
-        queued.silence.check_probes(system).map_err(refused)?;
+        queued.silence_check.check_probes(system).map_err(refused)?;
     }
     // Waiting for the silent hosts has taken long, so this host is inspected and checked again.
-    let host_state = checked.check.host_state.known().inspect(system)?;
+    let host_state = checked.check.host_state.to_cache().inspect(system)?;
     signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
-    let inquiry =
-        &mut StartInquiry::new(system, &host_state).only_connected(&host_state, wanted.planned);
+    let inquiry = &mut StartInquiry::new(system, &host_state)
+        .skipping_absent_hosts(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
-    let (now, local) = (
-        check.snapshot(system),
-        facts::local_facts(system, &check, args),
-    );
+    let now = check.snapshot(system);
+    let local = facts::local_facts(system, &check, args);
     check_unchanged(plan, &DomuOnHost::of(before), &DomuOnHost::of(&now), &local)
         .map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if let Some(queued) = &queued {
         let drbd = &check.host_state.drbd;
-        queued.silence.check_drbd(system, drbd).map_err(refused)?;
+        queued
+            .silence_check
+            .check_drbd(system, drbd)
+            .map_err(refused)?;
     }
     system.log(&format!("failover {domu}: {}", args.reason));
-    unfinished::remove(context, &check.host_state, domu)?;
+    unfinished::remove_migration_leftovers(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
         let state_entry = StateEntry {
-            open: local.disks,
+            resources_to_restore: local.disks,
             ..entry.clone()
         };
-        save(session, entry, Action::WriteStatus(state_entry))?;
+        update_state_entry(session, entry, Action::WriteStateEntry(state_entry))?;
     }
     let claim = starter.claim(check);
     Ok(match &mut queued {
@@ -92,16 +93,20 @@ fn cancelled() -> Failure {
 }
 
 /// Does an action that changes the domU's entry in the state file here.
-pub(super) fn save(session: &Session<'_>, entry: &StateEntry, action: Action) -> CommandResult<()> {
+pub(super) fn update_state_entry(
+    session: &Session<'_>,
+    entry: &StateEntry,
+    action: Action,
+) -> CommandResult<()> {
     session
         .execute(&entry.host, &[Step::here(action)])
-        .map_err(|why| failed(why).advise(Advice::recover(&entry.domu)))
+        .map_err(|why| failed(why).with_advice(Advice::recover(&entry.domu)))
 }
 
 /// Waits until a domU that may be rebooting on another host would have shown up. With
-/// `allow-two-primaries` in drbd.conf, DRBD permits a second Primary after the start, so it would
-/// run twice.
-fn wait_for_reboot(
+/// `allow-two-primaries` in drbd.conf, DRBD permits a second Primary after the start, so the domU
+/// would run twice.
+fn wait_for_possible_reboot(
     context: Context<'_>,
     here: &DomuSnapshot,
     plan: &FailoverPlan,
@@ -109,7 +114,7 @@ fn wait_for_reboot(
     let mut unforced = here
         .replicas
         .iter()
-        .filter(|resource| !plan.by_force.contains(&resource.replica.resource));
+        .filter(|resource| !plan.forced_resources.contains(&resource.replica.resource));
     let allows_second_primary = unforced.any(|resource| resource.configured.options.two_primaries);
     // On a shared resource only the peer's toolstack can show the guest, and xend does not while it
     // is between the two domains of a reboot.
@@ -121,7 +126,7 @@ fn wait_for_reboot(
     }
     let text = msg!("Waiting a minute, in case it is rebooting on another host ...");
     context.console.print_message(To::Err, &text);
-    if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
+    if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
         return Err(cancelled());
     }
     Ok(())

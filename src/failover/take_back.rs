@@ -11,7 +11,7 @@ use crate::{fleet, msg};
 
 pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     let system = context.system;
-    let by = history::who(context).unwrap_or_else(|| "an operator".to_string());
+    let by = history::requester(context).unwrap_or_else(|| "an operator".to_string());
     if dead_hosts::remove(system, host, &format!("taken back by {by}")).map_err(failed)? {
         context.out(msg!(
             "{} no longer counts as dead. Running domUs are not affected.",
@@ -28,21 +28,21 @@ pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     Ok(take_back_elsewhere(context, host))
 }
 
-/// Ends the declaration on the other hosts, too, because a start here also goes by theirs.
+/// Ends the declaration on the other hosts, too, because a start here also relies on theirs.
 fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
     let fleet = match fleet::ask_all(context, &[]) {
         Ok(fleet) => fleet,
         Err(why) => {
-            let why = why.after_a_change();
+            let why = why.message_after_changes();
             context.err(msg!(
                 "{} may still count as dead on other hosts: {}",
                 host,
                 why
             ));
-            return Exit::Partly;
+            return Exit::PartlyFailed;
         }
     };
-    // A host that does not answer matters only if it has a resource with the one called dead.
+    // A host that does not answer matters only if it has a resource with the one declared dead.
     let shares_a_resource = |other: &HostName| {
         let mut files = fleet.here.configured.iter();
         files.any(|file| file.has_host(host) && file.has_host(other))
@@ -56,13 +56,15 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
         let why = match &other.answer {
             Ok(there) if there.has_declared_dead(host) => {
                 let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
-                let Err(error) = peer.end_declaration(host) else {
+                let Err(error) = peer.end_dead_declaration(host) else {
                     context.out(msg!("{} no longer counts as dead on {}.", host, there.host));
                     continue;
                 };
                 error.message()
             }
-            Err(no_answer) if shares_a_resource(&other.host) => no_answer.about(&other.host),
+            Err(no_answer) if shares_a_resource(&other.host) => {
+                no_answer.describe_with_host(&other.host)
+            }
             _ => continue,
         };
         let text = msg!(
@@ -71,9 +73,11 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
             other.host,
             why
         );
-        let advice = OwnCommand::NotDead(host).fix().on(&other.host);
-        context.console.advise(To::Err, &text, &[advice], 2);
-        exit = Exit::Partly;
+        let advice = OwnCommand::NotDead(host).as_fix().on(&other.host);
+        context
+            .console
+            .print_with_advice(To::Err, &text, &[advice], 2);
+        exit = Exit::PartlyFailed;
     }
     exit
 }

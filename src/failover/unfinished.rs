@@ -8,30 +8,30 @@ use crate::core::names::DomuName;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::start_facts::left_over;
+use crate::host::start_facts::leftover_migration_domain;
 use crate::msg;
 use crate::system::To;
 
 /// Ends the receiver and then destroys the domain, in that order so that the receiver cannot start
 /// it. Call this only after all checks that the other host is dead.
-pub(super) fn remove(
+pub(super) fn remove_migration_leftovers(
     context: Context<'_>,
     host_state: &HostState,
     domu: &DomuName,
 ) -> CommandResult<()> {
     let system = context.system;
     let entry = host_state.status_file.state_entry(domu);
-    if entry.is_some_and(|entry| entry.state.comes()) {
+    if entry.is_some_and(|entry| entry.state.is_incoming()) {
         actions::end_receiving(system, domu).map_err(failed)?;
     }
-    let Some(copy) = left_over(host_state, domu) else {
+    let Some(domain) = leftover_migration_domain(host_state, domu) else {
         return Ok(());
     };
-    actions::destroy(system, host_state.toolstack, copy.id, &copy.name).map_err(failed)?;
+    actions::destroy(system, host_state.toolstack, domain.id, &domain.name).map_err(failed)?;
     let text = msg!(
         "Removed {} (id {}), which the interrupted migration has left.",
-        copy.name,
-        copy.id
+        domain.name,
+        domain.id
     );
     context.console.print_message(To::Err, &text);
     Ok(())

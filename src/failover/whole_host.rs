@@ -2,7 +2,7 @@
 //! question, and saves that the host is dead.
 
 use super::by_lists;
-use super::declare::declare;
+use super::declare::save_declaration;
 use super::queue;
 use super::report;
 use super::silence::SharedProbes;
@@ -10,15 +10,15 @@ use crate::autostart::pause::StartPause;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit};
-use crate::core::failover::{Declaration, check_whole_host};
+use crate::core::failover::{Declaration, check_host_is_down};
 use crate::core::fleet::{Domu, Fleet, Orphans};
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::names::{DomuName, HostName, join, unique};
 use crate::failover::overlooked;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, KnownNames, WithoutKey};
 use crate::host::context::Context;
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::parsed_configs::{self, ConfigCache};
@@ -32,9 +32,9 @@ use std::slice;
 
 /// How many failovers run at the same time. Each failover logs in to every other host, and sshd
 /// there refuses more than ten logins at once (`MaxStartups 10`).
-const AT_ONCE: usize = 8;
+const MAX_PARALLEL_FAILOVERS: usize = 8;
 
-/// What the dead hosts leave behind, by the answers of all other hosts.
+/// The domUs that are down because of the dead hosts, according to the answers of all other hosts.
 pub(super) struct OrphanSelection<'a> {
     pub fleet: &'a Fleet,
     /// The host of `--host`, and those of `--dead`.
@@ -44,9 +44,9 @@ pub(super) struct OrphanSelection<'a> {
     /// Those of `domus` that the dead hosts leave down, without Pacemaker's.
     pub orphans: Orphans,
     /// The orphans that Pacemaker starts.
-    pub clustered: Orphans,
+    pub pacemaker_orphans: Orphans,
     /// At least one of `domus` is not Pacemaker's.
-    pub has_unclustered_domus: bool,
+    pub has_non_pacemaker_domus: bool,
     /// `--except` names a domU that is an orphan, or may be one.
     pub has_excepted_orphans: bool,
     /// What is saved if the operator confirms that the hosts are dead.
@@ -56,22 +56,20 @@ pub(super) struct OrphanSelection<'a> {
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let mut host_state = session::host_state(context)?;
     if standby::copies::make_missing(context.system, &host_state) {
-        host_state = host_state.known().inspect(context.system)?;
+        host_state = host_state.to_cache().inspect(context.system)?;
     }
-    let known = host_state.known();
+    let this_host = host_state.to_cache();
     // Later inspections, also those of the child processes, need not detect the toolstack again.
     let context = Context {
         toolstack: Some(host_state.toolstack),
         ..context
     };
     let exit = start_orphans(context, args, dead, host_state)?;
-    Ok(
-        if overlooked::report_broken_configs(context, args, known) && exit == Exit::Done {
-            Exit::Partly
-        } else {
-            exit
-        },
-    )
+    let has_broken_configs = overlooked::report_broken_configs(context, args, this_host);
+    if has_broken_configs && exit == Exit::Done {
+        return Ok(Exit::PartlyFailed);
+    }
+    Ok(exit)
 }
 
 /// Asks all hosts, selects the domUs that the dead ones leave down, starts them, and declares those
@@ -82,22 +80,22 @@ fn start_orphans(
     dead: &HostName,
     host_state: HostState,
 ) -> CommandResult {
-    let all_dead = named_dead(args, dead);
-    let configs = host_state.configs.clone();
-    let fleet = ask_from(context, host_state, &all_dead)?;
-    let selection = select(context, args, &fleet, &all_dead)?;
+    let all_dead = named_dead_hosts(args, dead);
+    let configs = host_state.config_reader.clone();
+    let fleet = ask_fleet_with_host_state(context, host_state, &all_dead)?;
+    let selection = select_orphans(context, args, &fleet, &all_dead)?;
     let (orphans, declaration) = (&selection.orphans, &selection.declaration);
     let has_overlooked = report::print_findings(context, args, &selection);
-    let exit = if orphans.is_empty() && selection.clustered.is_empty() {
+    let exit = if orphans.is_empty() && selection.pacemaker_orphans.is_empty() {
         report::print_nothing_to_start(context, &selection, has_overlooked);
         declare_if_confirmed(context, args, &fleet.here.host, declaration)
     } else {
         start_selected(context, args, dead, &selection, &configs)?
     };
-    report::warn_of_absent(context, args, dead, declaration);
-    report::warn_of_survivors(context, args, dead, declaration, orphans);
+    report::warn_of_other_absent_hosts(context, args, dead, declaration);
+    report::warn_of_survivors_to_notify(context, args, dead, declaration, orphans);
     Ok(if exit == Exit::Done && has_overlooked {
-        Exit::Partly
+        Exit::PartlyFailed
     } else {
         exit
     })
@@ -105,26 +103,26 @@ fn start_orphans(
 
 /// Finds the orphans of the dead hosts. Refuses an `--except` that names no domU, and warns of a
 /// dead host that no host knows.
-fn select<'a>(
+fn select_orphans<'a>(
     context: Context<'_>,
     args: &FailoverArgs,
     fleet: &'a Fleet,
     all_dead: &'a [HostName],
 ) -> CommandResult<OrphanSelection<'a>> {
-    let cluster = ClusterDomus::started_after_fencing(context.system);
-    let excepted = Orphans::of(&fleet.named(&args.except), all_dead);
+    let cluster = ExternallyManagedDomus::started_after_fencing(context.system);
+    let excepted = Orphans::of(&fleet.domus_named(&args.except), all_dead);
     let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(all_dead);
     let has_excepted_orphans = !excepted.is_empty() || args.except.iter().any(may_be_orphan);
-    fleet::check_except(context, &args.except, KnownNames::InFleet(fleet), |domu| {
+    fleet::check_except_option(context, &args.except, KnownNames::InFleet(fleet), |domu| {
         excepted.names().any(|name| name == domu)
-            || excepted.has_as_stopped(domu)
+            || excepted.counts_as_stopped_on_purpose(domu)
             || may_be_orphan(domu)
     })?;
 
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
     let (clustered, unclustered): (Vec<_>, Vec<_>) =
-        domus.iter().partition(|domu| cluster.has(&domu.name));
+        domus.iter().partition(|domu| cluster.contains(&domu.name));
     let clustered = Orphans::of(clustered, all_dead);
     let orphans = Orphans::of(unclustered.iter().copied(), all_dead);
     let has_unclustered_domus = !unclustered.is_empty();
@@ -133,20 +131,20 @@ fn select<'a>(
     for host in all_dead {
         // One of `--dead` may be mistyped, or only known to the other dead hosts. It is not
         // declared dead, but the failover goes on.
-        if let Err(unknown) = fleet::check_host(fleet, host) {
+        if let Err(unknown) = fleet::check_host_name(fleet, host) {
             context.warn(msg!("Warning: {}", unknown.text()));
         } else if fleet.may_be_dead(host) {
             silent.push(host.clone());
         }
     }
-    let declaration = Declaration::of_whole_hosts(fleet, silent, &unclustered, &orphans);
+    let declaration = Declaration::for_failover_all(fleet, silent, &unclustered, &orphans);
     Ok(OrphanSelection {
         fleet,
         all_dead,
         domus,
         orphans,
-        clustered,
-        has_unclustered_domus,
+        pacemaker_orphans: clustered,
+        has_non_pacemaker_domus: has_unclustered_domus,
         has_excepted_orphans,
         declaration,
     })
@@ -170,35 +168,39 @@ fn start_selected(
         .iter()
         .filter(|orphan| orphan.is_uncertain_on(us));
     let uncertain: Vec<DomuName> = uncertain.map(|orphan| orphan.domu.clone()).collect();
-    let takes_uncertain = args.accept_old_data || context.console.is_attended() && !args.yes;
-    let accepted = if takes_uncertain { &uncertain[..] } else { &[] };
-    let mut ready = [&ready_on(orphans, us), accepted].concat();
+    let accepts_old_data = args.accept_old_data || (context.console.is_interactive() && !args.yes);
+    let accepted = if accepts_old_data {
+        &uncertain[..]
+    } else {
+        &[]
+    };
+    let mut ready = [&orphans_ready_on(orphans, us), accepted].concat();
     by_lists::sort_as_at_boot(&mut ready, fleet);
 
     let exit = if ready.is_empty() {
-        Exit::Partly
+        Exit::PartlyFailed
     } else {
-        confirm(context, args, dead, selection, &ready, accepted)?;
+        print_risks_and_confirm(context, args, dead, selection, &ready, accepted)?;
         let args = &FailoverArgs {
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
-        let exit = start(context, args, dead, selection, configs, &ready);
+        let exit = start_ready_domus(context, args, dead, selection, configs, &ready);
         match declare_after_starts(context, args, us, &selection.declaration, exit) {
-            Exit::Done if ready.len() < orphans.missed() => Exit::Partly,
+            Exit::Done if ready.len() < orphans.missed_domu_count() => Exit::PartlyFailed,
             exit => exit,
         }
     };
 
-    report::print_clustered(context, dead, &selection.clustered);
+    report::print_pacemaker_domus(context, dead, &selection.pacemaker_orphans);
     let mut reported = accepted;
-    if !takes_uncertain && uncertain.len() > 1 {
-        report::print_uncertain(context, args, dead, us, &uncertain);
+    if !accepts_old_data && uncertain.len() > 1 {
+        report::print_possibly_stale_domus(context, args, dead, us, &uncertain);
         reported = &uncertain;
     }
-    report::print_the_rest(context, args, dead, fleet, orphans, reported);
+    report::print_remaining_orphans(context, args, dead, fleet, orphans, reported);
     // Without a start, the operator has not been asked yet whether the hosts are dead.
-    if ready.is_empty() && selection.has_unclustered_domus {
+    if ready.is_empty() && selection.has_non_pacemaker_domus {
         declare_if_confirmed(context, args, us, &selection.declaration);
     }
     Ok(exit)
@@ -206,7 +208,7 @@ fn start_selected(
 
 /// Prints the risks of starting the `ready` domUs, and fails unless the operator agrees.
 /// `uncertain` has those of them whose data here may be old.
-fn confirm(
+fn print_risks_and_confirm(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -214,7 +216,9 @@ fn confirm(
     ready: &[DomuName],
     uncertain: &[DomuName],
 ) -> CommandResult<()> {
-    if let Some(text) = by_lists::guess_warning(&selection.orphans, ready, selection.all_dead) {
+    if let Some(text) =
+        by_lists::guessed_domus_warning(&selection.orphans, ready, selection.all_dead)
+    {
         context.warn(text);
     }
     report::print_risks(context, args, dead, selection.fleet, ready, uncertain);
@@ -227,7 +231,7 @@ fn confirm(
 
 /// Starts the `ready` domUs, each in a process of its own. While those run, they share the configs
 /// that this process has parsed, and their probes of the dead hosts.
-fn start(
+fn start_ready_domus(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -236,14 +240,18 @@ fn start(
     ready: &[DomuName],
 ) -> Exit {
     let fleet = selection.fleet;
-    parsed_configs::save(context.system, ConfigCache::Failover, &configs.parsed());
+    parsed_configs::save(
+        context.system,
+        ConfigCache::Failover,
+        &configs.export_cache(),
+    );
     let probes = if args.dry_run {
         None
     } else {
         SharedProbes::begin(context.system, fleet, selection.all_dead)
     };
-    let missed = selection.orphans.missed();
-    let exit = run_failovers(context, args, dead, &fleet.here.host, ready, missed);
+    let down_count = selection.orphans.missed_domu_count();
+    let exit = run_failovers(context, args, dead, &fleet.here.host, ready, down_count);
     if let Some(probes) = probes {
         probes.end();
     }
@@ -251,50 +259,59 @@ fn start(
     exit
 }
 
-/// Saves the declaration after starts that have ended with `starts`, and returns the exit code of
-/// both together.
+/// Saves the declaration after the starts, and returns one exit code for both. `starts_exit` is
+/// that of the starts.
 fn declare_after_starts(
     context: Context<'_>,
     args: &FailoverArgs,
     us: &HostName,
     declaration: &Declaration,
-    starts: Exit,
+    starts_exit: Exit,
 ) -> Exit {
     // A start may have been refused because a host has answered. Then none is declared dead.
-    if starts != Exit::Done && !args.dry_run && !are_still_silent(context, &declaration.hosts) {
-        return starts;
+    if starts_exit != Exit::Done && !args.dry_run && !are_still_silent(context, &declaration.hosts)
+    {
+        return starts_exit;
     }
     let declared = declare_with_reason(context, args, us, declaration);
-    match starts {
+    match starts_exit {
         Exit::Done => declared,
         // A refusal would promise that nothing has changed, but the declaration is a change.
-        Exit::Refused if !args.dry_run && !declaration.hosts.is_empty() => Exit::Partly,
-        _ => starts,
+        Exit::Refused if !args.dry_run && !declaration.hosts.is_empty() => Exit::PartlyFailed,
+        _ => starts_exit,
     }
 }
 
 /// The host of `--host`, and those of `--dead`.
-pub(super) fn named_dead(args: &FailoverArgs, dead: &HostName) -> Vec<HostName> {
+pub(super) fn named_dead_hosts(args: &FailoverArgs, dead: &HostName) -> Vec<HostName> {
     unique([dead].into_iter().chain(&args.dead).cloned())
 }
 
 /// Handles `failover DOMU` for a domU that runs here already. If the operator confirms, its absent
 /// hosts are declared dead for all running domUs.
-pub(super) fn declare_for_running(
+pub(super) fn declare_dead_for_running_domu(
     context: Context<'_>,
     args: &FailoverArgs,
     domu: &DomuName,
 ) -> CommandResult<()> {
-    let here = Fleet::local(own_inventory::inspect(context, &Scope::default(), None)?);
-    for dead in here.domu(domu).here().absent_and_not_dead() {
-        let Ok(fleet) = ask_about(context, slice::from_ref(&dead)) else {
+    let local_fleet = Fleet::local(own_inventory::inspect(
+        context,
+        &InventoryScope::default(),
+        None,
+    )?);
+    for dead in local_fleet
+        .domu(domu)
+        .here()
+        .absent_hosts_not_declared_dead()
+    {
+        let Ok(fleet) = ask_fleet_about_dead_hosts(context, slice::from_ref(&dead)) else {
             continue;
         };
         if fleet.may_be_dead(&dead) {
-            let domus = super::running::with_others(context, &fleet, domu);
+            let domus = super::running::named_and_running_domus(context, &fleet, domu);
             let domus = Vec::from_iter(&domus);
             let declaration =
-                Declaration::of_whole_hosts(&fleet, vec![dead], &domus, &Orphans::default());
+                Declaration::for_failover_all(&fleet, vec![dead], &domus, &Orphans::default());
             declare_if_confirmed(context, args, &fleet.here.host, &declaration);
         }
     }
@@ -322,7 +339,7 @@ fn declare_if_confirmed(
         if are_still_silent(context, &declaration.hosts) {
             return declare_with_reason(context, args, us, declaration);
         }
-    } else if !context.console.is_attended() {
+    } else if !context.console.is_interactive() {
         context.warn(msg!(
             "To start domUs without {} from now on, add: --yes",
             hosts
@@ -342,12 +359,12 @@ fn declare_with_reason(
     if args.dry_run {
         return Exit::Done;
     }
-    if context.stopping() {
-        return Exit::Partly;
+    if context.should_stop() {
+        return Exit::PartlyFailed;
     }
     let reason = Some(args.reason.trim());
-    let mut exit = declare(Context { reason, ..context }, us, declaration);
-    for (domu, host) in &declaration.interrupted {
+    let mut exit = save_declaration(Context { reason, ..context }, us, declaration);
+    for (domu, host) in &declaration.interrupted_migrations {
         let recovered = recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
             context.err(failure.text());
             failure.exit
@@ -356,14 +373,14 @@ fn declare_with_reason(
             exit = Exit::Failed;
         }
     }
-    let disks = [&declaration.disks[..], &declaration.doubtful].concat();
+    let disks = [&declaration.disks[..], &declaration.possibly_stale_disks].concat();
     exit.max(replicas::repair_generations(context, us, &disks))
 }
 
 /// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
 fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
     for host in hosts {
-        let asked = ask_about(context, slice::from_ref(host));
+        let asked = ask_fleet_about_dead_hosts(context, slice::from_ref(host));
         if !asked.is_ok_and(|fleet| fleet.may_be_dead(host)) {
             context.warn(msg!(
                 "{} has responded, so it does not count as dead.",
@@ -376,35 +393,43 @@ fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
 }
 
 /// Asks all hosts, and refuses if a dead one shows a sign of life.
-pub(super) fn ask_about(context: Context<'_>, dead: &[HostName]) -> CommandResult<Fleet> {
-    ask_from(context, session::host_state(context)?, dead)
+pub(super) fn ask_fleet_about_dead_hosts(
+    context: Context<'_>,
+    dead: &[HostName],
+) -> CommandResult<Fleet> {
+    ask_fleet_with_host_state(context, session::host_state(context)?, dead)
 }
 
-/// Like `ask_about`, with the state of this host already read.
-fn ask_from(
+/// Like `ask_fleet_about_dead_hosts`, with the state of this host already read.
+fn ask_fleet_with_host_state(
     context: Context<'_>,
     host_state: HostState,
     dead: &[HostName],
 ) -> CommandResult<Fleet> {
-    let mut here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
+    let mut here = own_inventory::of(
+        context,
+        host_state.clone(),
+        &InventoryScope::default(),
+        None,
+    )?;
     own_inventory::add_failover_refusals(context.system, &host_state, &mut here);
-    let request = FleetRequest::about(&here, &[], WithoutKey::CallAnyway);
+    let request = FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway);
     let mut fleet = fleet::ask(context.system, here, &request, dead);
-    // Only the first host must be known. `select` warns of the others.
+    // Only the first host must be known. `select_orphans` warns of the others.
     if let Some(host) = dead.first() {
-        fleet::check_host(&fleet, host)?;
+        fleet::check_host_name(&fleet, host)?;
     }
     let mut silent = dead.to_vec();
     silent.retain(|host| fleet.may_be_dead(host));
     fleet::ask_witnesses(context.system, &mut fleet, &silent);
     for host in dead {
-        check_whole_host(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
+        check_host_is_down(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
     }
     Ok(fleet)
 }
 
 /// The orphans that can start on this host without the risk of old data.
-pub(super) fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
+pub(super) fn orphans_ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
     orphans
         .to_start
         .iter()
@@ -415,7 +440,7 @@ pub(super) fn ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
 
 /// Runs one `failover` for each domU, which makes all checks again. They run side by side, and
 /// create their domUs in order (see [`queue`]); xl refuses those for which there is no memory.
-/// `missed` is the number of domUs that the dead hosts leave down, including those that cannot
+/// `down_count` is the number of domUs that the dead hosts leave down, including those that cannot
 /// start here.
 fn run_failovers(
     context: Context<'_>,
@@ -423,7 +448,7 @@ fn run_failovers(
     dead: &HostName,
     us: &HostName,
     domus: &[DomuName],
-    missed: usize,
+    down_count: usize,
 ) -> Exit {
     let console = context.console;
     let mut pause = StartPause::read(context);
@@ -432,26 +457,27 @@ fn run_failovers(
     let at_once = if pause.is_set() && !args.dry_run {
         1
     } else {
-        AT_ONCE
+        MAX_PARALLEL_FAILOVERS
     };
     let mut waiting = domus.iter();
     let mut exits: Vec<Exit> = Vec::new();
     let mut running: Vec<&DomuName> = Vec::new();
     let mut just_begun: Option<&DomuName> = None;
+    // The closure returns the command line of the next process to start, if there is one.
     context.system.run_workers(&mut |event| match event {
-        WorkerEvent::Free => {
+        WorkerEvent::SlotFree => {
             if let Some(domu) = just_begun.take().filter(|domu| running.contains(domu)) {
                 queue::wait_until_joined(context.system, domu);
             }
-            if running.len() == at_once || context.system.stopping() {
+            if running.len() == at_once || context.system.is_stop_requested() {
                 return None;
             }
             let domu = waiting.next()?;
             pause.wait(context);
-            if context.stopping() {
+            if context.should_stop() {
                 return None;
             }
-            let mut argv = argv(context, args, dead, domu);
+            let mut argv = failover_argv(context, args, dead, domu);
             argv.extend(running.iter().map(|earlier| format!("--after={earlier}")));
             running.push(domu);
             just_begun = Some(domu);
@@ -461,8 +487,8 @@ fn run_failovers(
             console.say(to, line);
             None
         }
-        WorkerEvent::Ended { who, code } => {
-            let exit = code.map_or(Exit::Failed, Exit::of_code);
+        WorkerEvent::Ended { worker: who, code } => {
+            let exit = code.map_or(Exit::Failed, Exit::from_code);
             let domu = &domus[who];
             running.retain(|other| *other != domu);
             if exit == Exit::Done && !args.dry_run {
@@ -482,8 +508,13 @@ fn run_failovers(
     });
     let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
     if !args.dry_run {
-        let dead = join(named_dead(args, dead), ", ");
-        let text = msg!("{} of {} domUs of {} were started.", started, missed, dead);
+        let dead = join(named_dead_hosts(args, dead), ", ");
+        let text = msg!(
+            "{} of {} domUs of {} were started.",
+            started,
+            down_count,
+            dead
+        );
         console.print_message(To::Out, &text);
         if started > 0 {
             let later = msg!("When {} is back: {}", dead, OwnCommand::Rebalance);
@@ -492,11 +523,12 @@ fn run_failovers(
     }
     // A domU whose failover has never begun counts as failed.
     exits.resize(domus.len(), Exit::Failed);
-    recover::of_several(&exits)
+    recover::combined_exit(&exits)
 }
 
-/// The command for one domU. `--quiet`, because the warnings were printed already.
-fn argv(
+/// The command line of the process that fails one domU over. Unless `--verbose` was given it has
+/// `--quiet`, because the warnings were printed already.
+fn failover_argv(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
@@ -518,12 +550,13 @@ fn argv(
         &reason,
     ];
     let mut argv: Vec<String> = words.map(String::from).into();
-    argv.extend(args.dry_run.then(|| "--dry-run".to_string()));
-    argv.extend(
-        args.accept_old_data
-            .then(|| "--accept-old-data".to_string()),
-    );
-    let all_dead = named_dead(args, dead).into_iter();
+    if args.dry_run {
+        argv.push("--dry-run".to_string());
+    }
+    if args.accept_old_data {
+        argv.push("--accept-old-data".to_string());
+    }
+    let all_dead = named_dead_hosts(args, dead).into_iter();
     argv.extend(all_dead.map(|host| format!("--dead={host}")));
     argv.extend(context.common_options());
     argv

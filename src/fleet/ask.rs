@@ -5,9 +5,9 @@ use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::fleet::{
-    Fleet, HostAnswer, NoAnswer, NoAnswerKind, find_mistyped, hosts_to_follow,
+    Fleet, HostAnswer, NoAnswer, NoAnswerKind, hosts_that_may_have_domus, mark_mistyped_hosts,
 };
-use crate::core::inventory::{Inventory, Scope};
+use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::names::{DomuName, HostName, add_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::own_inventory;
@@ -16,29 +16,31 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::peers::{self, Peers, signs_of_life};
 use crate::host::store::{dead_hosts, domu_notes};
 use crate::msg;
-use crate::peer::other_addresses::Knocks;
-use crate::peer::ssh::Trouble;
+use crate::peer::other_addresses::OtherAddressProbes;
+use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, printable};
 use crate::system::System;
 
-/// Answers can name any number of hosts. No more than these are added to the first ones.
-const MOST_FOLLOWED: usize = 100;
+/// How many hosts the answers may add to those that are asked first. Without a limit they could
+/// name any number.
+const MAX_FOLLOWED_HOSTS: usize = 100;
 
 /// What is asked of each host.
 pub(crate) struct FleetRequest {
-    /// One request each. Their answers are joined.
-    pub scopes: Vec<Scope>,
+    /// One request is sent for each scope, and the answers are merged.
+    pub scopes: Vec<InventoryScope>,
     pub without_key: WithoutKey,
-    /// The hosts that this command has asked in vain. They are not waited for again.
-    pub failed: Vec<HostAnswer>,
+    /// The hosts that have already failed to answer this command. They are not waited for again.
+    pub earlier_failures: Vec<HostAnswer>,
 }
 
 /// What happens if this host has no migration key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WithoutKey {
     AskNobody,
-    /// A host that is up refuses the login, and a dead one does not respond.
-    CallAnyway,
+    /// Tries to log in all the same: a host that is up refuses the login, and a dead one does not
+    /// respond.
+    ConnectAnyway,
 }
 
 impl FleetRequest {
@@ -53,14 +55,14 @@ impl FleetRequest {
             let resources = here.config(domu).map(|config| config.resources.clone());
             (domu.clone(), resources.unwrap_or_default())
         });
-        let scope = Scope {
+        let scope = InventoryScope {
             domus: domus.collect(),
             health: false,
         };
         FleetRequest {
             scopes: vec![scope],
             without_key,
-            failed: Vec::new(),
+            earlier_failures: Vec::new(),
         }
     }
 }
@@ -68,15 +70,15 @@ impl FleetRequest {
 /// Asks all hosts about these domUs, or about all domUs if there are no names. It also saves what
 /// they know of old data, and ends the declarations of dead hosts that respond.
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
-    let scope = Scope {
+    let scope = InventoryScope {
         domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
         health: false,
     };
-    let here = local::survey(context, &scope, None)?;
+    let here = local::full_inventory(context, &scope, None)?;
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
     let mut fleet = ask(context.system, here, &request, &[]);
     let silent: Vec<HostName> = fleet
-        .missing()
+        .unanswered_hosts()
         .filter(|(_, no_answer)| no_answer.is_silence())
         .map(|(host, _)| host.clone())
         .collect();
@@ -87,15 +89,15 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
 
 /// Asks all hosts and tiebreakers about all domUs, except the hosts that have failed to give an
 /// `earlier` answer. It saves the same as [`ask_all`].
-pub(crate) fn ask_the_rest(
+pub(crate) fn ask_all_except_failed(
     context: Context<'_>,
     host_state: &HostState,
     earlier: &[HostAnswer],
 ) -> Result<Fleet, InspectError> {
-    let here = local::survey(context, &Scope::default(), None)?;
+    let here = local::full_inventory(context, &InventoryScope::default(), None)?;
     let failed = earlier.iter().filter(|asked| asked.answer.is_err());
     let request = FleetRequest {
-        failed: failed.cloned().collect(),
+        earlier_failures: failed.cloned().collect(),
         ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
     };
     let tiebreakers = dependents::facts(host_state, &[]).tiebreakers();
@@ -111,18 +113,18 @@ pub(crate) fn ask_for_snapshots(
     snapshot: &DomuSnapshot,
 ) -> Result<Fleet, InspectError> {
     let resources = snapshot.resources().cloned().collect();
-    let mut scope = Scope {
+    let mut scope = InventoryScope {
         domus: vec![(snapshot.domu.clone(), resources)],
         health: false,
     };
     let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
-    here.ends = vec![snapshot.clone()];
+    here.snapshots = vec![snapshot.clone()];
     // With this, every release sends a snapshot, also of a domU that has no problem.
     scope.health = true;
     let request = FleetRequest {
         scopes: vec![scope],
         without_key: WithoutKey::AskNobody,
-        failed: Vec::new(),
+        earlier_failures: Vec::new(),
     };
     Ok(ask(context.system, here, &request, &[]))
 }
@@ -135,29 +137,29 @@ pub(crate) fn ask(
     request: &FleetRequest,
     also: &[HostName],
 ) -> Fleet {
-    ask_with_strangers(system, here, request, also, &[])
+    ask_with_optional_hosts(system, here, request, also, &[])
 }
 
-/// Like `ask`, but also asks the `strangers`. One of them that gives no answer does not count as
-/// missing, unless a host depends on it.
-pub(crate) fn ask_with_strangers(
+/// Like `ask`, but also asks the `optional_hosts`. One of them that gives no answer does not count
+/// as missing, unless a host depends on it.
+pub(crate) fn ask_with_optional_hosts(
     system: &dyn System,
     here: Inventory,
     request: &FleetRequest,
     also: &[HostName],
-    strangers: &[HostName],
+    optional_hosts: &[HostName],
 ) -> Fleet {
     // `needed` has the hosts whose answers are required. It grows with each answer.
     let mut needed = here.peers.clone();
-    for host in hosts_to_follow(&here).iter().chain(also) {
+    for host in hosts_that_may_have_domus(&here).iter().chain(also) {
         add_host(&mut needed, host);
     }
     let mut first = needed.clone();
-    for host in strangers {
+    for host in optional_hosts {
         add_host(&mut first, host);
     }
-    let answers = follow(system, &here, first, request, |inventory| {
-        let depended_on = hosts_to_follow(inventory);
+    let answers = ask_transitively(system, &here, first, request, |inventory| {
+        let depended_on = hosts_that_may_have_domus(inventory);
         for host in &depended_on {
             add_host(&mut needed, host);
         }
@@ -167,7 +169,7 @@ pub(crate) fn ask_with_strangers(
         asked.answer.is_ok() || needed.iter().any(|host| host.same_host(&asked.host))
     });
     let mut fleet = Fleet {
-        strangers,
+        unrelated_hosts: strangers,
         ..Fleet::new(here, answers)
     };
     note_signs_of_life(system, &mut fleet);
@@ -177,7 +179,7 @@ pub(crate) fn ask_with_strangers(
 /// Saves here what other hosts know of old data. `xl create` asks no other host, and relies on it.
 fn note_old_data(system: &dyn System, fleet: &Fleet) {
     let inventories = fleet.others.iter().flat_map(|other| &other.answer);
-    for there in inventories.flat_map(|inventory| &inventory.ends) {
+    for there in inventories.flat_map(|inventory| &inventory.snapshots) {
         for old in &there.old_data {
             let has_disk = fleet.here.replica(&old.resource).is_some();
             if has_disk && fleet.here.config(&there.domu).is_some() {
@@ -192,7 +194,7 @@ fn note_old_data(system: &dyn System, fleet: &Fleet) {
 fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     for DeadHost { host, .. } in dead_hosts::read(system) {
         if has_responded(fleet, &host) {
-            signs_of_life::note(system, &host, "it responds");
+            signs_of_life::record(system, &host, "it responds");
         }
     }
     let mut still_dead = fleet.here.dead_hosts.clone();
@@ -201,9 +203,9 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     // The other hosts are told too. A declaration stays in their answer only if that fails.
     let mut alive = Vec::new();
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
-        let called_dead = there.dead_hosts.iter().map(|dead| &dead.host);
+        let declared_dead = there.dead_hosts.iter().map(|dead| &dead.host);
         alive.extend(
-            called_dead
+            declared_dead
                 .filter(|host| has_responded(fleet, host))
                 .cloned(),
         );
@@ -212,7 +214,12 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
         if let Ok(there) = &mut other.answer {
             there.dead_hosts.retain(|dead| {
                 !alive.contains(&dead.host)
-                    || !signs_of_life::pass_on(system, &fleet.here.host, &other.host, &dead.host)
+                    || !signs_of_life::report_to_peer(
+                        system,
+                        &fleet.here.host,
+                        &other.host,
+                        &dead.host,
+                    )
             });
         }
     }
@@ -222,30 +229,30 @@ fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
     let no_answer = fleet.no_answer(host);
     fleet.has_answered(host)
         || no_answer.is_some_and(|no_answer| no_answer.kind == NoAnswerKind::Responded)
-        || fleet.reached_by(host).is_some()
+        || fleet.witness_that_reaches(host).is_some()
 }
 
 /// Asks `hosts`, and then those that `next` finds in each answer, until no new one is left.
-pub(crate) fn follow(
+pub(crate) fn ask_transitively(
     system: &dyn System,
     here: &Inventory,
     mut hosts: Vec<HostName>,
     request: &FleetRequest,
     mut next: impl FnMut(&Inventory) -> Vec<HostName>,
 ) -> Vec<HostAnswer> {
-    let us = &here.host;
-    hosts.retain(|host| !host.same_host(us));
-    let mut peers = Peers::new(system, us);
+    let this_host = &here.host;
+    hosts.retain(|host| !host.same_host(this_host));
+    let mut peers = Peers::new(system, this_host);
     if request.without_key == WithoutKey::AskNobody && !peers.has_key() {
         return hosts.iter().map(no_key).collect();
     }
-    let limit = hosts.len() + MOST_FOLLOWED;
+    let limit = hosts.len() + MAX_FOLLOWED_HOSTS;
     let mut answers: Vec<HostAnswer> = Vec::new();
     while answers.len() < hosts.len() {
         let mut round = Vec::new();
         for host in &hosts[answers.len()..] {
             match request
-                .failed
+                .earlier_failures
                 .iter()
                 .find(|asked| asked.host.same_host(host))
             {
@@ -260,12 +267,12 @@ pub(crate) fn follow(
             let has_answered = inventories
                 .iter()
                 .any(|inventory| inventory.host.same_host(&host));
-            if !has_answered && !host.same_host(us) && hosts.len() < limit {
+            if !has_answered && !host.same_host(this_host) && hosts.len() < limit {
                 add_host(&mut hosts, &host);
             }
         }
     }
-    find_mistyped(here, &mut answers);
+    mark_mistyped_hosts(here, &mut answers);
     answers
 }
 
@@ -274,13 +281,13 @@ fn ask_round(
     peers: &mut Peers,
     here: &Inventory,
     hosts: &[HostName],
-    scopes: &[Scope],
+    scopes: &[InventoryScope],
 ) -> Vec<HostAnswer> {
-    let knocks = knock(system, here, hosts);
+    let probes = probe_other_addresses(system, here, hosts);
     let inventories = peers.inventories(system, hosts, scopes);
     let mut answers = Vec::new();
-    for ((host, answer), knocks) in inventories.into_iter().zip(knocks) {
-        let answer = answer.map_err(|error| after_knocks(system, no_answer(error), knocks));
+    for ((host, answer), probes) in inventories.into_iter().zip(probes) {
+        let answer = answer.map_err(|error| with_probe_result(system, no_answer(error), probes));
         answers.push(HostAnswer { host, answer });
     }
     answers
@@ -288,13 +295,17 @@ fn ask_round(
 
 /// Begins to try the other addresses of each host that a failover here could take for dead. The
 /// result has one item for each host, which is empty for the others.
-fn knock<'a>(system: &'a dyn System, here: &Inventory, hosts: &[HostName]) -> Vec<Knocks<'a>> {
+fn probe_other_addresses<'a>(
+    system: &'a dyn System,
+    here: &Inventory,
+    hosts: &[HostName],
+) -> Vec<OtherAddressProbes<'a>> {
     let unconnected = here.unconnected_among(hosts);
     let start = |host| {
         if unconnected.contains(host) {
-            Knocks::start(system, host, &here.drbd_addresses)
+            OtherAddressProbes::start(system, host, &here.drbd_addresses)
         } else {
-            Knocks::default()
+            OtherAddressProbes::default()
         }
     };
     hosts.iter().map(start).collect()
@@ -302,9 +313,13 @@ fn knock<'a>(system: &'a dyn System, here: &Inventory, hosts: &[HostName]) -> Ve
 
 /// Corrects the error of a host that responds at another address. It is silent only if it is so at
 /// all of them.
-fn after_knocks(system: &dyn System, no_answer: NoAnswer, knocks: Knocks<'_>) -> NoAnswer {
+fn with_probe_result(
+    system: &dyn System,
+    no_answer: NoAnswer,
+    probes: OtherAddressProbes<'_>,
+) -> NoAnswer {
     if no_answer.is_silence()
-        && let Some(address) = knocks.responding_address(system)
+        && let Some(address) = probes.responding_address(system)
     {
         return NoAnswer {
             kind: NoAnswerKind::Responded,
@@ -332,7 +347,7 @@ fn no_key(host: &HostName) -> HostAnswer {
         answer: Err(NoAnswer {
             kind: NoAnswerKind::NoKey,
             detail: "no migration key here".to_string(),
-            advice: Some(OwnCommand::Setup(host.as_str()).fix()),
+            advice: Some(OwnCommand::Setup(host.as_str()).as_fix()),
         }),
     }
 }
@@ -351,9 +366,9 @@ fn no_answer(error: PeerError) -> NoAnswer {
         };
     }
     let kind = match error.fault {
-        PeerFault::Unreachable(Trouble::Unreachable) => NoAnswerKind::NoReaction,
-        PeerFault::Unreachable(Trouble::NoNetwork) => NoAnswerKind::NoNetwork,
-        PeerFault::Unreachable(Trouble::NoSuchHost) => NoAnswerKind::NoAddress,
+        PeerFault::Unreachable(SshFailure::Unreachable) => NoAnswerKind::NoReaction,
+        PeerFault::Unreachable(SshFailure::NoNetwork) => NoAnswerKind::NoNetwork,
+        PeerFault::Unreachable(SshFailure::NoSuchHost) => NoAnswerKind::NoAddress,
         _ => NoAnswerKind::Responded,
     };
     let text = match error.fault {

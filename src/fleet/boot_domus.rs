@@ -1,5 +1,5 @@
-//! The domUs of `/etc/xen/drbd-auto` that are in no table. Once one is down, only its config and
-//! the boot state of `xen-drbd-auto` show that it is missing.
+//! Finds the domUs of `/etc/xen/drbd-auto` that are in no table, for `status`. Once one is down,
+//! only its config and the boot state of `xen-drbd-auto` show that it is missing.
 
 use crate::core::inventory::{HostProblem, domu_of};
 use crate::core::names::DomuName;
@@ -12,7 +12,7 @@ use crate::system::System;
 use std::collections::HashSet;
 
 /// The domUs that should run here and that no other host uses, without the `known` ones.
-pub(super) fn missed(
+pub(super) fn expected_to_run(
     system: &dyn System,
     host_state: &HostState,
     known: &[DomuName],
@@ -29,7 +29,7 @@ pub(super) fn missed(
         if config.is_for_boot()
             && !known.contains(domu)
             && (should_run || boot_state.waits_for_proof(domu))
-            && !host_state.has_left(system, domu)
+            && !host_state.has_moved_elsewhere(system, domu)
         {
             domus.push(domu.clone());
         }
@@ -62,13 +62,13 @@ pub(super) fn unusable_configs(
     for config in host_state.all_configs(system) {
         let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
         if is_on_drbd || accounted_for.contains(&config.domu) {
-            harmless_paths.extend(config.also.iter().chain([&config.path]));
+            harmless_paths.extend(config.other_paths.iter().chain([&config.path]));
         }
     }
     let mut problems = Vec::new();
-    for file in autostart_files::names(system).unwrap_or_default() {
+    for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
-        if boot_state.last(&file).is_some()
+        if boot_state.last_entry(&file).is_some()
             && !harmless_paths.contains(&path)
             && !accounted_for.iter().any(|domu| is_named_after(&path, domu))
         {

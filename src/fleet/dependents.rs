@@ -2,7 +2,7 @@
 
 use super::ask::{FleetRequest, WithoutKey, ask};
 use crate::core::fleet::{DependencyFacts, Dependent, Fleet};
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::names::{HostName, ResourceName};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
@@ -19,7 +19,12 @@ pub(crate) fn dependents(
     if facts.dependents().is_empty() && !facts.may_have_unconnected_dependents() {
         return Ok(Vec::new());
     }
-    let here = own_inventory::of(context, host_state.clone(), &Scope::default(), None)?;
+    let here = own_inventory::of(
+        context,
+        host_state.clone(),
+        &InventoryScope::default(),
+        None,
+    )?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
     Ok(dependents_in(&fleet, host_state, planned))
@@ -45,8 +50,8 @@ pub(super) fn facts<'a>(
 ) -> DependencyFacts<'a> {
     DependencyFacts {
         replicas: &host_state.drbd.replicas,
-        files: &host_state.drbd.files.resources,
-        planned,
+        files: &host_state.drbd.conf.resources,
+        planned_uses: planned,
         fleet: None,
     }
 }

@@ -1,4 +1,5 @@
-//! What this host shows of its domUs: for `status` here, and for the other hosts.
+//! Gathers what this host shows of its domUs, for `status` here and for the requests of other
+//! hosts.
 
 use super::boot_domus;
 use super::table_faults::table_faults;
@@ -8,18 +9,18 @@ use crate::core::damage::OwnFile;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::{Domu, Fleet, links};
-use crate::core::inventory::{HostProblem, Inventory, LeftOutDomain, Scope, domu_of};
+use crate::core::inventory::{HostProblem, Inventory, InventoryScope, UnmanagedDomain, domu_of};
 use crate::core::migrate_tab;
-use crate::core::migration::split_brain::{self, Split};
+use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
-use crate::core::storage::shared::SharedSplit;
-use crate::core::storage::why_left_out;
+use crate::core::storage::shared::SharedSplitBrain;
+use crate::core::storage::why_unmanaged;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::generations;
-use crate::host::observe::inspect::{self, HostState, InspectError, Purpose};
+use crate::host::observe::inspect::{self, HostState, InspectError, SnapshotPurpose};
 use crate::host::observe::login_sessions;
 use crate::host::store::{audit, domu_lists, settings};
 use crate::msg;
@@ -55,15 +56,15 @@ impl LocalStatus {
         host_state: HostState,
         named: &[DomuName],
     ) -> Result<LocalStatus, InspectError> {
-        let host_state = host_state.for_many(context.system);
+        let host_state = host_state.prefetch_for_many_domus(context.system);
         let names = if named.is_empty() {
             shown_domus(context, &host_state)
         } else {
             named.to_vec()
         };
-        let mut status = LocalStatus::new(context, host_state, names, &Scope::default())?;
+        let mut status = LocalStatus::new(context, host_state, names, &InventoryScope::default())?;
         if named.is_empty() {
-            status.find_left_out(context.system);
+            status.find_unmanaged_domains(context.system);
         }
         match status.error.take() {
             Some(error) => Err(error),
@@ -75,7 +76,7 @@ impl LocalStatus {
         context: Context<'_>,
         host_state: HostState,
         names: Vec<DomuName>,
-        scope: &Scope,
+        scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
         let mut inventory = own_inventory::of(context, host_state.clone(), scope, None)?;
         if host_state.has_shared_guests(context.system) {
@@ -83,8 +84,8 @@ impl LocalStatus {
         }
         let mut error = None;
         for domu in &names {
-            match host_state.snapshot(context.system, domu, &[], Purpose::General) {
-                Ok(snapshot) => inventory.ends.push(snapshot),
+            match host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General) {
+                Ok(snapshot) => inventory.snapshots.push(snapshot),
                 Err(why) => error = error.or(Some(why)),
             }
         }
@@ -96,16 +97,16 @@ impl LocalStatus {
         })
     }
 
-    /// Fills in the inventory's `left_out`: the domains that xen-drbd does not manage, and why.
-    fn find_left_out(&mut self, system: &dyn System) {
+    /// Adds to the inventory the domains that xen-drbd does not manage, and why.
+    fn find_unmanaged_domains(&mut self, system: &dyn System) {
         let here = &mut self.fleet.here;
-        here.left_out = left_out(system, &self.host_state, &self.names);
-        // A domU with an entry is listed, but may be left out all the same: the entry does not make
-        // it movable, or its DRBD watched.
-        for snapshot in &here.ends {
-            if let Some(why) = snapshot.why_only_here() {
+        here.unmanaged_domains = unmanaged_domains(system, &self.host_state, &self.names);
+        // A domU with an entry is listed, but may be unmanaged all the same: an entry alone does
+        // not let it migrate, or get its DRBD monitored.
+        for snapshot in &here.snapshots {
+            if let Some(why) = snapshot.why_tied_to_this_host() {
                 let name = snapshot.domu.to_string();
-                here.left_out.push(LeftOutDomain { name, why });
+                here.unmanaged_domains.push(UnmanagedDomain { name, why });
             }
         }
     }
@@ -117,7 +118,7 @@ impl LocalStatus {
     }
 
     pub(crate) fn domus(&self) -> Vec<Domu<'_>> {
-        self.fleet.named(&self.names)
+        self.fleet.domus_named(&self.names)
     }
 
     /// The note for a host without any domU to list, as on the first day: the configs that would
@@ -134,7 +135,7 @@ impl LocalStatus {
             .filter(|config| config.is_for_boot());
         let mut domus: Vec<&DomuName> = configs.map(|config| &config.domu).collect();
         domus.retain(|domu| {
-            !self.host_state.has_domain(domu) && !self.host_state.has_left(system, domu)
+            !self.host_state.has_domain(domu) && !self.host_state.has_moved_elsewhere(system, domu)
         });
         if domus.is_empty() {
             return None;
@@ -144,58 +145,64 @@ impl LocalStatus {
             BOOT_FOLDER,
             join(domus, ", ")
         );
-        Some(Note::new(what, [OwnCommand::ProposeEntries.see()]))
+        Some(Note::new(what, [OwnCommand::ProposeEntries.as_see()]))
     }
 
     /// Whether this host has anything under the domU's name, so that it is no typing error.
     pub(crate) fn knows(&self, domu: &Domu<'_>) -> bool {
         let here = domu.here();
-        here.has_any_part()
-            || here.listed.is_some()
+        here.has_more_than_table_entry()
+            || here.table_hosts.is_some()
             || self.host_state.table.faulty_line(&domu.name).is_some()
     }
 
     /// Problems with the resources of domUs that `status` does not list: a replica that is
     /// StandAlone, of a domU that migrates between other hosts, and one that is still Primary
     /// although its domU has gone.
-    pub(crate) fn stray_replicas(&self, system: &dyn System) -> Vec<Split> {
+    pub(crate) fn stray_replica_problems(&self, system: &dyn System) -> Vec<ResourceProblem> {
         let HostState { host, drbd, .. } = &self.host_state;
-        let unlisted = self.unlisted_replicas();
+        let unlisted = self.replicas_of_unlisted_domus();
         let standalone = unlisted
             .iter()
             .copied()
             .filter(|replica| replica.is_standalone());
         let owned = owners(system, &self.host_state, standalone.clone());
         let mut found = Vec::new();
-        for resource in standalone.filter_map(|replica| drbd.replica(system, &replica.resource)) {
+        for resource in
+            standalone.filter_map(|replica| drbd.replica_with_options(system, &replica.resource))
+        {
             let name = &resource.replica.resource;
             // A resource that allows two Primaries and that no domU owns may be shared, even if no
             // volume on it is active here.
             let may_be_shared = resource.configured.options.two_primaries
                 && owned.iter().all(|(own, _)| own != name);
-            if may_be_shared || self.host_state.is_below_a_guest(system, name) {
+            if may_be_shared || self.host_state.has_guest_on_top(system, name) {
                 let guests = self
                     .host_state
                     .guests_while_disconnected(system, |other| other == name);
-                let mut split = SharedSplit::new(name);
-                split.add(
+                let mut split = SharedSplitBrain::new(name);
+                split.add_host(
                     host,
                     &resource.replica,
                     Some(&resource.configured),
                     guests.get(name).map(Vec::as_slice),
                 );
-                found.extend(split.finish().map(Split::from));
+                found.extend(split.into_split_brain().map(ResourceProblem::from));
             } else {
-                found.extend(split_brain::stray(&resource, host));
+                found.extend(split_brain::standalone_replica_problem(&resource, host));
             }
         }
         let primary = unlisted
             .into_iter()
             .filter(|replica| replica.role == Role::Primary);
-        let working: HashSet<&DomuName> = self.fleet.here.working.iter().collect();
+        let working: HashSet<&DomuName> = self.fleet.here.busy_domus.iter().collect();
         for (name, domu) in owners(system, &self.host_state, primary) {
             if !working.contains(&domu) {
-                found.push(split_brain::left_primary(&name, &domu, drbd.file(&name)));
+                found.push(split_brain::unused_primary_problem(
+                    &name,
+                    &domu,
+                    drbd.configured_resource(&name),
+                ));
             }
         }
         found
@@ -205,10 +212,13 @@ impl LocalStatus {
     /// list. Most of these domUs run there.
     pub(crate) fn unconnected_hosts(&self) -> BTreeMap<String, Vec<&ResourceName>> {
         let mut hosts: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
-        for replica in self.unlisted_replicas() {
-            for link in links(replica, self.host_state.drbd.file(&replica.resource)) {
-                if link.is_lost() {
-                    let resources = hosts.entry(link.called()).or_default();
+        for replica in self.replicas_of_unlisted_domus() {
+            for link in links(
+                replica,
+                self.host_state.drbd.configured_resource(&replica.resource),
+            ) {
+                if link.is_trying_to_connect() {
+                    let resources = hosts.entry(link.display_name()).or_default();
                     resources.push(&replica.resource);
                 }
             }
@@ -216,8 +226,8 @@ impl LocalStatus {
         hosts
     }
 
-    fn unlisted_replicas(&self) -> Vec<&Replica> {
-        let snapshots = &self.fleet.here.ends;
+    fn replicas_of_unlisted_domus(&self) -> Vec<&Replica> {
+        let snapshots = &self.fleet.here.snapshots;
         let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
         let listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
         self.host_state
@@ -234,9 +244,9 @@ impl LocalStatus {
     pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.names);
         problems.extend(domu_lists::problems(system));
-        if !problems.iter().any(HostProblem::is_for_init) {
+        if !problems.iter().any(HostProblem::is_fixed_by_init) {
             let own = self.host_state.own_list(system);
-            problems.extend(self.fleet.lost_entries(&self.fleet.here, Some(own)));
+            problems.extend(self.fleet.lost_entries_problem(&self.fleet.here, Some(own)));
         }
         for damaged in self.host_state.damaged_files(system) {
             if !damaged.is_problem_of_domu() {
@@ -247,7 +257,7 @@ impl LocalStatus {
             problems.push(HostProblem::new(error, None));
         }
         let is_shown = |domu: &DomuName| self.names.contains(domu);
-        for domu in login_sessions::domus(system, &self.host_state, is_shown) {
+        for domu in login_sessions::domus_in_login_session(system, &self.host_state, is_shown) {
             problems.push(HostProblem::of_login_session(&domu));
         }
         problems
@@ -256,7 +266,7 @@ impl LocalStatus {
     /// The problems that belong to no domU.
     fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.config_problems(system);
-        for split in self.stray_replicas(system) {
+        for split in self.stray_replica_problems(system) {
             problems.push(HostProblem {
                 resource: Some(split.resource),
                 what: split.what,
@@ -308,9 +318,9 @@ impl LocalStatus {
 
 /// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
 /// that has sent the request, or `None` on the host where the command runs.
-pub(crate) fn survey(
+pub(crate) fn full_inventory(
     context: Context<'_>,
-    scope: &Scope,
+    scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
     // Older peers want the block devices of the domUs that `check` asks about. The way below leaves
@@ -319,14 +329,14 @@ pub(crate) fn survey(
         return own_inventory::inspect(context, scope, asker);
     }
     let mut status = inspect_when_settled(context, |host_state| {
-        let host_state = host_state.for_many(context.system);
+        let host_state = host_state.prefetch_for_many_domus(context.system);
         let mut names = shown_domus(context, &host_state);
-        names.retain(|domu| scope.has(domu));
+        names.retain(|domu| scope.includes(domu));
         LocalStatus::new(context, host_state, names, scope)
     })?;
-    let mut ends = status.detailed_snapshots();
+    let mut snapshots = status.detailed_snapshots();
     let mut problems = if scope.domus.is_empty() {
-        status.find_left_out(context.system);
+        status.find_unmanaged_domains(context.system);
         status.host_problems(context.system)
     } else {
         Vec::new()
@@ -335,14 +345,16 @@ pub(crate) fn survey(
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);
-    let in_snapshots = ends.iter_mut().flat_map(generations::replicas_of);
+    let in_snapshots = snapshots.iter_mut().flat_map(generations::replicas_of);
     let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
     status
         .host_state
         .drbd
         .add_generations(context.system, replicas);
     for replica in &inventory.replicas {
-        if replica.data_generation.is_none() && status.host_state.drbd.is_compared(replica) {
+        if replica.data_generation.is_none()
+            && status.host_state.drbd.needs_data_generation(replica)
+        {
             problems.push(HostProblem {
                 resource: Some(replica.resource.clone()),
                 what: msg!(
@@ -356,7 +368,7 @@ pub(crate) fn survey(
         }
     }
     Ok(Inventory {
-        ends,
+        snapshots,
         problems,
         ..inventory
     })
@@ -372,11 +384,11 @@ fn inspect_when_settled(
 ) -> Result<LocalStatus, InspectError> {
     let mut status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
     for _ in 0..3 {
-        let looks_interrupted = status.fleet.here.ends.iter().any(|snapshot| {
+        let looks_interrupted = status.fleet.here.snapshots.iter().any(|snapshot| {
             let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
-            state == Some(MigrationState::Arriving) && snapshot.worker().is_none()
+            state == Some(MigrationState::Arriving) && snapshot.active_lock_holder().is_none()
         });
-        if !looks_interrupted || context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
+        if !looks_interrupted || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
             break;
         }
         status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
@@ -387,12 +399,16 @@ fn inspect_when_settled(
 /// The domUs that `status` lists.
 fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let mut domus = known_domus(context, host_state);
-    domus.extend(boot_domus::missed(context.system, host_state, &domus));
+    domus.extend(boot_domus::expected_to_run(
+        context.system,
+        host_state,
+        &domus,
+    ));
     // A standby lists a domU whose notes are damaged, to show that problem.
-    for failed in audit::notes(context.system) {
-        if let OwnFile::Notes(domu) = failed.file
+    for failed in audit::damaged_domu_notes(context.system) {
+        if let OwnFile::DomuNotes(domu) = failed.file
             && !domus.contains(&domu)
-            && host_state.config(context.system, &domu).0.is_some()
+            && host_state.find_config(context.system, &domu).0.is_some()
         {
             domus.push(domu);
         }
@@ -429,7 +445,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
         }
     }
     // A standby is listed only if its replica is StandAlone, because of a possible split brain.
-    // `stray_replicas` reports those with more than one peer.
+    // `stray_replica_problems` reports those with more than one peer.
     let standalone = host_state
         .drbd
         .replicas
@@ -444,7 +460,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
 }
 
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
-    let snapshot = host_state.snapshot(system, domu, &[], Purpose::General);
+    let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General);
     snapshot.is_ok_and(|snapshot| {
         !snapshot.replicas.is_empty()
             || !snapshot.shared_resources().is_empty()
@@ -453,11 +469,11 @@ fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) 
 }
 
 /// The domains here that are not among `known`, each with the reason.
-pub(crate) fn left_out(
+pub(crate) fn unmanaged_domains(
     system: &dyn System,
     host_state: &HostState,
     known: &[DomuName],
-) -> Vec<LeftOutDomain> {
+) -> Vec<UnmanagedDomain> {
     let known: HashSet<&DomuName> = known.iter().collect();
     let mut found = Vec::new();
     for domain in host_state
@@ -467,14 +483,14 @@ pub(crate) fn left_out(
     {
         let why = match domu_of(&domain.name) {
             Some(domu) if known.contains(&domu) => continue,
-            Some(domu) => match host_state.snapshot(system, &domu, &[], Purpose::General) {
-                Ok(snapshot) => why_left_out(snapshot.disks.iter().as_slice()),
+            Some(domu) => match host_state.snapshot(system, &domu, &[], SnapshotPurpose::General) {
+                Ok(snapshot) => why_unmanaged(snapshot.disks.iter().as_slice()),
                 Err(why) => Some(why.into()),
             },
             None => Some(msg!("its name cannot be used")),
         };
         let name = domain.name.clone();
-        found.extend(why.map(|why| LeftOutDomain { name, why }));
+        found.extend(why.map(|why| UnmanagedDomain { name, why }));
     }
     found
 }
@@ -490,7 +506,7 @@ fn owners<'a>(
     if names.is_empty() {
         return Vec::new();
     }
-    let mut owners = host_state.owners(system);
+    let mut owners = host_state.resource_owners(system);
     owners.retain(|(name, _)| names.contains(name));
     owners
 }

@@ -10,13 +10,13 @@ mod table_faults;
 mod unknown_names;
 
 pub(crate) use ask::{
-    FleetRequest, WithoutKey, ask, ask_all, ask_for_snapshots, ask_the_rest, ask_with_strangers,
-    ask_witnesses, follow,
+    FleetRequest, WithoutKey, ask, ask_all, ask_all_except_failed, ask_for_snapshots,
+    ask_transitively, ask_with_optional_hosts, ask_witnesses,
 };
 pub(crate) use dependents::{dependents, dependents_in};
-pub(crate) use local::{LocalStatus, known_domus, left_out, survey};
+pub(crate) use local::{LocalStatus, full_inventory, known_domus, unmanaged_domains};
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{
-    KnownNames, advice_at_home, advice_through_home, check_except, check_host, elsewhere,
-    not_found, redirection,
+    KnownNames, advice_at_home, advice_through_home, check_except_option, check_host_name,
+    domu_not_found, other_host_of_domu, redirect_to_right_host,
 };

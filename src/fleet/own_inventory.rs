@@ -1,7 +1,7 @@
 //! Takes this host's own inventory. That also saves what a later one could not see any more: signs
 //! of life of hosts that count as dead, and the progress of resyncs.
 
-use crate::core::inventory::{Inventory, Scope};
+use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::stored_note::StoredNote;
@@ -16,7 +16,7 @@ use crate::system::System;
 /// Inspects this host. `asker`: the peer that has asked for this.
 pub(crate) fn inspect(
     context: Context<'_>,
-    scope: &Scope,
+    scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
@@ -27,11 +27,11 @@ pub(crate) fn inspect(
 pub(crate) fn of(
     context: Context<'_>,
     host_state: HostState,
-    scope: &Scope,
+    scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    remember(context.system, &host_state);
-    inventory::survey(context, host_state, scope, asker, |_| true)
+    save_observations(context.system, &host_state);
+    inventory::take_inventory(context, host_state, scope, asker, |_| true)
 }
 
 /// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for
@@ -41,13 +41,19 @@ pub(crate) fn for_start(
     host_state: HostState,
     disks: &[ResourceName],
 ) -> Result<Inventory, InspectError> {
-    remember(context.system, &host_state);
+    save_observations(context.system, &host_state);
     let is_wanted = |name: &ResourceName| disks.contains(name);
-    inventory::survey(context, host_state, &Scope::default(), None, is_wanted)
+    inventory::take_inventory(
+        context,
+        host_state,
+        &InventoryScope::default(),
+        None,
+        is_wanted,
+    )
 }
 
 /// Saves what a later inspection could not see any more.
-fn remember(system: &dyn System, host_state: &HostState) {
+fn save_observations(system: &dyn System, host_state: &HostState) {
     signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     resyncs::note_progress(system, &host_state.drbd.replicas);
 }
@@ -66,7 +72,7 @@ pub(crate) fn add_failover_refusals(
         if host_state.has_domain(&config.domu) || !config.all_resources().any(has_absent_host) {
             continue;
         }
-        let Ok(planned) = autostart_files::planned(system, host_state, &config.path) else {
+        let Ok(planned) = autostart_files::plan_start(system, host_state, &config.path) else {
             continue;
         };
         let wanted = WantedStart {
@@ -74,7 +80,8 @@ pub(crate) fn add_failover_refusals(
             cause: StartCause::FailoverOfHost,
             trust_quorum: false,
         };
-        let decision = wanted.decision(system, host_state, &boot_state, &PeerAnswers::default());
+        let decision =
+            wanted.preview_decision(system, host_state, &boot_state, &PeerAnswers::default());
         if !matches!(decision, Decision::Claim(_)) {
             let refusals = &mut inventory.failover_refusals;
             refusals.insert(config.domu.clone(), StoredNote::of(&decision.evidence()));

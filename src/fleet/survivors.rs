@@ -15,16 +15,16 @@ use crate::system::System;
 /// connected.
 ///
 /// Returns the resources for which it has to be repeated, because a resync is still running here.
-pub(crate) fn renew_proofs(
+pub(crate) fn renew_absence_proofs(
     system: &dyn System,
-    us: &HostName,
+    this_host: &HostName,
     drbd: &DrbdState,
     resources: &[&ResourceName],
 ) -> Vec<ResourceName> {
     let mut resources = resources.to_vec();
     resources.retain(|name| !drbd.absent_links(name).is_empty());
     let hosts = unique(resources.iter().flat_map(|name| survivors(drbd, name)));
-    if hosts.is_empty() || !ssh::has_key(system, us) {
+    if hosts.is_empty() || !ssh::has_key(system, this_host) {
         return Vec::new();
     }
     let mut declared = Vec::new();
@@ -33,13 +33,15 @@ pub(crate) fn renew_proofs(
     }
     // Perhaps only the last host has the proof, so all before it get a second turn.
     for host in hosts.iter().chain(&hosts[..hosts.len() - 1]) {
-        let our_view = compare(system, drbd, host, &resources, &[]);
-        match RemoteHost::new(system, us, host).absences(&our_view) {
+        let our_view = compare_absences(system, drbd, host, &resources, &[]);
+        match RemoteHost::new(system, this_host, host).exchange_absences(&our_view) {
             Ok(their_view) => {
                 if their_view != our_view {
-                    answer(system, drbd, host, &their_view);
+                    answer_absences(system, drbd, host, &their_view);
                 }
-                let proved = their_view.into_iter().filter(|absence| absence.is_declared);
+                let proved = their_view
+                    .into_iter()
+                    .filter(|absence| absence.is_declared_dead);
                 declared.extend(proved.map(|absence| absence.resource));
             }
             Err(error) if error.is_unknown_request() => {}
@@ -50,19 +52,19 @@ pub(crate) fn renew_proofs(
     resources.into_iter().cloned().collect()
 }
 
-/// Learns from what `peer` has told, and returns this host's view of the same resources.
-pub(crate) fn answer(
+/// Learns from the view that `peer` has sent, and returns this host's view of the same resources.
+pub(crate) fn answer_absences(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
     their_view: &[PeerAbsence],
 ) -> Vec<PeerAbsence> {
     let resources = unique(their_view.iter().map(|absence| &absence.resource));
-    compare(system, drbd, peer, &resources, their_view)
+    compare_absences(system, drbd, peer, &resources, their_view)
 }
 
 /// Learns from a peer's view of the absent hosts, saves what is new, and returns this host's view.
-fn compare(
+fn compare_absences(
     system: &dyn System,
     drbd: &DrbdState,
     peer: &HostName,
@@ -80,11 +82,13 @@ fn compare(
             let theirs = their_view
                 .iter()
                 .find(|theirs| theirs.resource == *name && theirs.host.same_host(&absent.host));
-            if let Some(rewritten) = theirs.and_then(|theirs| absent.learn(theirs, declared)) {
+            if let Some(rewritten) =
+                theirs.and_then(|theirs| absent.note_from_survivor(theirs, declared))
+            {
                 rewritten_uuids::save(system, rewritten.clone());
-                absent.rewritten = Some(rewritten);
+                absent.rewritten_uuids = Some(rewritten);
             }
-            our_view.push(absent.absence(declared));
+            our_view.push(absent.to_peer_absence(declared));
         }
     }
     our_view
@@ -92,17 +96,17 @@ fn compare(
 
 /// The hosts that have a disk of the resource and are connected.
 fn survivors(drbd: &DrbdState, name: &ResourceName) -> Vec<HostName> {
-    let Some(replica) = drbd.shown(name) else {
+    let Some(replica) = drbd.kernel_replica(name) else {
         return Vec::new();
     };
-    links(replica, drbd.file(name))
+    links(replica, drbd.configured_resource(name))
         .iter()
-        .filter_map(|link| link.connected_disk().cloned())
+        .filter_map(|link| link.connected_host_with_disk().cloned())
         .collect()
 }
 
 fn is_resync_target(drbd: &DrbdState, name: &ResourceName) -> bool {
-    drbd.shown(name)
+    drbd.kernel_replica(name)
         .is_some_and(|replica| replica.is_resync_target())
 }
 

@@ -1,4 +1,4 @@
-//! The errors in migrate-tab.txt, also those that only show on this host.
+//! Collects the errors in migrate-tab.txt: those of its syntax, and those that depend on this host.
 
 use crate::core::file_error::{self, Fault};
 use crate::core::migrate_options;
@@ -30,7 +30,7 @@ pub(crate) fn table_faults(
             faults.extend(entry_faults(system, host_state, entry));
         }
     }
-    file_error::in_order(&mut faults);
+    file_error::sort_by_position(&mut faults);
     faults
 }
 
@@ -44,9 +44,9 @@ fn entry_faults(system: &dyn System, host_state: &HostState, entry: &TableEntry)
             faults.push(Fault::new(entry.line, *column, found, msg!("another host")));
         }
     }
-    let column = |place: usize| entry.columns.get(place).copied().unwrap_or(1);
+    let column = |place: usize| entry.option_columns.get(place).copied().unwrap_or(1);
     match migrate_options::check(host_state.toolstack, &entry.options) {
-        Err(bad) => faults.push(Fault::new(entry.line, column(bad.place), bad.text, "")),
+        Err(bad) => faults.push(Fault::new(entry.line, column(bad.word_index), bad.text, "")),
         Ok(checked) => {
             if let Some((path, place)) = checked.config
                 && let Err(why) = system.read(Path::new(&path))

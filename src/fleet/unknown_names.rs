@@ -1,4 +1,5 @@
-//! What is said about a name that is no domU or no host, as an argument or in an option.
+//! Builds the error and the advice for a command line that names an unknown domU or host, or a domU
+//! that is on another host.
 
 use super::ask_all;
 use super::local::known_domus;
@@ -8,10 +9,10 @@ use crate::core::exit::{Exit, Failure};
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join, unique};
-use crate::core::right_host::{CommandIntent, WayThroughHome, runs_elsewhere};
-use crate::core::similar::nearest;
+use crate::core::right_host::{CommandIntent, WayThroughHome, runs_elsewhere_message};
+use crate::core::similar::most_similar;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::domu_lists;
 use crate::msg;
 use crate::system::System;
@@ -25,7 +26,7 @@ pub(crate) enum KnownNames<'a> {
 
 /// Refuses an `--except` that names no domU: after a typing error, the domU that was meant would
 /// not be left out. Warns of one that the command would leave alone anyway.
-pub(crate) fn check_except(
+pub(crate) fn check_except_option(
     context: Context<'_>,
     except: &[DomuName],
     known: KnownNames<'_>,
@@ -33,12 +34,12 @@ pub(crate) fn check_except(
 ) -> Result<(), Failure> {
     for domu in except {
         match known {
-            KnownNames::Here(host_state) if !host_state.knows(context.system, domu) => {
-                return Err(not_found(context, host_state, domu));
+            KnownNames::Here(host_state) if !host_state.knows_domu(context.system, domu) => {
+                return Err(domu_not_found(context, host_state, domu));
             }
             KnownNames::Here(_) => {}
             KnownNames::InFleet(fleet) => {
-                let domus = fleet.domus_with(except).into_iter();
+                let domus = fleet.domus_including(except).into_iter();
                 let names: Vec<DomuName> = domus.map(|domu| domu.name).collect();
                 if !names.contains(domu) {
                     return Err(Failure::new(Exit::Usage, unknown_domu(domu, &names)));
@@ -53,20 +54,24 @@ pub(crate) fn check_except(
 }
 
 /// The failure of a command for a domU that this host does not know, or that is not here.
-pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Failure {
+pub(crate) fn domu_not_found(
+    context: Context<'_>,
+    host_state: &HostState,
+    domu: &DomuName,
+) -> Failure {
     if let Some(host) = as_host(host_state, domu) {
         return host_instead_of_domu(context, &host);
     }
-    if let Some(note) = redirection(context, domu) {
+    if let Some(note) = redirect_to_right_host(context, domu) {
         return Failure::of_note(Exit::Usage, note);
     }
-    if let Some(note) = renamed(context, host_state, domu) {
+    if let Some(note) = note_if_renamed(context, host_state, domu) {
         return Failure::of_note(Exit::Usage, note);
     }
-    if let Some(host) = elsewhere(context.system, host_state, domu) {
-        return Failure::new(Exit::Usage, runs_elsewhere(domu, &host));
+    if let Some(host) = other_host_of_domu(context.system, host_state, domu) {
+        return Failure::new(Exit::Usage, runs_elsewhere_message(domu, &host));
     }
-    let text = if host_state.knows(context.system, domu) {
+    let text = if host_state.knows_domu(context.system, domu) {
         msg!("{} is not running on {}", domu, host_state.host)
     } else {
         unknown_domu(domu, &known_domus(context, host_state))
@@ -76,16 +81,18 @@ pub(crate) fn not_found(context: Context<'_>, host_state: &HostState, domu: &Dom
 
 /// Asks the other hosts where the domU is, and tells where to type the command that has named it.
 /// `None`: they do not know, or no person has typed the command.
-pub(crate) fn redirection(context: Context<'_>, domu: &DomuName) -> Option<Note> {
-    let typed = context.typed.filter(|typed| typed.domus.contains(domu))?;
+pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> Option<Note> {
+    let typed = context
+        .typed_command
+        .filter(|typed| typed.domus.contains(domu))?;
     let fleet = ask_all(context, &typed.domus).ok()?;
-    let own = domu_lists::own(context.system).list;
+    let own = domu_lists::read_own(context.system).list;
     if typed.intent != CommandIntent::Failover
-        && let Some(note) = fleet.lost_entry(&fleet.here.host, domu, Some(&own))
+        && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu, Some(&own))
     {
         return Some(note);
     }
-    let named = fleet.domus_with(&typed.domus);
+    let named = fleet.domus_including(&typed.domus);
     typed.redirection(named.iter().find(|other| other.name == *domu)?, &named)
 }
 
@@ -97,7 +104,9 @@ pub(crate) fn advice_at_home(
     home: &HostName,
     command: Advice,
 ) -> Advice {
-    let advice = ask_home(context, domu, home, |on| on.how_to_receive(command.clone()));
+    let advice = ask_home(context, domu, home, |on_host| {
+        on_host.how_to_receive(command.clone())
+    });
     advice.unwrap_or_else(|| command.on(home))
 }
 
@@ -108,30 +117,31 @@ pub(crate) fn advice_through_home(
     home: &HostName,
     way: WayThroughHome<'_>,
 ) -> Advice {
-    let advice = ask_home(context, way.domu, home, |on| way.advice(on));
+    let advice = ask_home(context, way.domu, home, |on_host| way.advice(on_host));
     advice.unwrap_or_else(|| way.commands().on(home))
 }
 
-/// `None`: no person has typed the command, or the home does not answer.
+/// Asks the hosts about the domU, and makes advice from what its home shows. `None`: no person has
+/// typed the command, or the home does not answer.
 fn ask_home(
     context: Context<'_>,
     domu: &DomuName,
     home: &HostName,
     advise: impl FnOnce(&DomuOnHost<'_>) -> Advice,
 ) -> Option<Advice> {
-    context.typed?;
+    context.typed_command?;
     let fleet = ask_all(context, std::slice::from_ref(domu)).ok()?;
     let domu = fleet.domu(domu);
     domu.on(home).map(advise)
 }
 
 /// The new name of a domU, by the list of its home.
-fn renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Option<Note> {
-    if host_state.knows(context.system, domu) {
+fn note_if_renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Option<Note> {
+    if host_state.knows_domu(context.system, domu) {
         return None;
     }
     let lists = domu_lists::all_received(context.system);
-    let is_shared = |name: &ResourceName| host_state.is_below_a_guest(context.system, name);
+    let is_shared = |name: &ResourceName| host_state.has_guest_on_top(context.system, name);
     let (home, new) = lists
         .iter()
         .find_map(|(host, list)| Some((host, list.successor_of(domu, is_shared)?)))?;
@@ -141,9 +151,9 @@ fn renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Opt
         home,
         new
     );
-    let advice = match context.typed.map(|typed| typed.intent) {
+    let advice = match context.typed_command.map(|typed| typed.intent) {
         Some(CommandIntent::Failover) => Advice::failover_if_dead(home, new),
-        _ => OwnCommand::Where(new).see(),
+        _ => OwnCommand::Where(new).as_see(),
     };
     Some(Note::new(what, [advice]))
 }
@@ -159,16 +169,16 @@ fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
 fn host_instead_of_domu(context: Context<'_>, host: &HostName) -> Failure {
     let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
     if context
-        .typed
+        .typed_command
         .is_none_or(|typed| typed.intent != CommandIntent::Failover)
     {
         return failure;
     }
-    failure.advise(Advice::failover_all_if_dead(host))
+    failure.with_advice(Advice::failover_all_if_dead(host))
 }
 
 fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
-    if let Some(similar) = nearest(domu.as_str(), known) {
+    if let Some(similar) = most_similar(domu.as_str(), known) {
         msg!("domU '{}' not found. Did you mean {}?", domu, similar)
     } else if known.is_empty() {
         msg!("domU '{}' not found.", domu)
@@ -180,34 +190,34 @@ fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
 
 /// The other host that has the domU, as far as this one can tell. Without a config here, its
 /// resource is taken to have its name.
-pub(crate) fn elsewhere(
+pub(crate) fn other_host_of_domu(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
 ) -> Option<HostName> {
     let mut resource = domu.as_str().parse().ok();
     // A shared resource does not show where one domU runs, so it is not used for the guess.
-    resource.take_if(|name| host_state.is_below_a_guest(system, name));
+    resource.take_if(|name| host_state.has_guest_on_top(system, name));
     let snapshot = host_state
-        .snapshot(system, domu, resource.as_slice(), Purpose::General)
+        .snapshot(system, domu, resource.as_slice(), SnapshotPurpose::General)
         .ok()?;
     let domu = Domu::of(&snapshot);
-    let host = *domu.shown_hosts().first()?;
+    let host = *domu.host_column().first()?;
     (*host != host_state.host).then(|| host.clone())
 }
 
 /// Refuses a host name that no host knows. A mistyped name must not pass for a host without domUs.
-pub(crate) fn check_host(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
+pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
     let named = fleet
         .inventories()
         .into_iter()
         .flat_map(|inventory| inventory.known_hosts());
     // With `floating` resources, only its list shows a host's name.
-    let known = unique(named.chain(fleet.here.lists.keys().cloned()));
+    let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));
     if has_host(&known, host) {
         return Ok(());
     }
-    let text = match nearest(host.as_str(), &known) {
+    let text = match most_similar(host.as_str(), &known) {
         Some(similar) => msg!("host '{}' not found. Did you mean {}?", host, similar),
         None => msg!(
             "host '{}' not found. Known here: {}",

@@ -1,4 +1,4 @@
-//! What every command is given: the system, and what its caller asked for.
+//! The [`Context`] that every command is given: the system, the console, and the common options.
 
 use crate::core::advice::Advice;
 use crate::core::event::Event;
@@ -28,7 +28,7 @@ pub struct Environment {
     pub drbd: BTreeMap<String, String>,
     /// `XENBUS_PATH`: the disk for which Xen runs a hotplug script.
     pub xenbus_path: Option<String>,
-    /// Who has typed the command, see [`history::user`].
+    /// Who has typed the command, see [`history::invoking_user`].
     pub user: Option<String>,
 }
 
@@ -46,7 +46,7 @@ impl Environment {
             ocf: with_prefix("OCF_"),
             drbd: with_prefix("DRBD_"),
             xenbus_path: var("XENBUS_PATH"),
-            user: history::user(var),
+            user: history::invoking_user(var),
         }
     }
 }
@@ -69,13 +69,13 @@ pub struct Context<'a> {
     pub events: Option<&'a dyn Fn(&Event)>,
     /// When the time of `--deadline` is over, by [`System::clock`]. The command then stops as with
     /// SIGTERM.
-    pub until: Option<Duration>,
+    pub deadline: Option<Duration>,
     /// `--bwlimit` and `--compress`.
     pub wire: WireOptions,
     /// `--reason`, for the history.
     pub reason: Option<&'a str>,
     /// The command, if a person has typed it and it names domUs.
-    pub typed: Option<&'a TypedCommand>,
+    pub typed_command: Option<&'a TypedCommand>,
 }
 
 impl<'a> Context<'a> {
@@ -94,16 +94,19 @@ impl<'a> Context<'a> {
             environment,
             asked_by: None,
             events: None,
-            until: None,
+            deadline: None,
             wire: WireOptions::default(),
             reason: None,
-            typed: None,
+            typed_command: None,
         }
     }
 
     /// Whether SIGINT or SIGTERM was received, or the time of `--deadline` is over.
-    pub fn stopping(&self) -> bool {
-        self.system.stopping() || self.until.is_some_and(|until| self.system.clock() >= until)
+    pub fn should_stop(&self) -> bool {
+        self.system.is_stop_requested()
+            || self
+                .deadline
+                .is_some_and(|until| self.system.clock() >= until)
     }
 
     /// Prints a warning that also reaches the host that has asked. A `reverse` shows the other
@@ -126,22 +129,22 @@ impl<'a> Context<'a> {
         Err(Failure::new(Exit::Refused, text))
     }
 
-    /// Words advice for the host on which it is read: the peer that has asked, or else this one. A
-    /// command for another host names that host.
-    pub fn advice(&self, advice: &Advice, us: &HostName) -> Message {
+    /// Phrases advice for the host on which it is read: the peer that has asked, or else this one.
+    /// A command for another host names that host.
+    pub fn advice(&self, advice: &Advice, this_host: &HostName) -> Message {
         advice
-            .as_seen_from(self.asked_by.unwrap_or(us))
+            .as_seen_from(self.asked_by.unwrap_or(this_host))
             .to_message()
     }
 
-    /// Sleeps until `time` has passed or [`Context::stopping`].
+    /// Sleeps until `time` has passed, or [`Context::should_stop`] is true.
     pub fn sleep(&self, time: Duration) -> SleepEnd {
-        let left = self
-            .until
+        let time_left = self
+            .deadline
             .map_or(time, |until| until.saturating_sub(self.system.clock()));
-        let end = self.system.sleep(time.min(left));
-        if self.stopping() {
-            SleepEnd::Stopped
+        let end = self.system.sleep(time.min(time_left));
+        if self.should_stop() {
+            SleepEnd::Interrupted
         } else {
             end
         }

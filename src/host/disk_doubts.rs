@@ -1,6 +1,6 @@
 //! Looks for the [`DiskDoubt`]s of a domU that is to be started.
 
-use crate::core::drbd::{Configured, Replica};
+use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::names::{DomuName, unique};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::start::DiskDoubt;
@@ -28,9 +28,9 @@ pub(super) fn stale_mappings(
         if !stack.has_logical_volume() || host_state.drbd.is_suspended(stack) {
             continue;
         }
-        let fault = match host_state.below(system, &disk.target) {
-            Ok(top) => check.fault(&top),
-            Err(why) => Some(MappingFault::Unread {
+        let fault = match host_state.layers_below_path(system, &disk.target) {
+            Ok(top) => check.first_fault(&top),
+            Err(why) => Some(MappingFault::Unreadable {
                 why: why.to_string(),
             }),
         };
@@ -41,8 +41,8 @@ pub(super) fn stale_mappings(
 }
 
 /// Finds the disks whose data a failover has left behind, by the notes here and on the `others`.
-/// Like [`old_data_of`], it removes a note here that is out of date.
-pub(crate) fn old_data(
+/// Like [`old_data_doubt_of`], it removes a note here that is out of date.
+pub(crate) fn old_data_doubts(
     system: &dyn System,
     host_state: &HostState,
     planned: &PlannedStart,
@@ -51,8 +51,10 @@ pub(crate) fn old_data(
     let (drbd, domu) = (&host_state.drbd, &planned.domu);
     let mut found = Vec::new();
     for name in all_resources_of(&planned.disks) {
-        if let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) {
-            found.extend(old_data_of(system, domu, replica, file, others));
+        if let (Some(replica), Some(file)) =
+            (drbd.kernel_replica(name), drbd.configured_resource(name))
+        {
+            found.extend(old_data_doubt_of(system, domu, replica, file, others));
         }
     }
     found
@@ -60,17 +62,17 @@ pub(crate) fn old_data(
 
 /// Whether one resource has data that a failover has left behind. Without a note no program is run.
 /// This host drops its note once all disks have newer data.
-pub(crate) fn old_data_of(
+pub(crate) fn old_data_doubt_of(
     system: &dyn System,
     domu: &DomuName,
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
     others: &[&DomuSnapshot],
 ) -> Option<DiskDoubt> {
     let noted_here = domu_notes::read(system, domu).unwrap_or_default().abandoned;
     let noted_elsewhere = others.iter().flat_map(|there| there.abandoned_data());
     let noted = unique(noted_here.iter().chain(noted_elsewhere).cloned());
-    let old = match generations::old_data(system, replica, file, &noted) {
+    let old = match generations::find_abandoned_data(system, replica, file, &noted) {
         Ok(old) => old,
         Err(why) => {
             let why = why.to_string();
@@ -89,7 +91,7 @@ pub(crate) fn old_data_of(
 }
 
 /// Notes the old data on this host.
-pub(super) fn remember(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
+pub(super) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
     for doubt in doubts {
         if let DiskDoubt::OldData(old) = doubt {
             domu_notes::note_old_data(system, domu, old);

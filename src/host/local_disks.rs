@@ -19,7 +19,7 @@ pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
     let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
         return;
     };
-    let (config, disks) = host_state.config(system, domu);
+    let (config, disks) = host_state.find_config(system, domu);
     let path = config.as_ref().map(|config| config.path.as_str());
     if host_state.placement(system, domu, path).has_local_data() {
         return;
@@ -31,8 +31,10 @@ pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
 }
 
 fn is_home(system: &dyn System, domu: &DomuName) -> bool {
-    let (Ok(us), Ok(table)) = (hostname::host(system), migrate_tab::read(system)) else {
+    let (Ok(this_host), Ok(table)) = (hostname::host(system), migrate_tab::read(system)) else {
         return false;
     };
-    table.entry(domu).is_some_and(|entry| entry.is_own(&us))
+    table
+        .entry(domu)
+        .is_some_and(|entry| entry.makes_home(&this_host))
 }

@@ -1,7 +1,8 @@
-//! Notes and finds the [`OutlivedDisk`]s of this host.
+//! Records and finds the [`OutlivedDisk`]s of this host: failed disks of peers, without which a
+//! guest here has gone on running. The record shows a later start that the newest data is here.
 
 use crate::core::dead_host::BitmapUuids;
-use crate::core::drbd::{Configured, DrbdVersion, Replica, Role};
+use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig, Role};
 use crate::core::names::ResourceName;
 use crate::core::start::outlived::{OutlivedDisk, peer_without_disk};
 use crate::drbd::get_gi;
@@ -15,10 +16,10 @@ fn path(name: &ResourceName) -> PathBuf {
 
 /// Notes a peer's failed disk, for a resource that a guest has used until now. An error is only
 /// logged: without the note, a start is refused.
-pub(crate) fn note(
+pub(crate) fn record_failed_peer_disk(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    file: &Configured,
+    file: &ResourceConfig,
     replica: &Replica,
 ) {
     if replica.role != Role::Primary {
@@ -42,11 +43,18 @@ pub(crate) fn find(
     names: &[&ResourceName],
 ) -> Vec<OutlivedDisk> {
     let valid_note = |name: &&ResourceName| {
-        let replica = drbd.shown(name)?;
+        let replica = drbd.kernel_replica(name)?;
         // The note holds only while the peer still has no disk, and the UUIDs are the same.
         peer_without_disk(replica)?;
-        let then: OutlivedDisk = serde_json::from_slice(&system.read(&path(name)).ok()?).ok()?;
-        inspect(system, drbd.major_version, drbd.file(name)?, replica).filter(|now| *now == then)
+        let bytes = system.read(&path(name)).ok()?;
+        let recorded: OutlivedDisk = serde_json::from_slice(&bytes).ok()?;
+        let current = inspect(
+            system,
+            drbd.major_version,
+            drbd.configured_resource(name)?,
+            replica,
+        )?;
+        (current == recorded).then_some(current)
     };
     names.iter().filter_map(valid_note).collect()
 }
@@ -56,7 +64,7 @@ pub(crate) fn find(
 fn inspect(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    file: &Configured,
+    file: &ResourceConfig,
     replica: &Replica,
 ) -> Option<OutlivedDisk> {
     let peer = peer_without_disk(replica)?;
@@ -67,6 +75,6 @@ fn inspect(
     let volumes = volumes.inspect_err(|why| system.log(&why.to_string()));
     Some(OutlivedDisk {
         resource: replica.resource.clone(),
-        left_in: BitmapUuids::of(&volumes.ok()?)?,
+        bitmap_uuids: BitmapUuids::if_ahead_of_peer(&volumes.ok()?)?,
     })
 }

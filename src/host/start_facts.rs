@@ -8,9 +8,9 @@
 use crate::core::advice::Note;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
-use crate::core::fleet::is_left_over;
+use crate::core::fleet::is_useless_migration_domain;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{copy_name, resources_of};
+use crate::core::snapshot::{domain_name_kind, resources_of};
 use crate::core::standby::volumes;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, shared_resources_of};
@@ -22,7 +22,7 @@ use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
-use crate::system::{Holder, System};
+use crate::system::{LockHolder, System};
 
 /// A start that the gate is to be asked about: from which config, and for what cause.
 #[derive(Clone, Copy)]
@@ -36,7 +36,7 @@ pub(crate) struct WantedStart<'a> {
 impl<'a> WantedStart<'a> {
     /// A start that takes `trust_quorum` from the boot state, where the last `xen-drbd-auto start`
     /// for all domUs has saved it.
-    pub(crate) fn as_saved(
+    pub(crate) fn with_saved_trust_quorum(
         planned: &'a PlannedStart,
         cause: StartCause,
         boot_state: &BootState,
@@ -56,12 +56,12 @@ impl<'a> WantedStart<'a> {
 
     /// Asks the gate for the permit to start. The caller holds the domU's lock. `busy` is another
     /// process that works on the domU all the same, such as one that receives it.
-    pub(crate) fn permit(
+    pub(crate) fn request_permit(
         self,
         system: &dyn System,
         host_state: &HostState,
         boot_state: &BootState,
-        busy: Option<Holder>,
+        busy: Option<LockHolder>,
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
         self.with_facts(system, host_state, boot_state, busy, answers, |facts| {
@@ -86,23 +86,23 @@ impl<'a> WantedStart<'a> {
         system: &dyn System,
         host_state: &HostState,
         boot_state: &BootState,
-        busy: Option<Holder>,
+        busy: Option<LockHolder>,
         answers: &PeerAnswers,
         decide: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
         let domu = &self.planned.domu;
         // A failover destroys the domain that an interrupted migration has left, but only when all
         // checks have passed. So the gate is shown this host as if that domain were gone already.
-        let without_left_over = left_over(host_state, domu)
+        let without_leftover_domain = leftover_migration_domain(host_state, domu)
             .filter(|_| self.cause.is_failover())
-            .map(|copy| without_domain(host_state, copy));
-        let host_state = without_left_over.as_ref().unwrap_or(host_state);
+            .map(|leftover| without_domain(host_state, leftover));
+        let host_state = without_leftover_domain.as_ref().unwrap_or(host_state);
         let drbd = &host_state.drbd;
         // The hosts that count as dead: those declared here that DRBD has not met since, and those
         // declared on a peer that do not respond here either.
         let mut declarations = [
             signs_of_life::end_declarations_by_drbd(system, drbd),
-            answers.called_dead.clone(),
+            answers.declared_dead.clone(),
         ]
         .concat();
         let shared = shared_resources_of(&self.planned.disks);
@@ -119,55 +119,63 @@ impl<'a> WantedStart<'a> {
             &declarations,
             &all_resources_of(&self.planned.disks),
         );
-        let copies = copies(host_state, domu);
+        let domains = domains_of_domu(host_state, domu);
         // On a shared resource the gate checks that no other guest here uses the domU's volumes.
         // Finding those guests reads all configs, so it is skipped if the domU is here already.
-        let local_users = if shared.is_empty() || !copies.is_empty() {
+        let local_users = if shared.is_empty() || !domains.is_empty() {
             Vec::new()
         } else {
-            host_state.present_and_coming_users(system)
+            host_state.current_and_imminent_disk_users(system)
         };
         // The doubts are what speaks against the disks, whatever DRBD says. The first kind is a
         // disk with data that a failover has left behind.
         let mut doubts = Vec::new();
-        if copies.is_empty() {
+        if domains.is_empty() {
             let others = Vec::from_iter(&answers.snapshots);
-            doubts = disk_doubts::old_data(system, host_state, self.planned, &others);
+            doubts = disk_doubts::old_data_doubts(system, host_state, self.planned, &others);
         }
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
         // The second kind, in a failover: the lists of other hosts say that the domU last ran on a
         // volume which this config lacks. If this host has taken the domU over before, its config
         // is newer than those lists, and they do not count.
         if self.cause.is_failover() && !placement.is_taken_over() {
-            let configured = volumes::of_disks(&self.planned.disks);
-            let missing = volumes::missing(host_state.received_lists(system), domu, &configured);
+            let configured = volumes::written_shared_volumes(&self.planned.disks);
+            let missing = volumes::volume_missing_from_config(
+                host_state.received_lists(system),
+                domu,
+                &configured,
+            );
             doubts.extend(missing.map(|volume| DiskDoubt::OtherVolume(volume.path.clone())));
         }
-        disk_doubts::remember(system, domu, &doubts);
+        disk_doubts::save_old_data_notes(system, domu, &doubts);
         decide(&StartFacts {
             cause: self.cause,
             domu,
             disks: &self.planned.disks,
             placement,
-            copies,
+            domains,
             state_entry: host_state.status_file.state_entry(domu),
-            closed: why_no_domu_may_start(system),
+            why_host_takes_no_domus: why_no_domu_may_start(system),
             replicas: &host_state.drbd.replicas,
-            ours: &boot_state.guarded_for(domu),
-            configured: &host_state.drbd.files.resources,
+            interrupted_claims: &boot_state.resources_to_restore_for(domu),
+            configured: &host_state.drbd.conf.resources,
             trust_quorum: self.trust_quorum,
             dead_peers: &dead_peers,
-            outlived: &outlived_disks::find(system, drbd, &resources_of(&self.planned.disks)),
+            outlived_peer_disks: &outlived_disks::find(
+                system,
+                drbd,
+                &resources_of(&self.planned.disks),
+            ),
             doubts: &doubts,
-            local_users: &local_users,
-            busy,
+            local_disk_users: &local_users,
+            lock_holder: busy,
             read_errors: &host_state.drbd.read_errors,
             answers,
         })
     }
 
     /// What the gate would decide at this moment. It takes no lock, so it permits nothing.
-    pub(crate) fn decision(
+    pub(crate) fn preview_decision(
         self,
         system: &dyn System,
         host_state: &HostState,
@@ -176,7 +184,8 @@ impl<'a> WantedStart<'a> {
     ) -> Decision {
         // A failover ends a receiver and takes the domU's lock itself, so for it the domU does not
         // count as busy.
-        let busy = worker(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
+        let busy =
+            domu_lock_holder(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
         self.with_facts(system, host_state, boot_state, busy, answers, start::decide)
     }
 }
@@ -184,13 +193,16 @@ impl<'a> WantedStart<'a> {
 /// Why this host takes no domUs: it shuts down or is in maintenance. For a maintenance, the note
 /// has the command that ends it.
 fn why_no_domu_may_start(system: &dyn System) -> Option<Note> {
-    let why = maintenance::closed(system)?;
-    let end = OwnCommand::EndMaintenance.when(msg!("the maintenance is over"));
-    Some(Note::new(why, maintenance::mark(system).map(|_| end)))
+    let why = maintenance::why_host_refuses_domus(system)?;
+    let end = OwnCommand::EndMaintenance.as_fix_if(msg!("the maintenance is over"));
+    Some(Note::new(
+        why,
+        maintenance::description(system).map(|_| end),
+    ))
 }
 
 /// The process that migrates, receives or starts the domU.
-pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
+pub(crate) fn domu_lock_holder(system: &dyn System, domu: &DomuName) -> Option<LockHolder> {
     system
         .lock_holder(&domu_lock::lock_name(domu))
         .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))
@@ -198,19 +210,23 @@ pub(crate) fn worker(system: &dyn System, domu: &DomuName) -> Option<Holder> {
 
 /// The domains of the domU on this host, including those with the names that a migration gives
 /// them.
-pub(crate) fn copies<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
+pub(crate) fn domains_of_domu<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
     host_state
         .domains
         .iter()
-        .filter(|d| copy_name(domu, &d.name).is_some())
+        .filter(|d| domain_name_kind(domu, &d.name).is_some())
         .collect()
 }
 
-/// The domain that the migration in the state file has left, if the domU has no other one here.
-pub(crate) fn left_over<'a>(host_state: &'a HostState, domu: &DomuName) -> Option<&'a Domain> {
+/// The domain that the migration in the state file has left behind, if the domU has no other one
+/// here.
+pub(crate) fn leftover_migration_domain<'a>(
+    host_state: &'a HostState,
+    domu: &DomuName,
+) -> Option<&'a Domain> {
     let entry = host_state.status_file.state_entry(domu)?;
-    match copies(host_state, domu)[..] {
-        [only] if is_left_over(only, entry) => Some(only),
+    match domains_of_domu(host_state, domu)[..] {
+        [only] if is_useless_migration_domain(only, entry) => Some(only),
         _ => None,
     }
 }

@@ -3,13 +3,15 @@
 use crate::core::advice::{self, Advice};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadPeer;
-use crate::core::domu_config::disks::script_target;
+use crate::core::domu_config::disks::parse_script_target;
 use crate::core::fleet::DiskOnHost;
 use crate::core::inventory::HostProblem;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, unique};
 use crate::core::start::claim::Proof;
-use crate::core::start::hotplug::{self, Attach, AttachFacts, Mode, Occasion};
+use crate::core::start::hotplug::{
+    self, AttachDecision, AttachFacts, AttachReason, DiskAccessMode,
+};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
@@ -25,7 +27,7 @@ use crate::hotplug::{promote, reservation};
 use crate::msg;
 use crate::system::{System, To};
 use crate::xen;
-use crate::xen::store::{self, Backend, ListedBackend};
+use crate::xen::store::{self, Backend, BackendWithState};
 use std::time::Duration;
 
 /// The placeholder in advice for a guest whose name is unknown, as with pygrub, or is no
@@ -52,27 +54,27 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         .strip_suffix("--incoming")
         .and_then(|plain_name| plain_name.parse().ok());
     let (mut resource, minor) =
-        LockedResource::of_disk(system, &backend.target, arriving.as_ref())?;
-    let mut dead = resource.dead_peers();
-    let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
-    let relies_on_declaration = decision == Attach::Claim(Proof::CalledDead);
+        LockedResource::lock_for_disk(system, &backend.target, arriving.as_ref())?;
+    let mut dead_peers = resource.dead_peers();
+    let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
+    let relies_on_declaration = decision == AttachDecision::Claim(Proof::DeclaredDeadEarlier);
     // A refusal may only be due to DRBD still connecting, and then it is worth waiting. That does
     // not hold for an arriving guest: it is paused, and goes on at its source as soon as it is
     // refused.
-    let is_worth_waiting = matches!(decision, Attach::Refuse(_))
+    let is_worth_waiting = matches!(decision, AttachDecision::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
         && !name.ends_with("--incoming");
     // The hosts that were declared dead must still be silent. They are probed before the wait for
     // DRBD, so that the probe counts towards it: the other volumes are waiting for the lock of this
     // resource.
     if relies_on_declaration {
-        let hosts = unique(dead.iter().map(|peer| peer.host.clone()));
+        let hosts = unique(dead_peers.iter().map(|peer| peer.host.clone()));
         let mut peers = Peers::new(system, &hostname::host(system)?);
         peers.probe(system, &hosts, &[]);
         if let Some(host) = hosts.iter().find(|host| peers.has_responded(host)) {
             let mut what = msg!("{} was called dead, and responds", host);
-            let see = OwnCommand::StatusOfFleet.see();
-            what += advice::lines(&[see]);
+            let see = OwnCommand::StatusOfFleet.as_see();
+            what += advice::indented_lines(&[see]);
             return Err(what);
         }
     }
@@ -82,30 +84,32 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             resource.refresh()?;
         }
         resource.refresh_all()?;
-        dead = resource.dead_peers();
-        decision = NewDisk::new(backend, name, &resource, minor).decide(&dead)?;
+        dead_peers = resource.dead_peers();
+        decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
     }
     match decision {
-        Attach::Refuse(why) => Err(why),
-        Attach::BesidePrimary => promote::beside_primary(&mut resource, backend, minor),
-        Attach::WithoutPeers => {
+        AttachDecision::Refuse(why) => Err(why),
+        AttachDecision::PromoteBesidePrimary => {
+            promote::as_second_primary(&mut resource, backend, minor)
+        }
+        AttachDecision::PromoteWithoutPeers => {
             resource.promote(Duration::ZERO)?;
             store::connect(system, &backend.path, minor)
         }
-        Attach::Claim(proof) => {
-            promote::claim(context, &mut resource, backend, minor, proof, &dead)?;
+        AttachDecision::Claim(proof) => {
+            promote::claim(context, &mut resource, backend, minor, proof, &dead_peers)?;
             // xl prints what its scripts print, so these warnings reach the person who starts the
             // guest. They are left out under xend, which may be waiting for this very call.
             if let Ok(domu) = name.parse()
                 && backend.domid != 0
-                && !backend.by_xend
+                && !backend.is_xend_drbd_disk
             {
                 local_disks::warn(context, &domu);
                 warn_of_login_session(context, &domu, backend.domid);
             }
             Ok(())
         }
-        Attach::AsItIs => {
+        AttachDecision::AlreadyPrimary => {
             store::connect(system, &backend.path, minor)?;
             // After pygrub, the guest itself still needs its reservation.
             if backend.domid != 0 {
@@ -124,7 +128,7 @@ fn warn_of_login_session(context: Context<'_>, domu: &DomuName, domid: u32) {
         let advice = problem.advice();
         context
             .console
-            .advise(To::Warning, &text, advice.as_slice(), 2);
+            .print_with_advice(To::Warning, &text, advice.as_slice(), 2);
     }
 }
 
@@ -137,7 +141,7 @@ struct NewDisk<'a> {
     resource: &'a LockedResource<'a>,
     minor: u32,
     /// All backends of this host, once they have been listed.
-    backends: Vec<ListedBackend>,
+    backends: Vec<BackendWithState>,
     /// The `xl` that has called this script, if any.
     xl: Option<XlProcess>,
 }
@@ -161,7 +165,7 @@ impl<'a> NewDisk<'a> {
     }
 
     /// Collects the facts about this disk, and decides how it is attached.
-    fn decide(mut self, dead_peers: &[DeadPeer]) -> Result<Attach, Message> {
+    fn decide(mut self, dead_peers: &[DeadPeer]) -> Result<AttachDecision, Message> {
         let system = self.system;
         let domu: DomuName = match self.name.parse() {
             Ok(domu) if self.backend.domid != 0 => domu,
@@ -169,33 +173,39 @@ impl<'a> NewDisk<'a> {
         };
         let (mut entry, errors) = match status_file::read(system, &hostname::host(system)?) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
-            Err(why) => (None, vec![why.after_a_change().english()]),
+            Err(why) => (None, vec![why.message_after_changes().english()]),
         };
         let occasion = self.occasion(&domu, entry.as_ref())?;
-        let mut busy = start_facts::worker(system, &domu);
+        let mut busy = start_facts::domu_lock_holder(system, &domu);
         // Under xend the source does not wait for the target, and may have demoted its disk
         // already. The arrival then looks like a start, which its own migration must not prevent.
-        if self.backend.by_xend && entry.as_ref().is_some_and(|entry| entry.state.comes()) {
+        if self.backend.is_xend_drbd_disk
+            && entry
+                .as_ref()
+                .is_some_and(|entry| entry.state.is_incoming())
+        {
             (entry, busy) = (None, None);
         }
         let boot_state = autostart_files::try_boot_state(system);
-        let (replica, file) = (&self.resource.replica, &self.resource.file);
+        let (replica, file) = (&self.resource.replica, &self.resource.configured);
         let old_data = match occasion {
-            Occasion::Start => disk_doubts::old_data_of(system, &domu, replica, file, &[]),
+            AttachReason::Start => {
+                disk_doubts::old_data_doubt_of(system, &domu, replica, file, &[])
+            }
             _ => None,
         };
-        Ok(hotplug::attach(&AttachFacts {
+        Ok(hotplug::decide_attach(&AttachFacts {
             domu: &domu,
-            occasion,
+            reason: occasion,
             replica,
-            file,
+            resource_config: file,
             state_entry: entry.as_ref(),
             is_shared: self.is_shared(),
             trust_quorum: boot_state.is_ok_and(|boot_state| boot_state.trust_quorum),
             dead_peers,
-            busy,
+            lock_holder: busy,
             doubts: old_data.as_slice(),
-            errors: &errors,
+            read_errors: &errors,
         }))
     }
 
@@ -204,31 +214,31 @@ impl<'a> NewDisk<'a> {
         &mut self,
         domu: &DomuName,
         entry: Option<&StateEntry>,
-    ) -> Result<Occasion, Message> {
+    ) -> Result<AttachReason, Message> {
         self.check_not_mounted()?;
         // With `rename-restart` the old domain keeps its disks, so other users are no obstacle.
         if self.is_reboot(entry) {
-            return Ok(Occasion::Reboot);
+            return Ok(AttachReason::Reboot);
         }
         // Listing the backends takes time while a migrating guest is paused. Nothing uses a
         // Secondary, so the list is only needed for a Primary, or for `is_shared`.
-        if self.resource.is_primary() || self.backend.mode != Mode::Write {
+        if self.resource.is_primary() || self.backend.mode != DiskAccessMode::Write {
             self.backends = store::list(self.system)?;
         }
         if self.is_used_by_same_guest()? {
-            return Ok(Occasion::InUse);
+            return Ok(AttachReason::InUseBySameGuest);
         }
-        if self.resource.claimed_for().as_ref() == Some(domu) && self.is_only_primary() {
-            return Ok(Occasion::Claimed);
+        if self.resource.domu_being_started().as_ref() == Some(domu) && self.is_only_primary() {
+            return Ok(AttachReason::Claimed);
         }
         if self.is_arrival(entry) {
-            return Ok(Occasion::Arrival);
+            return Ok(AttachReason::Arrival);
         }
         self.check_not_reserved()?;
         if self.is_only_primary() && self.domain_is_running() {
-            return Ok(Occasion::RunningDomain);
+            return Ok(AttachReason::RunningDomain);
         }
-        Ok(Occasion::Start)
+        Ok(AttachReason::Start)
     }
 
     fn is_only_primary(&self) -> bool {
@@ -256,16 +266,17 @@ impl<'a> NewDisk<'a> {
     }
 
     fn is_secondary_elsewhere(&self) -> bool {
-        DiskOnHost::new(&self.resource.replica, Some(&self.resource.file)).is_secondary_elsewhere()
+        DiskOnHost::new(&self.resource.replica, Some(&self.resource.configured))
+            .is_secondary_elsewhere()
     }
 
     /// Whether the guest arrives by a migration. xl shows that in the name of the domain. xend does
     /// not, so there it is inferred from the state file or the relocation server.
     fn is_arrival(&self, entry: Option<&StateEntry>) -> bool {
-        if !self.backend.by_xend {
+        if !self.backend.is_xend_drbd_disk {
             return self.name.ends_with("--incoming");
         }
-        let is_expected = entry.is_some_and(|entry| entry.state.comes());
+        let is_expected = entry.is_some_and(|entry| entry.state.is_incoming());
         self.backend.domid != 0
             && self.resource.replica.peer_is_primary()
             && (is_expected || caller::xend_is_receiving(self.system))
@@ -275,11 +286,11 @@ impl<'a> NewDisk<'a> {
     fn domain_is_running(&self) -> bool {
         let id = self.backend.domid;
         // xend may be waiting for this very call, so it is not asked.
-        if id == 0 || self.backend.by_xend {
+        if id == 0 || self.backend.is_xend_drbd_disk {
             return id == 0;
         }
         let domains = xen::domains(self.system, Toolstack::Xl).unwrap_or_default();
-        domains.iter().any(|d| d.id == id && d.state.executes())
+        domains.iter().any(|d| d.id == id && d.state.is_executing())
     }
 
     /// Whether other guests may use this disk too: this guest does not have it for exclusive
@@ -287,15 +298,15 @@ impl<'a> NewDisk<'a> {
     fn is_shared(&self) -> bool {
         let has_own_disk = self.backends.iter().any(|other| {
             other.backend.domid == self.backend.domid
-                && other.backend.mode == Mode::Write
+                && other.backend.mode == DiskAccessMode::Write
                 && other.has_block_drbd
                 && !self.is_on_same_resource(&other.backend)
         });
-        self.backend.mode != Mode::Write && self.backend.domid != 0 && has_own_disk
+        self.backend.mode != DiskAccessMode::Write && self.backend.domid != 0 && has_own_disk
     }
 
     fn is_on_same_resource(&self, other: &Backend) -> bool {
-        let target = script_target(&other.target);
+        let target = parse_script_target(&other.target);
         target.is_ok_and(|(name, _)| name == *self.resource.name())
     }
 
@@ -309,7 +320,7 @@ impl<'a> NewDisk<'a> {
             if hotplug::is_same_guest(&name, self.name) {
                 is_in_use = true;
             } else if user.minor == Some(self.minor)
-                && !self.backend.mode.goes_with(user.backend.mode)
+                && !self.backend.mode.is_compatible_with(user.backend.mode)
             {
                 return Err(msg!("{} uses it on this host", name));
             }
@@ -318,13 +329,16 @@ impl<'a> NewDisk<'a> {
     }
 
     fn check_not_mounted(&self) -> Result<(), Message> {
-        let mounts = caller::text(self.system, "/proc/self/mountinfo");
-        let mounted = hotplug::mounted(&mounts, self.minor);
-        if mounted.is_none_or(|mode| self.backend.mode.goes_with(mode)) {
+        let mounts = caller::read_text_or_empty(self.system, "/proc/self/mountinfo");
+        let mounted = hotplug::dom0_mount_mode(&mounts, self.minor);
+        if mounted.is_none_or(|mode| self.backend.mode.is_compatible_with(mode)) {
             return Ok(());
         }
         let see = Advice::See(format!("findmnt /dev/drbd{}", self.minor));
-        Err(msg!("it is mounted in Dom0{}", advice::lines(&[see])))
+        Err(msg!(
+            "it is mounted in Dom0{}",
+            advice::indented_lines(&[see])
+        ))
     }
 
     /// Fails if the device is reserved for another guest, in a mode that conflicts with this one.
@@ -333,7 +347,7 @@ impl<'a> NewDisk<'a> {
             if other.minor == self.minor
                 && other.xl != self.xl
                 && other.is_valid(self.system)
-                && !self.backend.mode.goes_with(other.mode)
+                && !self.backend.mode.is_compatible_with(other.mode)
             {
                 return Err(msg!("a domU is booting from it on this host"));
             }

@@ -1,10 +1,11 @@
-//! Short-lived processes that demote a resource when no other process is left to do it.
+//! Short-lived background processes that demote a resource when no other process is left to do it:
+//! after a reservation has lapsed, or after a domU with `phy:` disks has migrated away.
 
 use crate::cli::block_drbd::BackgroundTask;
 use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{CopyName, copy_name};
+use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::start::hotplug::has_primary_peer;
 use crate::host::act::actions;
 use crate::host::context::Context;
@@ -25,9 +26,9 @@ const ATTEMPTS: u32 = 10;
 pub(super) fn run(context: Context<'_>, task: &BackgroundTask) {
     let system = context.system;
     let mut failures = 0;
-    while failures < ATTEMPTS && system.sleep(INTERVAL) == SleepEnd::Over {
+    while failures < ATTEMPTS && system.sleep(INTERVAL) == SleepEnd::Elapsed {
         match step(context, task) {
-            Ok(Flow::On) => {}
+            Ok(Flow::Continue) => {}
             Ok(Flow::Stop) => return,
             Err(why) => {
                 system.log(&why.english());
@@ -47,7 +48,7 @@ pub fn step(context: Context<'_>, task: &BackgroundTask) -> Result<Flow, Message
     }
 }
 
-/// Demotes a resource once all its reservations have lapsed, unless it is in use. [`Flow::On`]
+/// Demotes a resource once all its reservations have lapsed, unless it is in use. [`Flow::Continue`]
 /// means that it is too early, and the caller has to try again.
 fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     let reservations = reservation::read(system, name);
@@ -55,21 +56,21 @@ fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
         return Ok(Flow::Stop);
     }
     if reservations.iter().any(|r| r.is_valid(system)) {
-        return Ok(Flow::On);
+        return Ok(Flow::Continue);
     }
     let resource = LockedResource::lock(system, name, None)?;
     // They may have changed while this process waited for the lock.
     if reservation::read(system, name) != reservations {
-        return Ok(Flow::On);
+        return Ok(Flow::Continue);
     }
     // A start that has taken the resource over cleans up by itself.
-    if resource.claimed_for().is_none() {
+    if resource.domu_being_started().is_none() {
         if resource.is_primary() && !store::list(system)?.iter().any(|b| resource.is_used_by(b)) {
             resource.demote()?;
             system.log(&format!("{name}: demoted, no domU has attached it"));
         }
         if reservations.iter().any(|r| r.purpose == ReservedFor::Claim) {
-            actions::put_options_back(system, name)?;
+            actions::restore_configured_options(system, name)?;
         }
     }
     reservation::write(&resource, &[])?;
@@ -87,24 +88,24 @@ fn after_migration(
     let system = context.system;
     let status_file = status_file::read(system, &hostname::host(system)?)?;
     let entry = status_file.state_entry(domu);
-    if !entry.is_some_and(|entry| entry.is_unfinished() && !entry.state.comes()) {
+    if !entry.is_some_and(|entry| entry.is_unfinished() && !entry.state.is_incoming()) {
         return Ok(Flow::Stop);
     }
     // `xl migrate` keeps the domU's lock until it ends.
-    if start_facts::worker(system, domu).is_some() {
-        return Ok(Flow::On);
+    if start_facts::domu_lock_holder(system, domu).is_some() {
+        return Ok(Flow::Continue);
     }
     let host_state = inspect::host_state(system, context.toolstack)?;
     let mut domains = host_state.domains.iter();
-    match domains.find_map(|domain| copy_name(domu, &domain.name)) {
+    match domains.find_map(|domain| domain_name_kind(domu, &domain.name)) {
         // xend goes on without `xm`.
-        Some(CopyName::Migrating) => return Ok(Flow::On),
+        Some(DomainNameKind::Migrating) => return Ok(Flow::Continue),
         Some(_) => return Ok(Flow::Stop),
         None => {}
     }
     for name in resources {
         // Without a Primary there, the domU may be rebooting here.
-        let replica = host_state.drbd.shown(name);
+        let replica = host_state.drbd.kernel_replica(name);
         if replica.is_some_and(|r| r.role == Role::Primary && has_primary_peer(r)) {
             actions::demote(system, name)?;
             system.log(&format!("{name}: demoted, {domu} has migrated"));

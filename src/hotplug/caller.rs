@@ -1,4 +1,5 @@
-//! The toolstack that has called `block-drbd`, and what it is doing.
+//! Finds out from `/proc` which toolstack has called `block-drbd`, and what it is doing. Xen does
+//! not tell the script whether a disk is for a start, a reboot or a migration.
 
 use crate::system::System;
 use crate::system::transport::Process;
@@ -18,12 +19,12 @@ impl XlProcess {
     /// The `xl` that has called this script. `None` under xend, where udev runs the scripts, and
     /// under libvirt.
     pub(super) fn parent(system: &dyn System) -> Option<XlProcess> {
-        let this = Process::parse(&text(system, "/proc/self/stat"))?;
+        let this = Process::parse(&read_text_or_empty(system, "/proc/self/stat"))?;
         XlProcess::with_pid(system, this.parent)
     }
 
     fn with_pid(system: &dyn System, pid: u32) -> Option<XlProcess> {
-        let process = Process::parse(&text(system, &format!("/proc/{pid}/stat")))?;
+        let process = Process::parse(&read_text_or_empty(system, &format!("/proc/{pid}/stat")))?;
         let started = process.started;
         (process.name == "xl" && process.state != 'Z').then_some(XlProcess { pid, started })
     }
@@ -34,7 +35,7 @@ impl XlProcess {
 
     /// Whether it may still attach a disk. After a reboot it lives on, and waits for the new
     /// domain.
-    pub(super) fn is_at_work(self, system: &dyn System) -> bool {
+    pub(super) fn may_still_attach(self, system: &dyn System) -> bool {
         XlProcess::with_pid(system, self.pid) == Some(self)
             && xen::monitor_state(system, self.pid) != Some(MonitorState::Waiting)
     }
@@ -43,13 +44,13 @@ impl XlProcess {
 /// Whether another host is connected to xend's relocation server. xend gives an arriving domain no
 /// special name.
 pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
-    let config = text(system, "/etc/xen/xend-config.sxp");
+    let config = read_text_or_empty(system, "/etc/xen/xend-config.sxp");
     let ports = [
         xend_port(&config, "(xend-relocation-port").unwrap_or(8002),
         xend_port(&config, "(xend-relocation-ssl-port").unwrap_or(8003),
     ];
     let ports = ports.map(|port| format!(":{port:04X}"));
-    for line in text(system, "/proc/net/tcp").lines() {
+    for line in read_text_or_empty(system, "/proc/net/tcp").lines() {
         // The columns are: number, local address, remote address, state. 01 is ESTABLISHED.
         if let [_, local, _, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
             && ports.iter().any(|port| local.ends_with(port))
@@ -66,7 +67,7 @@ fn xend_port(config: &str, key: &str) -> Option<u16> {
 }
 
 /// The text of a file; empty if it cannot be read.
-pub(super) fn text(system: &dyn System, path: &str) -> String {
+pub(super) fn read_text_or_empty(system: &dyn System, path: &str) -> String {
     let bytes = system.read(Path::new(path)).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -45,9 +45,9 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
     }
     let system = context.system;
     let until = system.clock() + WORK_LIMIT;
-    system.end_programs_at(until);
+    system.set_program_deadline(until);
     let context = Context {
-        until: Some(until),
+        deadline: Some(until),
         ..context
     };
     let Err(why) = work(context, path) else {
@@ -57,7 +57,7 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
     // The line may be translated. No code of ours has to recognise it, since every xl whose output
     // this program reads runs in the C locale.
     let line = one_line(&context.console.language().text(&why));
-    system.end_programs_at(system.clock() + REPORT_LIMIT);
+    system.set_program_deadline(system.clock() + REPORT_LIMIT);
     if store::report_error(system, path, &line).is_err() {
         context.console.say(To::Err, &line);
     }

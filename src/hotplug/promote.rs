@@ -1,9 +1,11 @@
-//! The two ways to promote a resource and attach a disk of it. A failure undoes the promotion.
+//! The two ways in which `block-drbd add` promotes a resource and attaches a disk of it: as the
+//! second Primary for a guest that arrives, or by a claim for one that starts. A failure undoes the
+//! promotion.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::message::Message;
 use crate::core::start::claim::Proof;
-use crate::core::start::hotplug::{has_primary_peer, no_primary_peer};
+use crate::core::start::hotplug::{has_primary_peer, no_primary_peer_message};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};
@@ -18,7 +20,7 @@ const PERMISSION_TIME: Duration = Duration::from_secs(2);
 
 /// Promotes the resource while a peer is Primary too, as for a guest that arrives, and attaches the
 /// disk.
-pub(super) fn beside_primary(
+pub(super) fn as_second_primary(
     resource: &mut LockedResource<'_>,
     backend: &Backend,
     minor: u32,
@@ -28,7 +30,7 @@ pub(super) fn beside_primary(
         // The promotion makes DRBD notice a link that has just been cut, so the peer is checked
         // again.
         if !has_primary_peer(&resource.replica) {
-            return Err(no_primary_peer(&resource.replica));
+            return Err(no_primary_peer_message(&resource.replica));
         }
         store::connect(resource.system, &backend.path, minor)
     });
@@ -57,10 +59,10 @@ pub(super) fn claim(
         .and_then(|()| store::connect(system, &backend.path, minor));
     // A failed attachment is undone by a demotion. If that fails too, or this process has to stop,
     // the reservation stays, and the process in the background cleans up when it lapses.
-    if context.stopping() || (attached.is_err() && resource.demote().is_err()) {
+    if context.should_stop() || (attached.is_err() && resource.demote().is_err()) {
         return attached;
     }
-    match actions::put_options_back(system, resource.name()) {
+    match actions::restore_configured_options(system, resource.name()) {
         Ok(()) => reservation::end(resource, minor),
         Err(why) => system.log(&why.english()),
     }

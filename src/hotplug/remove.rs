@@ -15,23 +15,23 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     let system = context.system;
     let mut backends = store::list(system)?.into_iter();
     // Xen also removes a disk that was refused. Its resource is not this domain's to demote.
-    let Some(listed) = backends.find(|b| b.backend.path == path && b.minor.is_some()) else {
+    let Some(attached) = backends.find(|b| b.backend.path == path && b.minor.is_some()) else {
         return Ok(());
     };
-    let backend = &listed.backend;
-    let (resource, minor) = LockedResource::of_disk(system, &backend.target, None)?;
+    let backend = &attached.backend;
+    let (resource, minor) = LockedResource::lock_for_disk(system, &backend.target, None)?;
     if !resource.is_primary() {
         return Ok(());
     }
     if backend.domid != 0 {
-        outlived_disks::note(
+        outlived_disks::record_failed_peer_disk(
             system,
             resource.drbd.major_version,
-            &resource.file,
+            &resource.configured,
             &resource.replica,
         );
     }
-    if let Some(purpose) = needed_again(&resource, backend, minor) {
+    if let Some(purpose) = reason_to_reserve(&resource, backend, minor) {
         let reserved = Reservation::new(system, purpose, minor, backend.mode);
         return reservation::make(context, &resource, reserved);
     }
@@ -50,7 +50,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
 
 /// Why the toolstack may attach the disk again; `None` if it will not. In doubt the answer is a
 /// reboot, because a needless reservation only delays the demotion.
-fn needed_again(
+fn reason_to_reserve(
     resource: &LockedResource<'_>,
     backend: &Backend,
     minor: u32,
@@ -64,7 +64,7 @@ fn needed_again(
         return Some(ReservedFor::Bootloader);
     }
     // Under xend the domain is gone by now, and so is the reason.
-    if backend.by_xend {
+    if backend.is_xend_drbd_disk {
         let has_migrated = resource.replica.peer_is_primary();
         return (!has_migrated).then_some(ReservedFor::Reboot);
     }

@@ -5,7 +5,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::start::hotplug::Mode;
+use crate::core::start::hotplug::DiskAccessMode;
 use crate::core::status_file::Moment;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 /// How many seconds a reservation lasts if there is no `xl` process to wait for.
-const WITHOUT_XL: u64 = 30;
+const SECONDS_WITHOUT_XL: u64 = 30;
 
 /// Why a resource stays Primary without an attached disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub(super) enum ReservedFor {
 pub(super) struct Reservation {
     pub purpose: ReservedFor,
     pub minor: u32,
-    pub mode: Mode,
+    pub mode: DiskAccessMode,
     /// The `xl` that is going to attach the disk. The reservation lasts while that is at work.
     pub xl: Option<XlProcess>,
     since: Moment,
@@ -48,7 +48,7 @@ impl Reservation {
         system: &dyn System,
         purpose: ReservedFor,
         minor: u32,
-        mode: Mode,
+        mode: DiskAccessMode,
     ) -> Reservation {
         Reservation {
             purpose,
@@ -61,8 +61,8 @@ impl Reservation {
 
     pub(crate) fn is_valid(&self, system: &dyn System) -> bool {
         match self.xl {
-            Some(xl) => xl.is_at_work(system),
-            None => Moment::from(system.now()).0.abs_diff(self.since.0) < WITHOUT_XL,
+            Some(xl) => xl.may_still_attach(system),
+            None => Moment::from(system.now()).0.abs_diff(self.since.0) < SECONDS_WITHOUT_XL,
         }
     }
 
@@ -77,7 +77,7 @@ fn path(name: &ResourceName) -> String {
 
 /// All reservations of a resource, also those that are no longer valid.
 pub(super) fn read(system: &dyn System, name: &ResourceName) -> Vec<Reservation> {
-    serde_json::from_str(&caller::text(system, &path(name))).unwrap_or_default()
+    serde_json::from_str(&caller::read_text_or_empty(system, &path(name))).unwrap_or_default()
 }
 
 pub(super) fn write(

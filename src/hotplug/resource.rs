@@ -1,11 +1,12 @@
-//! A DRBD resource, locked against other calls of `block-drbd`.
+//! Locks a DRBD resource against other calls of `block-drbd`, and reads and changes its role. Xen
+//! runs the script for all disks at once, and several of them can be volumes of one resource.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::domu_config::{self, DrbdUse};
-use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName};
-use crate::drbd::{self, DrbdCommandError, Why};
+use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life;
@@ -14,7 +15,7 @@ use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
 use crate::system::{LockGuard, System};
-use crate::xen::store::ListedBackend;
+use crate::xen::store::BackendWithState;
 use std::time::Duration;
 
 const LOCK_LIMIT: Duration = Duration::from_secs(20);
@@ -26,7 +27,7 @@ const CLOSING_TIME: Duration = Duration::from_secs(10);
 pub(super) struct LockedResource<'a> {
     pub system: &'a dyn System,
     pub drbd: DrbdState,
-    pub file: Configured,
+    pub configured: ResourceConfig,
     /// The state of the resource when it was last read.
     pub replica: Replica,
     _lock: Box<dyn LockGuard + 'a>,
@@ -45,7 +46,7 @@ impl<'a> LockedResource<'a> {
         let prepared = arriving.and_then(|domu| arrival::read(system, domu));
         let drbd = match prepared {
             Some(prepared) if prepared.resources.iter().any(|file| file.resource == *name) => {
-                DrbdState::from_prepared(system, prepared)
+                DrbdState::from_cached_conf(system, prepared)
             }
             _ => inspect::drbd_state(system, &hostname::host(system)?),
         };
@@ -54,15 +55,17 @@ impl<'a> LockedResource<'a> {
         }
         let Some(resource) = drbd.replica_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
-            return Err(match domu_config::left_out(&used, &drbd.files.left_out) {
-                Some(left_out) => Message::plain(left_out.to_string()),
-                None => msg!("DRBD {} is not in drbd.conf", name),
-            });
+            return Err(
+                match domu_config::find_unusable_resource(&used, &drbd.conf.unusable_resources) {
+                    Some(left_out) => Message::plain(left_out.to_string()),
+                    None => msg!("DRBD {} is not in drbd.conf", name),
+                },
+            );
         };
         Ok(LockedResource {
             system,
             drbd,
-            file: resource.configured,
+            configured: resource.configured,
             replica: resource.replica,
             _lock: lock,
         })
@@ -70,40 +73,41 @@ impl<'a> LockedResource<'a> {
 
     /// Locks the resource of a disk whose target is `RES` or `RES/VOLUME`, and returns it with the
     /// minor of that volume.
-    pub(crate) fn of_disk(
+    pub(crate) fn lock_for_disk(
         system: &'a dyn System,
         target: &str,
         arriving: Option<&DomuName>,
     ) -> Result<(Self, u32), Message> {
-        let (name, volume) = domu_config::disks::script_target(target).map_err(Message::plain)?;
+        let (name, volume) =
+            domu_config::disks::parse_script_target(target).map_err(Message::plain)?;
         let resource = LockedResource::lock(system, &name, arriving)?;
-        let volumes = resource.file.volumes.iter();
-        let meant = volumes.filter(|v| volume.is_none_or(|number| v.number == number));
-        match meant.map(|volume| volume.minor).collect::<Vec<_>>()[..] {
+        let volumes = resource.configured.volumes.iter();
+        let matching = volumes.filter(|v| volume.is_none_or(|number| v.number == number));
+        match matching.map(|volume| volume.minor).collect::<Vec<_>>()[..] {
             [minor] => Ok((resource, minor)),
             _ => Err(msg!("{} does not name one volume of DRBD {}", target, name)),
         }
     }
 
     pub(super) fn name(&self) -> &ResourceName {
-        &self.file.resource
+        &self.configured.resource
     }
 
     pub(super) fn is_primary(&self) -> bool {
         self.replica.role == Role::Primary
     }
 
-    pub(crate) fn is_used_by(&self, listed: &ListedBackend) -> bool {
-        let mut volumes = self.file.volumes.iter();
-        listed.is_online && volumes.any(|volume| Some(volume.minor) == listed.minor)
+    pub(crate) fn is_used_by(&self, backend: &BackendWithState) -> bool {
+        let mut volumes = self.configured.volumes.iter();
+        backend.is_online && volumes.any(|volume| Some(volume.minor) == backend.minor)
     }
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
-    pub(crate) fn claimed_for(&self) -> Option<DomuName> {
+    pub(crate) fn domu_being_started(&self) -> Option<DomuName> {
         // The boot state names the domU, and its lock shows that the start is still going on.
         // `remove` only changes the copy in memory.
         let mut boot_state = autostart_files::try_boot_state(self.system).ok()?;
-        let domu = boot_state.guarded.remove(self.name())?;
+        let domu = boot_state.options_to_restore.remove(self.name())?;
         self.system.lock_holder(&domu_lock::lock_name(&domu))?;
         Some(domu)
     }
@@ -112,13 +116,13 @@ impl<'a> LockedResource<'a> {
     pub(super) fn promote(&mut self, retry_for: Duration) -> Result<(), Message> {
         let version = self.drbd.major_version;
         let version = version.ok_or_else(|| msg!("cannot find out the version of DRBD"))?;
-        let promote = || drbd::promote_directly(self.system, version, &self.file);
+        let promote = || drbd::promote_directly(self.system, version, &self.configured);
         self.retry(promote, retry_for)?;
         self.refresh()
     }
 
     pub(super) fn refresh(&mut self) -> Result<(), Message> {
-        let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
+        let mut replicas = self.drbd.query_replicas(self.system)?.into_iter();
         let replica = replicas.find(|replica| replica.resource == *self.name());
         self.replica = replica.ok_or_else(|| msg!("{} is gone", self.name()))?;
         Ok(())
@@ -126,8 +130,8 @@ impl<'a> LockedResource<'a> {
 
     /// Like `refresh`, for a new decision, which also takes the other resources into account.
     pub(super) fn refresh_all(&mut self) -> Result<(), Message> {
-        self.drbd.replicas = self.drbd.replicas_now(self.system)?;
-        if let Some(replica) = self.drbd.shown(self.name()) {
+        self.drbd.replicas = self.drbd.query_replicas(self.system)?;
+        if let Some(replica) = self.drbd.kernel_replica(self.name()) {
             self.replica = replica.clone();
         }
         Ok(())
@@ -156,7 +160,10 @@ impl<'a> LockedResource<'a> {
             let Err(error) = change() else {
                 return Ok(());
             };
-            let is_temporary = matches!(error.why, Why::Transient | Why::HeldOpen);
+            let is_temporary = matches!(
+                error.kind,
+                DrbdFailureKind::Transient | DrbdFailureKind::HeldOpen
+            );
             if !is_temporary || self.system.clock() >= until {
                 return Err(error.into());
             }

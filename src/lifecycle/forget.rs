@@ -18,7 +18,7 @@ use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{config_copies, domu_lists, domu_notes, status_file};
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
@@ -30,22 +30,27 @@ pub(crate) fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         reason: args.reason.as_deref(),
         ..context
     };
-    verbosity::with(context, args.verbosity, &|context| forget(context, args))
+    verbosity::run_with(context, args.verbosity, &|context| forget(context, args))
 }
 
 fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let (system, domu) = (context.system, &args.domu);
-    let locked = LockedDomu::take(context, domu, "forget")?;
+    let locked = LockedDomu::lock(context, domu, "forget")?;
     let here = &locked.here;
     let mut fleet = fleet::ask_for_snapshots(context, &locked.host_state, here)?;
     check_dead_hosts(&fleet, args)?;
-    check_unreached(context, &mut fleet, args)?;
-    let whole = fleet.domu(domu);
-    check(&whole, args)?;
+    check_no_witness_reaches_dead_hosts(context, &mut fleet, args)?;
+    let domu_in_fleet = fleet.domu(domu);
+    check_not_running(&domu_in_fleet, args)?;
     migration::fail_if_cancelled(context)?;
 
-    let everywhere = || whole.hosts.iter().filter_map(|on| on.snapshot);
-    if !everywhere().any(has_something_to_forget) {
+    let all_snapshots = || {
+        domu_in_fleet
+            .hosts
+            .iter()
+            .filter_map(|on_host| on_host.snapshot)
+    };
+    if !all_snapshots().any(has_something_to_forget) {
         context.out(msg!("Nothing to forget of {}.", domu));
         let known = fleet::known_domus(context, &locked.host_state);
         if !known.contains(domu)
@@ -53,36 +58,36 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         {
             context.out(advice.to_message());
         }
-        for host in everywhere() {
-            print_own_files(context, host);
+        for host in all_snapshots() {
+            print_operator_files(context, host);
         }
         return Ok(Exit::Done);
     }
-    let recording = Recording::begin(context, Operation::Forget, domu);
+    let recording = HistoryRecorder::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
     // The first snapshot is that of this host, which forgets last.
-    for there in everywhere()
+    for there in all_snapshots()
         .skip(1)
         .filter(|snapshot| has_something_to_forget(snapshot))
     {
         let host = &there.host;
-        let advice = if !there.contact().has(Ability::Lifecycle) {
+        let advice = if !there.capabilities().supports(Ability::Lifecycle) {
             context.err(msg!(
                 "{} has an older xen-migrate, and still knows {}.",
                 host,
                 domu
             ));
-            OwnCommand::Forget(domu).when(msg!("it is upgraded"))
+            OwnCommand::Forget(domu).as_fix_if(msg!("it is upgraded"))
         } else {
             let peer = peer(context, &fleet, host);
-            let Err(error) = peer.lifecycle(domu, &LifecycleRequest::Forget) else {
+            let Err(error) = peer.request_lifecycle(domu, &LifecycleRequest::Forget) else {
                 continue;
             };
             context.err(error.message());
-            OwnCommand::Forget(domu).fix()
+            OwnCommand::Forget(domu).as_fix()
         };
         context.err(msg!("  {}", advice.on(host)));
-        exit = Exit::Partly;
+        exit = Exit::PartlyFailed;
     }
     if let Err(why) = forget_here(system, here) {
         return recording.end_with(Err(failed(why)));
@@ -91,8 +96,8 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     if exit == Exit::Done {
         context.out(msg!("{} is forgotten.", domu));
     }
-    for host in everywhere() {
-        print_own_files(context, host);
+    for host in all_snapshots() {
+        print_operator_files(context, host);
     }
     Ok(exit)
 }
@@ -102,7 +107,7 @@ fn check_dead_hosts(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
     for host in &args.dead {
         // DRBD may have a peer that no file names.
         if !fleet.here.links().any(|link| link.may_lead_to(host)) {
-            fleet::check_host(fleet, host)?;
+            fleet::check_host_name(fleet, host)?;
         }
     }
     Ok(())
@@ -110,7 +115,7 @@ fn check_dead_hosts(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
 
 /// Refuses if another host can reach one that is named as dead. A host that only this one cannot
 /// reach is not gone, and may be running the domU.
-fn check_unreached(
+fn check_no_witness_reaches_dead_hosts(
     context: Context<'_>,
     fleet: &mut Fleet,
     args: &ForgetArgs,
@@ -119,7 +124,7 @@ fn check_unreached(
     silent.retain(|host| !fleet.has_answered(host));
     fleet::ask_witnesses(context.system, fleet, &silent);
     for host in &silent {
-        if let Some((witness, _)) = fleet.reached_by(host) {
+        if let Some((witness, _)) = fleet.witness_that_reaches(host) {
             let why = msg!("{} is not gone: {} can reach it", host, witness);
             let text = msg!(
                 "{} was not forgotten (no changes made):\n  {}",
@@ -127,37 +132,39 @@ fn check_unreached(
                 why
             );
             let advice = Advice::Do(msg!("Restore the network link between the hosts."));
-            return Err(Failure::new(Exit::Refused, text).advise(advice));
+            return Err(Failure::new(Exit::Refused, text).with_advice(advice));
         }
     }
     Ok(())
 }
 
 /// Refuses unless every host shows that the domU is not running.
-fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
+fn check_not_running(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     let name = &domu.name;
     let refusal = |exit: Exit, why: Message| {
         let text = msg!("{} was not forgotten (no changes made):\n  {}", name, why);
         Failure::new(exit, text)
     };
-    for on in &domu.hosts {
-        let Some(host) = on.snapshot else { continue };
-        if !on.copies.is_empty() || on.is_rebooting() {
-            let why = if on.is_rebooting() {
-                msg!("it is rebooting on {}", on.host)
+    for on_host in &domu.hosts {
+        let Some(host) = on_host.snapshot else {
+            continue;
+        };
+        if !on_host.domains.is_empty() || on_host.is_rebooting() {
+            let why = if on_host.is_rebooting() {
+                msg!("it is rebooting on {}", on_host.host)
             } else {
-                msg!("{}: {}", on.host, host.describe_domains())
+                msg!("{}: {}", on_host.host, host.describe_domains())
             };
-            let stop = OwnCommand::Stop(name).when(msg!("it is no longer needed"));
-            let stop = stop.on(on.host).as_seen_from(domu.here().host);
-            return Err(refusal(Exit::Refused, why).advise(stop));
+            let stop = OwnCommand::Stop(name).as_fix_if(msg!("it is no longer needed"));
+            let stop = stop.on(on_host.host).as_seen_from(domu.here().host);
+            return Err(refusal(Exit::Refused, why).with_advice(stop));
         }
-        refuse_if_busy(on)?;
-        if let Some(entry) = on.state_entry.filter(|_| needs_recovery(host)) {
-            return Err(session::interrupted(entry));
+        refuse_if_busy(on_host)?;
+        if let Some(entry) = on_host.state_entry.filter(|_| needs_recovery(host)) {
+            return Err(session::unfinished_migration_failure(entry));
         }
         if !host.read_errors.is_empty() {
-            let why = msg!("{}: {}", on.host, host.read_errors.join("; "));
+            let why = msg!("{}: {}", on_host.host, host.read_errors.join("; "));
             return Err(refusal(Exit::Refused, why));
         }
     }
@@ -171,18 +178,20 @@ fn check(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
                 command += &format!(" --reason {}", quoted(reason));
             }
             let advice = Advice::If(msg!("{} is gone", host), command);
-            return Err(refusal(Exit::Unreachable, no_answer.about(host)).advise(advice));
+            return Err(
+                refusal(Exit::Unreachable, no_answer.describe_with_host(host)).with_advice(advice),
+            );
         }
     }
     let why = match domu.location {
-        _ if domu.is_used_elsewhere() || domu.has_hidden_primary() => {
+        _ if domu.is_used_elsewhere() || domu.has_primary_on_unanswered_host() => {
             msg!("its disks are in use on another host")
         }
         // DRBD has a peer that no file names, so it was not asked.
         Location::Unknown(_) if args.dead.is_empty() => msg!("it is not known where it is"),
         _ => return Ok(()),
     };
-    Err(refusal(Exit::Refused, why).advise(OwnCommand::Where(name).see()))
+    Err(refusal(Exit::Refused, why).with_advice(OwnCommand::Where(name).as_see()))
 }
 
 /// Whether an unfinished migration may have left DRBD options changed. Only the state file
@@ -192,18 +201,18 @@ fn needs_recovery(host: &DomuSnapshot) -> bool {
     host.state_entry
         .as_ref()
         .is_some_and(|entry| entry.is_unfinished())
-        && replicas.any(|resource| resource.replica.is_up() && resource.is_changed())
+        && replicas.any(|resource| resource.replica.is_up() && resource.has_changed_options())
 }
 
 /// The config that the operator has written on that host, as opposed to a copy.
-fn own_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
+fn operator_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
     host.config.found().filter(|config| !config.is_copy())
 }
 
 /// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
 /// again at the next boot.
 fn notes_to_keep(host: &DomuSnapshot) -> DomuNotes {
-    let is_needed = host.is_kept_off() && own_config(host).is_some();
+    let is_needed = host.is_kept_off() && operator_config(host).is_some();
     DomuNotes {
         mark: host.mark().filter(|_| is_needed).cloned(),
         ..DomuNotes::default()
@@ -228,17 +237,17 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     }
     domu_lists::forget(system, domu)?;
     config_copies::remove_all(system, domu)?;
-    status_file::update(system, |file| file.forget(domu))?;
-    if own_config(here).is_none() {
-        autostart_files::forget_if(system, domu, BootState::knows);
+    status_file::update(system, |file| file.remove_entry(domu))?;
+    if operator_config(here).is_none() {
+        autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);
         return domu_notes::remove(system, domu);
     }
-    domu_notes::keep_only(system, domu, notes_to_keep(here))
+    domu_notes::replace_all(system, domu, notes_to_keep(here))
 }
 
 /// Names what the operator has written on that host, which `forget` does not remove.
-fn print_own_files(context: Context<'_>, host: &DomuSnapshot) {
-    if host.listed.is_some() {
+fn print_operator_files(context: Context<'_>, host: &DomuSnapshot) {
+    if host.table_hosts.is_some() {
         let path = migrate_tab::PATH;
         context.warn(msg!(
             "Left for you to remove on {}: its entry in {}",
@@ -246,7 +255,7 @@ fn print_own_files(context: Context<'_>, host: &DomuSnapshot) {
             path
         ));
     }
-    if let Some(config) = own_config(host) {
+    if let Some(config) = operator_config(host) {
         context.warn(msg!(
             "Left for you to remove on {}: {}",
             host.host,

@@ -1,4 +1,5 @@
-//! Says which hosts have not heard of a `stop` or a `start`, and tells them later.
+//! Handles the hosts that have missed a `stop` or a `start`, and so lack its mark. The command
+//! warns of them, and the mark is sent again later.
 
 use crate::cli::common::Verbosity;
 use crate::core::advice::{Advice, Note};
@@ -9,15 +10,15 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::host::context::Context;
-use crate::host::placement::{self, SaveError, Unsaved};
-use crate::migration::verbosity::Chosen;
+use crate::host::placement::{self, FailedPlacementWrite, SaveError};
+use crate::migration::verbosity::VerbosityFilter;
 use crate::peer::PeerFault;
 use crate::system::To;
 use crate::{fleet, msg};
 
 /// The command whose mark the other hosts should have.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum MarkOf {
+pub(super) enum MarkingCommand {
     Stop,
     Start,
 }
@@ -27,39 +28,48 @@ pub(super) enum MarkOf {
 pub(super) fn warn_of_unnotified(
     context: Context<'_>,
     domu: &Domu<'_>,
-    verb: MarkOf,
-    unsaved: &[Unsaved],
+    verb: MarkingCommand,
+    unsaved: &[FailedPlacementWrite],
 ) {
-    let again = match verb {
-        MarkOf::Stop => OwnCommand::Stop(&domu.name),
-        MarkOf::Start => OwnCommand::Start(&domu.name),
+    let same_command = match verb {
+        MarkingCommand::Stop => OwnCommand::Stop(&domu.name),
+        MarkingCommand::Start => OwnCommand::Start(&domu.name),
     };
-    let later = |host: &HostName| again.when(msg!("{} is reachable again", host));
+    let retry_later = |host: &HostName| same_command.as_fix_if(msg!("{} is reachable again", host));
     let mut warnings = Vec::new();
     for (host, no_answer) in domu.missing_hosts() {
-        warnings.push(not_notified(host, verb, no_answer.about(host), later(host)));
+        warnings.push(not_notified(
+            host,
+            verb,
+            no_answer.describe_with_host(host),
+            retry_later(host),
+        ));
     }
-    for on in &domu.hosts[1..] {
-        if verb == MarkOf::Stop && !on.release.has(Ability::Lifecycle) {
-            warnings.extend(older_version(on));
+    for on_host in &domu.hosts[1..] {
+        if verb == MarkingCommand::Stop && !on_host.release.supports(Ability::Lifecycle) {
+            warnings.extend(older_version_warning(on_host));
         }
     }
-    for Unsaved { host, error, .. } in unsaved {
+    for FailedPlacementWrite { host, error, .. } in unsaved {
         let advice = match error {
-            SaveError::OnPeer(error) if error.fault == PeerFault::Refused => again.fix().on(host),
-            _ => later(host),
+            SaveError::OnPeer(error) if error.fault == PeerFault::Refused => {
+                same_command.as_fix().on(host)
+            }
+            _ => retry_later(host),
         };
         warnings.push(not_notified(host, verb, error.message(), advice));
     }
     for Note { what, advice } in warnings {
-        context.console.advise(To::Warning, &what, &advice, 2);
+        context
+            .console
+            .print_with_advice(To::Warning, &what, &advice, 2);
     }
 }
 
-fn not_notified(host: &HostName, verb: MarkOf, why: Message, advice: Advice) -> Note {
+fn not_notified(host: &HostName, verb: MarkingCommand, why: Message, advice: Advice) -> Note {
     let what = match verb {
-        MarkOf::Stop => msg!("Warning: {} was not told, and may start it: {}", host, why),
-        MarkOf::Start => msg!(
+        MarkingCommand::Stop => msg!("Warning: {} was not told, and may start it: {}", host, why),
+        MarkingCommand::Start => msg!(
             "Warning: {} was not told, and may keep it off: {}",
             host,
             why
@@ -70,11 +80,11 @@ fn not_notified(host: &HostName, verb: MarkOf, why: Message, advice: Advice) -> 
 
 /// The warning for a host with an older version. It knows no marks, and could start the domU from
 /// its config.
-fn older_version(on: &DomuOnHost<'_>) -> Option<Note> {
-    let path = &on.snapshot?.config.found()?.path;
+fn older_version_warning(on_host: &DomuOnHost<'_>) -> Option<Note> {
+    let path = &on_host.snapshot?.config.found()?.path;
     let what = msg!(
         "Warning: {} has an older xen-migrate, and may start it.",
-        on.host
+        on_host.host
     );
     let hide = msg!("Rename {} there to {}.hidden.", path, path);
     Some(Note::new(what, [Advice::Do(hide)]))
@@ -82,17 +92,17 @@ fn older_version(on: &DomuOnHost<'_>) -> Option<Note> {
 
 /// Sends the marks of this host to the hosts that have missed a `stop` or a `start`, because they
 /// were down. With `only`, it does so for that domU alone.
-pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: Verbosity) {
+pub(crate) fn resend_missed(context: Context<'_>, only: Option<&DomuName>, verbosity: Verbosity) {
     let mut marks = placement::marks(context.system).into_keys();
     if marks.any(|domu| only.is_none_or(|only| *only == domu))
-        && !context.stopping()
+        && !context.should_stop()
         && let Ok(fleet) = fleet::ask_all(context, &Vec::from_iter(only.cloned()))
     {
-        let console = Chosen {
+        let console = VerbosityFilter {
             console: context.console,
             verbosity,
         };
-        repeat_marks_in(
+        resend_missed_in_fleet(
             Context {
                 console: &console,
                 ..context
@@ -102,10 +112,10 @@ pub(crate) fn repeat(context: Context<'_>, only: Option<&DomuName>, verbosity: V
     }
 }
 
-/// Like `repeat`, with hosts that were asked already.
-pub(crate) fn repeat_marks_in(context: Context<'_>, fleet: &Fleet) {
-    for domu in fleet.named(fleet.here.marks.keys()) {
-        let change = changes(&domu, PlacementEvent::Compared);
+/// Like `resend_missed`, with hosts that were asked already.
+pub(crate) fn resend_missed_in_fleet(context: Context<'_>, fleet: &Fleet) {
+    for domu in fleet.domus_named(fleet.here.marks.keys()) {
+        let change = changes(&domu, PlacementEvent::MarksCompared);
         let unsaved = placement::save(context.system, &change).unwrap_or_else(|first| vec![*first]);
         for host in change.writes.iter().map(|write| &write.host) {
             if let Some(failed) = unsaved.iter().find(|failed| failed.host == *host) {

@@ -14,7 +14,7 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
-use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::domu_lock;
 use crate::migration::session;
 use crate::peer::RemoteHost;
@@ -30,13 +30,13 @@ struct LockedDomu {
 
 impl LockedDomu {
     /// Locks a domU and inspects it. Refuses a domU of Pacemaker.
-    fn take(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
-        conflicts::refuse_where_clustered(context.system, domu)?;
-        LockedDomu::take_even_if_clustered(context, domu, verb)
+    fn lock(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
+        conflicts::refuse_if_externally_managed(context.system, domu)?;
+        LockedDomu::lock_even_if_externally_managed(context, domu, verb)
     }
 
-    /// Like `take`, also for a domU of Pacemaker.
-    fn take_even_if_clustered(
+    /// Like `lock`, also for a domU of Pacemaker.
+    fn lock_even_if_externally_managed(
         context: Context<'_>,
         domu: &DomuName,
         verb: &str,
@@ -44,17 +44,17 @@ impl LockedDomu {
         let purpose = format!("xen-migrate {verb} {domu}");
         let lock = match context.system.lock(&domu_lock::lock_name(domu), &purpose) {
             Ok(lock) => lock,
-            Err(LockError::Held(holder)) => return Err(session::locked(domu, &holder)),
+            Err(LockError::Held(holder)) => return Err(session::locked_failure(domu, &holder)),
             Err(LockError::Io(why)) => {
                 let text = msg!("cannot lock {}: {}\nNo changes made.", domu, why);
                 return Err(Failure::new(Exit::Failed, text));
             }
         };
         let host_state = session::host_state(context)?;
-        let mut here = host_state.snapshot(context.system, domu, &[], Purpose::General)?;
+        let mut here = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
         // The holder of the lock is this process.
-        here.busy = None;
-        if let Some(failure) = session::being_received(&here) {
+        here.locked_by = None;
+        if let Some(failure) = session::failure_if_being_received(&here) {
             return Err(failure);
         }
         Ok(LockedDomu {
@@ -64,18 +64,20 @@ impl LockedDomu {
         })
     }
 
-    /// Like `take`, for a domU that this host knows, and whose last migration is finished.
-    fn take_settled(
+    /// Like `lock`, for a domU that this host knows, and whose last migration is finished.
+    fn lock_known_and_not_migrating(
         context: Context<'_>,
         domu: &DomuName,
         verb: &str,
     ) -> CommandResult<LockedDomu> {
-        let locked = LockedDomu::take(context, domu, verb)?;
-        if !locked.host_state.knows(context.system, domu) {
-            return Err(fleet::not_found(context, &locked.host_state, domu));
+        let locked = LockedDomu::lock(context, domu, verb)?;
+        if !locked.host_state.knows_domu(context.system, domu) {
+            return Err(fleet::domu_not_found(context, &locked.host_state, domu));
         }
         match &locked.here.state_entry {
-            Some(entry) if entry.is_unfinished() => Err(session::interrupted(entry)),
+            Some(entry) if entry.is_unfinished() => {
+                Err(session::unfinished_migration_failure(entry))
+            }
             _ => Ok(locked),
         }
     }
@@ -84,7 +86,7 @@ impl LockedDomu {
 /// Inspects the domU on this host again, after a change.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = session::host_state(context)?;
-    Ok(host_state.snapshot(context.system, domu, &[], Purpose::Sending)?)
+    Ok(host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending)?)
 }
 
 /// The connection to a host that has answered.
@@ -93,12 +95,11 @@ fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> Remot
 }
 
 /// Refuses while a process on that host works on the domU.
-fn refuse_if_busy(on: &DomuOnHost<'_>) -> Result<(), Failure> {
-    match on
-        .snapshot
-        .and_then(|snapshot| Some((&snapshot.domu, snapshot.holder()?)))
+fn refuse_if_busy(on_host: &DomuOnHost<'_>) -> Result<(), Failure> {
+    if let Some(snapshot) = on_host.snapshot
+        && let Some(holder) = snapshot.lock_holder()
     {
-        Some((domu, holder)) => Err(session::locked(domu, holder)),
-        None => Ok(()),
+        return Err(session::locked_failure(&snapshot.domu, holder));
     }
+    Ok(())
 }

@@ -9,7 +9,7 @@ use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{autostart_files, config_copies};
 use crate::lifecycle::LockedDomu;
 use crate::system::System;
@@ -36,10 +36,10 @@ pub(crate) fn run(context: Context<'_>, names: &[String]) -> CommandResult {
 
 fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let system = context.system;
-    let locked = LockedDomu::take(context, domu, "check --replace-config")?;
+    let locked = LockedDomu::lock(context, domu, "check --replace-config")?;
     let (host_state, here) = (&locked.host_state, &locked.here);
-    if !host_state.knows(system, domu) {
-        return Err(fleet::not_found(context, host_state, domu));
+    if !host_state.knows_domu(system, domu) {
+        return Err(fleet::domu_not_found(context, host_state, domu));
     }
     let refused = |why: Message| Failure::new(Exit::Refused, msg!("No changes made: {}", why));
     let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
@@ -53,31 +53,30 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         ));
         context.warn(msg!(
             "To send one, run on its home: {}",
-            OwnCommand::SyncDomu(domu)
+            OwnCommand::CheckSyncDomu(domu)
         ));
         return Ok(Exit::Done);
     };
     // Any peer can send a config, so only one from a host with all disks of the domU is accepted.
     // Which hosts those are is unknown if the config here is faulty, and then the check is skipped.
-    if !here
+    let sender_has_disks = here
         .hosts_with_all_disks()
         .iter()
-        .any(|host| host.same_host(&received.from))
-        && own_config.trouble.is_none()
-    {
+        .any(|host| host.same_host(&received.from));
+    if !sender_has_disks && own_config.read_error.is_none() {
         return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));
     }
     let paths = host_state.config_files(system, domu);
-    let new = autostart_files::planned(system, host_state, &offer);
+    let new = autostart_files::plan_start(system, host_state, &offer);
     let new = new.map_err(|why| refused(why.into()))?;
     if new.domu != *domu {
         return Err(refused(msg!("{} is the config of {}", offer, new.domu)));
     }
 
-    let recording = Recording::begin(context, Operation::ReplaceConfig, domu)
-        .source(&received.from)
-        .target(&here.host);
-    let date = context.console.time(received.since);
+    let recording = HistoryRecorder::begin(context, Operation::ReplaceConfig, domu)
+        .with_source(&received.from)
+        .with_target(&here.host);
+    let date = context.console.format_time(received.since);
     context.out(msg!(
         "Using the config that {} sent at {}.",
         received.from,

@@ -11,7 +11,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::placement;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{config_copies, domu_notes};
 use crate::lifecycle::{LockedDomu, forget, inspect};
 use crate::migration::cold_steps;
@@ -25,37 +25,41 @@ pub(crate) fn answer(
     domu: &DomuName,
     request: &LifecycleRequest,
 ) -> Result<Answer, Message> {
-    let text = |failure: Failure| failure.text();
-    let done = if let LifecycleRequest::Mark(mark) = request {
+    let failure_text = |failure: Failure| failure.text();
+    let result = if let LifecycleRequest::Mark(mark) = request {
         // A mark is saved without the domU's lock: a daemon that is about to start the domU holds
         // it, and must see the mark.
-        let here = inspect(context, domu).map_err(text)?;
+        let here = inspect(context, domu).map_err(failure_text)?;
         if could_start(&here) {
             permit(request, &here, peer)?;
-            placement::record_here(context.system, &here, PlacementEvent::Notified(mark))
+            placement::record_here(context.system, &here, PlacementEvent::MarkReceived(mark))
         } else {
             Ok(())
         }
     } else if let LifecycleRequest::TakeOver(takeover) = request {
         // A takeover is saved without the lock, too: a `reverse` or a `recover` here holds it while
         // the source cleans up.
-        permit(request, &inspect(context, domu).map_err(text)?, peer)?;
+        permit(
+            request,
+            &inspect(context, domu).map_err(failure_text)?,
+            peer,
+        )?;
         let write = PlacementWrite::TakeOver(takeover.clone());
         placement::save_here(context.system, domu, &write)
     } else {
         let locked = match request {
             // The guest is down by now, so it is too late to refuse a domU of Pacemaker. The target
             // of a live migration does not check for that either.
-            LifecycleRequest::Boot(_) => {
-                LockedDomu::take_even_if_clustered(context, domu, "migrate2")
+            LifecycleRequest::BootForColdMove(_) => {
+                LockedDomu::lock_even_if_externally_managed(context, domu, "migrate2")
             }
-            _ => LockedDomu::take(context, domu, "migrate2"),
+            _ => LockedDomu::lock(context, domu, "migrate2"),
         };
-        let locked = locked.map_err(text)?;
+        let locked = locked.map_err(failure_text)?;
         permit(request, &locked.here, peer)?;
         act(context, &locked, peer, request)
     };
-    Ok(Answer::done(vec![], done.err()))
+    Ok(Answer::done(vec![], result.err()))
 }
 
 /// Whether this host has anything from which it could start the domU. For any other domU there is
@@ -64,7 +68,7 @@ fn could_start(here: &DomuSnapshot) -> bool {
     here.config.found().is_some()
         || here.state_entry.is_some()
         || here.mark().is_some()
-        || !here.copies.is_empty()
+        || !here.domains.is_empty()
 }
 
 /// Carries out a request that was permitted.
@@ -75,27 +79,27 @@ fn act(
     request: &LifecycleRequest,
 ) -> Result<(), Message> {
     let (system, here) = (context.system, &locked.here);
-    let recording = |operation| Recording::begin(context, operation, &here.domu);
-    let recorded = |recording: Recording<'_>, done: Result<(), Message>| {
-        recording.end(if done.is_ok() {
+    let recording = |operation| HistoryRecorder::begin(context, operation, &here.domu);
+    let end_recording = |recording: HistoryRecorder<'_>, result: Result<(), Message>| {
+        recording.end(if result.is_ok() {
             Exit::Done
         } else {
             Exit::Failed
         });
-        done
+        result
     };
     match request {
         LifecycleRequest::Mark(mark) => {
-            placement::record_here(system, here, PlacementEvent::Notified(mark))
+            placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
         }
         LifecycleRequest::Stop(timeout) => {
-            let recording = recording(Operation::Stop).source(&here.host);
-            recorded(
+            let recording = recording(Operation::Stop).with_source(&here.host);
+            end_recording(
                 recording,
                 shut_down(context, here, *timeout, OnSignal::GiveUp),
             )
         }
-        LifecycleRequest::Forget => recorded(
+        LifecycleRequest::Forget => end_recording(
             recording(Operation::Forget),
             forget::forget_here(system, here),
         ),
@@ -108,27 +112,30 @@ fn act(
         }
         LifecycleRequest::AcceptOldData => domu_notes::accept_old_data(system, &here.domu),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
-        LifecycleRequest::Halt(timeout, with_absent_thirds) => {
-            cold_steps::halt(context, here, peer, *timeout, with_absent_thirds)
+        LifecycleRequest::HaltForColdMove(timeout, with_absent_thirds) => {
+            cold_steps::shut_down_for_move(context, here, peer, *timeout, with_absent_thirds)
         }
-        LifecycleRequest::Boot(used) => {
+        LifecycleRequest::BootForColdMove(used_resources) => {
             let recording = if here
                 .state_entry
                 .as_ref()
-                .is_some_and(|entry| entry.state.comes())
+                .is_some_and(|entry| entry.state.is_incoming())
             {
-                recording(Operation::Receive).source(peer)
+                recording(Operation::Receive).with_source(peer)
             } else {
                 recording(Operation::Start)
             };
-            let recording = recording.target(&here.host);
-            recorded(recording, cold_steps::boot(context, &here.domu, used))
+            let recording = recording.with_target(&here.host);
+            end_recording(
+                recording,
+                cold_steps::start_and_end_move(context, &here.domu, used_resources),
+            )
         }
-        LifecycleRequest::Left => {
-            let recording = recording(Operation::MigrateCold).source(&here.host);
-            recorded(
-                recording.target(peer),
-                cold_steps::left(context, &here.domu),
+        LifecycleRequest::ConfirmColdMove => {
+            let recording = recording(Operation::MigrateCold).with_source(&here.host);
+            end_recording(
+                recording.with_target(peer),
+                cold_steps::end_move_on_source(context, &here.domu),
             )
         }
     }

@@ -14,7 +14,7 @@ use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::placement;
 use crate::lifecycle::LockedDomu;
-use crate::lifecycle::marks::{self, MarkOf};
+use crate::lifecycle::marks::{self, MarkingCommand};
 use crate::migration::verbosity;
 use crate::standby;
 use crate::start::single;
@@ -26,24 +26,26 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
         reason: args.reason.as_deref(),
         ..context
     };
-    verbosity::with(context, args.verbosity, &|context| {
+    verbosity::run_with(context, args.verbosity, &|context| {
         start(context, &args.domu)
     })
 }
 
 fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
-    let locked = LockedDomu::take_settled(context, name, "start")?;
+    let locked = LockedDomu::lock_known_and_not_migrating(context, name, "start")?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     let domu = fleet.domu(name);
-    if let Some(domain) = domu.here().running() {
-        login_scope::take_out(context.system, name, domain);
+    if let Some(domain) = domu.here().running_domain() {
+        login_scope::move_domu_out_of_login_session(context.system, name, domain);
     }
     let runner = domu
-        .runner()
-        .filter(|on| on.running().is_some() || on.is_rebooting());
+        .current_host()
+        .filter(|on_host| on_host.running_domain().is_some() || on_host.is_rebooting());
     // If this host has a domain of the domU that is not rebooting, the start below reports on it.
-    if let Some(on) = runner.filter(|on| on.is_rebooting() || domu.here().copies.is_empty()) {
-        context.out(msg!("{} is already running on {}.", name, on.host));
+    if let Some(on_host) =
+        runner.filter(|on_host| on_host.is_rebooting() || domu.here().domains.is_empty())
+    {
+        context.out(msg!("{} is already running on {}.", name, on_host.host));
     } else {
         let change = changes(&domu, PlacementEvent::Starting);
         for unsaved in placement::save(context.system, &change)? {
@@ -51,9 +53,12 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         }
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        let answering: Vec<_> = domu.hosts[1..].iter().map(|on| on.host.clone()).collect();
+        let answering: Vec<_> = domu.hosts[1..]
+            .iter()
+            .map(|on_host| on_host.host.clone())
+            .collect();
         let trust_quorum = false;
-        single::start_with(
+        single::start_with_answered_hosts(
             context,
             name,
             StartCause::Operator,
@@ -66,11 +71,11 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
 
     // The mark is changed last: a start that was refused leaves the domU off.
     send_config(context, &fleet, &domu);
-    let order = placement::order(context, domu.here().host);
+    let order = placement::stop_or_start_order(context, domu.here().host);
     let change = changes(&domu, PlacementEvent::Started(&order));
     let unsaved = placement::save(context.system, &change)?;
-    if domu.mark().is_some() {
-        marks::warn_of_unnotified(context, &domu, MarkOf::Start, &unsaved);
+    if domu.stop_mark().is_some() {
+        marks::warn_of_unnotified(context, &domu, MarkingCommand::Start, &unsaved);
     }
     Ok(Exit::Done)
 }
@@ -86,7 +91,7 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
     let problem = problems.find(|found| matches!(found.problem, Problem::DiskUsedBy(..)))?;
     let note = problem.note(&status.fleet.here.host);
     let refusal = single::not_started(name, failure.exit, note.what);
-    Some(note.advice.into_iter().fold(refusal, Failure::advise))
+    Some(note.advice.into_iter().fold(refusal, Failure::with_advice))
 }
 
 /// Warns if the domU was started on its standby. It has no entry there, so `migrate ALL` does not
@@ -95,18 +100,20 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
     if let Some(home) = domu.home().filter(|home| !home.same_host(here.host))
         && here.state_entry.is_none()
-        && here.copies.is_empty()
+        && here.domains.is_empty()
     {
         let mut text = msg!("Warning: the home of {} is {}.", name, home);
         if !here.has_config_for_boot && !placement::has_takeover(context.system, name) {
             text = msg!("{} {}", text, msg!("It does not start at boot here."));
         }
-        let reverse = OwnCommand::Reverse(name).when(msg!("{} should run at home", name));
+        let reverse = OwnCommand::Reverse(name).as_fix_if(msg!("{} should run at home", name));
         let reverse = match domu.on(home) {
             Some(home) => home.how_to_receive(reverse),
             None => reverse.on(home),
         };
-        context.console.advise(To::Warning, &text, &[reverse], 2);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &[reverse], 2);
     }
 }
 
@@ -116,9 +123,12 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;
     };
-    for there in domu.hosts[1..].iter().filter_map(|on| on.snapshot) {
+    for there in domu.hosts[1..]
+        .iter()
+        .filter_map(|on_host| on_host.snapshot)
+    {
         let address = fleet.address_of(&there.host);
-        if !there.contact().has(Ability::Lists)
+        if !there.capabilities().supports(Ability::Lists)
             && domu
                 .here()
                 .disks

@@ -10,35 +10,35 @@ pub type Translate<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The command line in another language. Names of verbs and options, and examples, are not
 /// translated.
-pub fn translated(command: Command, tr: Translate<'_>) -> Command {
-    let below = |text: &StyledStr| prose(&text.to_string(), tr).into();
-    let about = sentence(command.get_about(), tr);
-    let long_about = sentence(command.get_long_about(), tr);
-    let after = Resettable::from(command.get_after_help().map(below));
-    let after_long = Resettable::from(command.get_after_long_help().map(below));
-    let command = match tr("VERB") {
+pub fn translated(command: Command, translate: Translate<'_>) -> Command {
+    let after_help = |text: &StyledStr| translate_after_help(&text.to_string(), translate).into();
+    let about = translate_text(command.get_about(), translate);
+    let long_about = translate_text(command.get_long_about(), translate);
+    let after = Resettable::from(command.get_after_help().map(after_help));
+    let after_long = Resettable::from(command.get_after_long_help().map(after_help));
+    let command = match translate("VERB") {
         Some(verb) => command.subcommand_value_name(leaked(verb)),
         None => command,
     };
     command
-        .mut_args(|arg| argument(arg, tr))
-        .mut_subcommands(|verb| translated(verb, tr))
+        .mut_args(|arg| translate_argument(arg, translate))
+        .mut_subcommands(|verb| translated(verb, translate))
         .about(about)
         .long_about(long_about)
         .after_help(after)
         .after_long_help(after_long)
 }
 
-fn argument(arg: Arg, tr: Translate<'_>) -> Arg {
+fn translate_argument(arg: Arg, translate: Translate<'_>) -> Arg {
     let value = |name: &str| {
         let words = name.split('|');
-        let words = words.map(|word| tr(word).unwrap_or(word.to_string()));
+        let words = words.map(|word| translate(word).unwrap_or(word.to_string()));
         leaked(words.collect::<Vec<_>>().join("|"))
     };
     let names = arg.get_value_names().unwrap_or_default();
     let names: Vec<_> = names.iter().map(|name| value(name)).collect();
-    let help = sentence(arg.get_help(), tr);
-    let long_help = sentence(arg.get_long_help(), tr);
+    let help = translate_text(arg.get_help(), translate);
+    let long_help = translate_text(arg.get_long_help(), translate);
     let arg = if names.is_empty() {
         arg
     } else {
@@ -48,12 +48,12 @@ fn argument(arg: Arg, tr: Translate<'_>) -> Arg {
 }
 
 /// A text that clap lays out.
-fn sentence(text: Option<&StyledStr>, tr: Translate<'_>) -> Resettable<StyledStr> {
-    let translate = |text: &StyledStr| {
+fn translate_text(text: Option<&StyledStr>, translate: Translate<'_>) -> Resettable<StyledStr> {
+    let translated_or_same = |text: &StyledStr| {
         let words = on_one_line(&text.to_string());
-        tr(words.trim_end_matches('.')).map_or(text.clone(), StyledStr::from)
+        translate(words.trim_end_matches('.')).map_or(text.clone(), StyledStr::from)
     };
-    text.map(translate).into()
+    text.map(translated_or_same).into()
 }
 
 /// Makes a text `&'static`, as clap needs it. The program ends when the help was printed, so little
@@ -64,7 +64,7 @@ fn leaked(name: String) -> &'static str {
 
 /// The text below the options, which clap does not lay out: paragraphs are wrapped anew, and
 /// indented tables and examples get new columns.
-fn prose(text: &str, tr: Translate<'_>) -> String {
+fn translate_after_help(text: &str, translate: Translate<'_>) -> String {
     let mut lines: Vec<String> = Vec::new();
     let all_lines: Vec<&str> = text.lines().collect();
     // A block is a run of lines that are all indented (a table) or all not (a paragraph). An empty
@@ -73,11 +73,11 @@ fn prose(text: &str, tr: Translate<'_>) -> String {
         .chunk_by(|a, b| !a.is_empty() && !b.is_empty() && a.starts_with(' ') == b.starts_with(' '))
     {
         if block[0].starts_with(' ') {
-            lines.extend(table(block, tr));
+            lines.extend(translate_table(block, translate));
         } else {
             let words = on_one_line(&block.join(" "));
-            match tr(&words) {
-                Some(french) => lines.push(layout::fit(&french, 0)),
+            match translate(&words) {
+                Some(french) => lines.push(layout::wrap_text(&french, 0)),
                 None => lines.extend(block.iter().map(|line| line.to_string())),
             }
         }
@@ -86,7 +86,7 @@ fn prose(text: &str, tr: Translate<'_>) -> String {
 }
 
 /// Translates a table and aligns it anew. Cells are separated by at least two spaces.
-fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
+fn translate_table(rows: &[&str], translate: Translate<'_>) -> Vec<String> {
     let cells: Vec<Vec<String>> = rows
         .iter()
         .map(|row| {
@@ -95,7 +95,7 @@ fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
                 .split("  ")
                 .map(str::trim)
                 .filter(|c| !c.is_empty())
-                .map(|c| cell(c, tr))
+                .map(|c| translate_cell(c, translate))
                 .collect();
             // A row that is indented this far has an empty first cell.
             if row.len() - row.trim_start().len() > 8 {
@@ -106,7 +106,7 @@ fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
         .collect();
     let width_of = |cell: &&String| cell.chars().count();
     // The width of the first column. Rows with a single cell do not count.
-    let first = cells
+    let first_width = cells
         .iter()
         .filter(|row| row.len() > 1)
         .filter_map(|row| row.first())
@@ -115,7 +115,7 @@ fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
         .unwrap_or(0);
     let line = |row: &Vec<String>| match row.as_slice() {
         [one] => format!("  {one}"),
-        [one, rest @ ..] => format!("  {one:<first$}  {}", rest.join("  "))
+        [one, rest @ ..] => format!("  {one:<first_width$}  {}", rest.join("  "))
             .trim_end()
             .to_string(),
         [] => String::new(),
@@ -124,10 +124,10 @@ fn table(rows: &[&str], tr: Translate<'_>) -> Vec<String> {
 }
 
 /// Translates a cell. A number at the beginning of a cell, an exit code, is not translated.
-fn cell(cell: &str, tr: Translate<'_>) -> String {
+fn translate_cell(cell: &str, translate: Translate<'_>) -> String {
     let digits = cell.bytes().take_while(u8::is_ascii_digit).count();
     let (number, words) = cell.split_at(digits);
-    match tr(words.trim_start()) {
+    match translate(words.trim_start()) {
         Some(french) if number.is_empty() => french,
         Some(french) => format!("{number} {french}"),
         None => cell.to_string(),
@@ -166,7 +166,7 @@ mod tests {
         let text = "Words that stand\non two lines.\n\n  0 done, or already so  3 refused: not safe\n  1 other                4 more\n\nExamples:\n  \
                     a migrate web --dry-run  the plan\n  a status";
         assert_eq!(
-            prose(text, &tr),
+            translate_after_help(text, &tr),
             "Des mots qui tiennent sur deux lignes, et qui sont tellement longs en français\nqu'il en faut une de plus.\n\n  \
              0 fait, ou déjà ainsi  3 refusé : pas sûr\n  1 other                4 more\n\nExemples :\n  a migrate web --dry-run  le plan\n  a status"
         );

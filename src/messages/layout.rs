@@ -6,45 +6,49 @@
 const WIDTH: usize = 80;
 
 /// An invisible mark before a command, whose line is never broken. Like `BLANK`, it is a character
-/// for private use, which `fit` takes out again.
+/// for private use, which `wrap_text` takes out again.
 const COMMAND: char = '\u{e000}';
 
 /// Stands for a space in a name or in another program's output, which is kept on one line.
 const BLANK: char = '\u{e001}';
 
-/// Marks a command for [`fit`], which does not break its line.
+/// Marks a command for [`wrap_text`], which does not break its line.
 pub(super) fn as_command(text: &str) -> String {
     format!("{COMMAND}{text}")
 }
 
-/// Marks a text for [`fit`], which breaks it only if it is longer than a line.
+/// Marks a text for [`wrap_text`], which breaks it only if it is longer than a line.
 pub(super) fn kept_together(text: &str) -> String {
     text.replace(' ', BLANK.encode_utf8(&mut [0; 4]))
 }
 
-/// Wraps each line of a text. `hang`: how far wrapped lines are indented more than the first.
-pub(crate) fn fit(text: &str, hang: usize) -> String {
+/// Wraps each line of a text. The continuation lines are indented by `hanging_indent` more spaces.
+pub(crate) fn wrap_text(text: &str, hanging_indent: usize) -> String {
     let lines = text.split('\n').map(|line| {
         let plain = line.replace(COMMAND, "").replace(BLANK, " ");
         if columns(&plain) <= WIDTH || line.contains(COMMAND) {
             return plain;
         }
-        let indent = plain.len() - plain.trim_start().len() + hang;
+        let indent = plain.len() - plain.trim_start().len() + hanging_indent;
         match start_of_quote(line) {
             Some(at) => {
                 let (sentence, printed) = line.split_at(at);
                 let printed = format!("{:indent$}{printed}", "");
-                format!("{}\n{}", wrap(sentence, indent), wrap(&printed, indent))
+                format!(
+                    "{}\n{}",
+                    wrap_line(sentence, indent),
+                    wrap_line(&printed, indent)
+                )
             }
-            None => wrap(line, indent),
+            None => wrap_line(line, indent),
         }
     });
     lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Wraps the last cell of a row, which begins in this column.
-pub(crate) fn fit_cell(text: &str, begin: usize) -> String {
-    let lines = wrap(&format!("{:begin$}{text}", ""), begin);
+pub(crate) fn wrap_last_cell(text: &str, begin: usize) -> String {
+    let lines = wrap_line(&format!("{:begin$}{text}", ""), begin);
     lines.get(begin..).unwrap_or_default().to_string()
 }
 
@@ -67,7 +71,7 @@ fn start_of_quote(line: &str) -> Option<usize> {
 const BLANKS: [char; 2] = [' ', BLANK];
 
 /// Wraps one line. It keeps its own indentation, and the following lines get `indent` spaces.
-fn wrap(line: &str, indent: usize) -> String {
+fn wrap_line(line: &str, indent: usize) -> String {
     let line = line.trim_end_matches(BLANKS);
     let words = line.trim_start_matches(BLANKS);
     let mut column = columns(line) - columns(words);
@@ -109,7 +113,7 @@ mod tests {
     use crate::msg;
 
     fn lines(message: &Message) -> String {
-        Language::english().lines(message, 2)
+        Language::english().wrapped_text(message, 2)
     }
 
     #[test]

@@ -10,7 +10,7 @@ impl Language {
     /// `POSIX` everything is English. Otherwise the first known language of `LANGUAGE`, a list with
     /// colons, is preferred. French needs accents, so it is used only with UTF-8 (`LC_ALL`,
     /// `LC_CTYPE`, `LANG`).
-    pub fn asked(var: &dyn Fn(&str) -> Option<String>) -> Language {
+    pub fn from_environment(var: &dyn Fn(&str) -> Option<String>) -> Language {
         let first = |names: &[&str]| {
             names
                 .iter()
@@ -70,7 +70,9 @@ mod tests {
                 .map(|(_, value)| value.to_string())
                 .next()
         };
-        Language::asked(&var).translation("VERB").is_some()
+        Language::from_environment(&var)
+            .translation("VERB")
+            .is_some()
     }
 
     #[test]

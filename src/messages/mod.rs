@@ -11,7 +11,7 @@ pub(crate) mod overview;
 pub(crate) mod po;
 pub(crate) mod usage;
 
-use crate::core::message::{Message, Part, filled};
+use crate::core::message::{Message, MessagePart, fill_placeholders};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -69,34 +69,35 @@ impl Language {
         !self.french
     }
 
-    /// The text without line breaks for a terminal.
+    /// The text, without wrapping.
     pub fn text(&self, message: &Message) -> String {
         self.render(message, Marking::Without)
     }
 
-    /// The text in lines that fit a terminal. `hang`: how far wrapped lines are indented more.
-    pub fn lines(&self, message: &Message, hang: usize) -> String {
-        layout::fit(&self.render(message, Marking::ForLayout), hang)
+    /// The text, wrapped for a terminal. Continuation lines are indented by `hanging_indent` more
+    /// spaces.
+    pub fn wrapped_text(&self, message: &Message, hanging_indent: usize) -> String {
+        layout::wrap_text(&self.render(message, Marking::ForLayout), hanging_indent)
     }
 
-    /// Like `lines`, for a message of one line: line breaks in the text of other programs are
-    /// replaced.
-    pub fn line(&self, message: &Message, hang: usize) -> String {
+    /// Like `wrapped_text`, for a message of one line: line breaks in the text of other programs
+    /// are replaced.
+    pub fn wrapped_line(&self, message: &Message, hanging_indent: usize) -> String {
         let text = self.render(message, Marking::ForLayout).replace('\n', "; ");
-        layout::fit(&text.replace(|c: char| c.is_control(), "?"), hang)
+        layout::wrap_text(&text.replace(|c: char| c.is_control(), "?"), hanging_indent)
     }
 
     fn render(&self, message: &Message, marking: Marking) -> String {
         let mut text = String::new();
         for part in message.parts() {
             text += &match part {
-                Part::Plain(plain) => marking.plain(plain),
-                Part::Command(command) => marking.command(command),
-                Part::Sentence(sentence, values) => {
+                MessagePart::Plain(plain) => marking.plain(plain),
+                MessagePart::Command(command) => marking.command(command),
+                MessagePart::Sentence(sentence, values) => {
                     let values = values.iter().map(|value| self.render(value, marking));
-                    filled(&self.sentence(sentence), values.collect())
+                    fill_placeholders(&self.translate_sentence(sentence), values.collect())
                 }
-                Part::OfOlderRelease(english) => self.render_older(english, marking),
+                MessagePart::OfOlderRelease(english) => self.render_older(english, marking),
             };
         }
         text
@@ -136,7 +137,7 @@ impl Language {
     }
 
     /// Translates each line alone, without its indentation.
-    fn sentence<'s>(&'s self, sentence: &'s str) -> Cow<'s, str> {
+    fn translate_sentence<'s>(&'s self, sentence: &'s str) -> Cow<'s, str> {
         if !self.french {
             return Cow::Borrowed(sentence);
         }

@@ -3,18 +3,18 @@
 //!
 //! Later releases store and send the parts of a message, so nothing of theirs is guessed.
 
-use crate::core::message::filled;
+use crate::core::message::fill_placeholders;
 use std::collections::HashMap;
 
 /// The beginnings of advice with a command.
 const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
 
 /// Messages are joined by these. They have no words, so the catalog does not have them.
-const JOINTS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
+const JOINING_PATTERNS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
 
 /// How many bytes of its own a sentence needs to be recognised safely. One with less, such as `{}
 /// is {}`, also fits what other programs say.
-const DISTINCT: usize = 12;
+const MIN_DISTINCT_LENGTH: usize = 12;
 
 /// A single word after one of these is the state of a domain. Anywhere else it is a name.
 const BEFORE_A_STATE: [&str; 2] = [" is ", "it is "];
@@ -36,16 +36,21 @@ pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Optio
         .iter()
         .map(|(id, text)| (id.as_str(), text.as_str()));
     let mut fitting = Vec::new();
-    for (english, translation) in known.chain(JOINTS.map(|joint| (joint, joint))) {
+    for (english, translation) in known.chain(JOINING_PATTERNS.map(|joint| (joint, joint))) {
         if let Some(values) = values_of(english, line) {
-            fitting.push((own_length(english), english, translation, values));
+            fitting.push((
+                length_without_placeholders(english),
+                english,
+                translation,
+                values,
+            ));
         }
     }
     // The sentence that accounts for most of the line comes first.
     fitting.sort();
     for (_, english, translation, values) in fitting.into_iter().rev() {
         if let Some(values) = translated_values(english, &values, catalog) {
-            return Some(filled(translation, values));
+            return Some(fill_placeholders(translation, values));
         }
     }
     None
@@ -62,7 +67,8 @@ fn translated_values(
     let mut texts = Vec::new();
     for (before, value) in sentence.split("{}").zip(values) {
         let is_quoted = before.ends_with(": ") || before.ends_with('(');
-        let is_distinct = !before.is_empty() && own_length(sentence) >= DISTINCT;
+        let is_distinct =
+            !before.is_empty() && length_without_placeholders(sentence) >= MIN_DISTINCT_LENGTH;
         let state = catalog
             .get(*value)
             .filter(|_| BEFORE_A_STATE.contains(&before));
@@ -93,7 +99,7 @@ fn values_of<'l>(sentence: &str, line: &'l str) -> Option<Vec<&'l str>> {
 }
 
 /// The length of a sentence without its `{}`.
-fn own_length(sentence: &str) -> usize {
+fn length_without_placeholders(sentence: &str) -> usize {
     sentence.split("{}").map(str::len).sum()
 }
 

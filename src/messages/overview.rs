@@ -13,7 +13,11 @@ const EXAMPLE_LINES: usize = 5;
 const HEAD: &str = "{about}\n\n{usage-heading} {usage}\n\n";
 
 /// The command with the help of `--help`: each verb with its description, then all options.
-pub(crate) fn full(command: Command, groups: &[VerbGroup], language: &Language) -> Command {
+pub(crate) fn with_full_help(
+    command: Command,
+    groups: &[VerbGroup],
+    language: &Language,
+) -> Command {
     let names = groups.iter().flat_map(|(_, verbs)| *verbs);
     let width = names.map(|name| name.len()).max().unwrap_or(0);
     let mut template = HEAD.to_string();
@@ -23,7 +27,7 @@ pub(crate) fn full(command: Command, groups: &[VerbGroup], language: &Language) 
             .iter()
             .filter_map(|verb| command.find_subcommand(verb))
         {
-            let description = layout::fit_cell(&description(verb), width + 4);
+            let description = layout::wrap_last_cell(&description(verb), width + 4);
             template += &format!("  {:width$}  {description}\n", verb.get_name());
         }
         template += "\n";
@@ -34,7 +38,11 @@ pub(crate) fn full(command: Command, groups: &[VerbGroup], language: &Language) 
 
 /// The command with the help of `-h`: a line for each group and a few examples. Its verbs show only
 /// their usual options.
-pub(crate) fn short(command: Command, groups: &[VerbGroup], language: &Language) -> Command {
+pub(crate) fn with_short_help(
+    command: Command,
+    groups: &[VerbGroup],
+    language: &Language,
+) -> Command {
     let applet = command.get_name().to_string();
     let width = |(heading, _): &VerbGroup| translated(heading, language).chars().count();
     let width = groups.iter().map(width).max().unwrap_or(0);
@@ -48,10 +56,10 @@ pub(crate) fn short(command: Command, groups: &[VerbGroup], language: &Language)
     for line in below.to_string().lines().take(EXAMPLE_LINES) {
         template += &format!("{line}\n");
     }
-    template += &format!("\n{}", pointer(&applet, language));
+    template += &format!("\n{}", more_help_line(&applet, language));
     command.help_template(template).mut_subcommands(|verb| {
         let name = format!("{applet} {}", verb.get_name());
-        without_rare_options(verb).after_help(pointer(&name, language))
+        without_rare_options(verb).after_help(more_help_line(&name, language))
     })
 }
 
@@ -72,7 +80,7 @@ fn description(verb: &Command) -> String {
 }
 
 /// The last line of `-h`.
-fn pointer(command: &str, language: &Language) -> String {
+fn more_help_line(command: &str, language: &Language) -> String {
     language.text(&msg!("More: {} --help", command))
 }
 
@@ -88,7 +96,7 @@ mod tests {
     fn every_heading_has_its_french() {
         let french = Language::french();
         for applet in ["xen-migrate", "xen-drbd-auto"] {
-            for (heading, _) in verb_groups::of(applet).unwrap() {
+            for (heading, _) in verb_groups::for_applet(applet).unwrap() {
                 assert!(french.translation(heading).is_some(), "{heading}");
             }
         }

@@ -1,7 +1,8 @@
-//! What a person is told of the checks before a migration: refusals, warnings and the dry run.
+//! Runs the checks of `core::migration::precheck` before a migration, and prints their results:
+//! refusals, warnings and the dry run.
 
 use crate::core::advice::Advice;
-use crate::core::batch::Left;
+use crate::core::batch::BlockedDomu;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -15,7 +16,7 @@ use crate::core::network;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::Purpose;
+use crate::host::observe::inspect::SnapshotPurpose;
 use crate::migration::{events, replicas, session};
 use crate::msg;
 use crate::system::To;
@@ -32,38 +33,38 @@ pub(crate) fn check(
 ) -> Result<(), Failure> {
     let to = &migration.to;
     let ignored = precheck::ignored_checks(here, there, ignored);
-    let mut found = precheck::all_objections(here, there, migration);
+    let mut objections = precheck::all_objections(here, there, migration);
     let of_thirds = match there {
         Some(there) => ask_thirds(context, here, there)?,
         None => Vec::new(),
     };
-    found.extend_from_slice(&of_thirds);
-    for objection in found.extract_if(.., |objection| objection.is_ignored(&ignored)) {
+    objections.extend_from_slice(&of_thirds);
+    for objection in objections.extract_if(.., |objection| objection.is_ignored(&ignored)) {
         context.warn(msg!(
             "Warning: ignoring {}: {}",
             objection.check,
             objection.what
         ));
     }
-    events::plan(context, here, to, &found);
-    if !found.is_empty() {
-        let mut failure = refusal(context, &here.domu, to, &found);
+    events::emit_plan(context, here, to, &objections);
+    if !objections.is_empty() {
+        let mut failure = refusal(context, &here.domu, to, &objections);
         // The advice to add `--ignore` is left out if an older version has asked for the domU,
         // because its `reverse` has no such option.
         let is_older_home = context.asked_by.is_some()
-            && there.is_some_and(|there| !there.contact().has(Ability::IgnoreOnReverse));
+            && there.is_some_and(|there| !there.capabilities().supports(Ability::IgnoreOnReverse));
         if !is_older_home {
-            failure.append(if migration.is_fetched {
-                ignoring_by_reverse(&here.domu, migration, &ignored, &found)
+            failure.append_text(if migration.is_reverse {
+                ignore_hint_for_reverse(&here.domu, migration, &ignored, &objections)
             } else {
-                precheck::ignoring(&found)
+                precheck::ignore_hint(&objections)
             });
         }
         if let Some(there) = there.filter(|_| of_thirds.is_empty()) {
-            precheck::note_if_cold_works(&mut found, here, there, migration, &ignored);
+            precheck::note_if_cold_works(&mut objections, here, there, migration, &ignored);
         }
-        if found.iter().any(|objection| objection.can_move_cold) {
-            failure.append(if migration.is_fetched {
+        if objections.iter().any(|objection| objection.can_move_cold) {
+            failure.append_text(if migration.is_reverse {
                 let command = format!("{} --cold", OwnCommand::Reverse(&here.domu));
                 msg!(
                     "\nTo shut it down and start it on {}, run there:\n  {}",
@@ -103,7 +104,9 @@ fn warn_of_network(
     }
     for note in notes {
         let text = msg!("Warning: {}", note.what);
-        context.console.advise(To::Warning, &text, &note.advice, 2);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &note.advice, 2);
     }
 }
 
@@ -124,7 +127,7 @@ fn ask_thirds(
     } else {
         target
     };
-    let answers = replicas::inspect_at(context.system, local, &hosts);
+    let answers = replicas::inspect_on_hosts(context.system, local, &hosts);
     Ok(precheck::objections_of_thirds(source, target, &answers))
 }
 
@@ -137,23 +140,23 @@ fn no_room_for_rollback(
     migration: &Migration,
 ) -> Option<Message> {
     let what = precheck::no_room_for_rollback(source)?;
-    if migration.is_fetched {
+    if migration.is_reverse {
         return Some(what);
     }
     let host_state = session::host_state(context).ok()?;
-    let source = host_state.snapshot(context.system, &source.domu, &[], Purpose::General);
+    let source = host_state.snapshot(context.system, &source.domu, &[], SnapshotPurpose::General);
     precheck::no_room_for_rollback(&source.ok()?)
 }
 
 /// The `reverse` command that ignores these checks. It is spelled in full, because the reader may
 /// have typed `rebalance`, which has no `--ignore`.
-fn ignoring_by_reverse(
+fn ignore_hint_for_reverse(
     domu: &DomuName,
     migration: &Migration,
     ignored: &[Check],
-    found: &[Objection],
+    objections: &[Objection],
 ) -> Message {
-    let Some(checks) = precheck::to_ignore(found) else {
+    let Some(checks) = precheck::checks_to_ignore(objections) else {
         return Message::default();
     };
     let mut command = OwnCommand::Reverse(domu).to_string();
@@ -183,7 +186,7 @@ fn warnings(
         if is_asked {
             return vec![];
         }
-        let setup = OwnCommand::Setup(to.as_str()).fix();
+        let setup = OwnCommand::Setup(to.as_str()).as_fix();
         return vec![msg!(
             "Warning: no migration key; {} was not checked.\n  {}",
             to,
@@ -195,7 +198,7 @@ fn warnings(
         .map(|what| msg!("Warning: {}", what))
         .collect();
     if !is_asked && precheck::has_no_way_back(here, there) {
-        let setup = OwnCommand::Setup(us.as_str()).fix().on(to);
+        let setup = OwnCommand::Setup(us.as_str()).as_fix().on(to);
         warnings.push(msg!(
             "Warning: {} has no migration key, so {} cannot come back.\n  {}",
             to,
@@ -228,16 +231,16 @@ pub(crate) fn dry_run(
     }
     context.out(msg!("{}: {} -> {}", here.domu, us, to));
     for step in plan::plan(here, there, migration) {
-        context.out(session::line(&step, us, to));
+        context.out(session::step_line(&step, us, to));
     }
-    if !migration.opened.is_empty() {
-        let resources = join(&migration.opened, ", ");
+    if !migration.affected_resources.is_empty() {
+        let resources = join(&migration.affected_resources, ", ");
         context.out(msg!(
             "  both hosts: disabling dual-primary mode on {}",
             resources
         ));
     }
-    let passed = precheck::passed(there, &precheck::ignored_checks(here, there, ignored));
+    let passed = precheck::passed_checks(there, &precheck::ignored_checks(here, there, ignored));
     let count = passed.len();
     context.step(msg!("Passed: {}", join(passed, ", ")));
     context.out(msg!("{} checks passed. No changes made (dry run).", count));
@@ -249,20 +252,25 @@ pub(crate) fn refusal(
     context: Context<'_>,
     domu: &DomuName,
     to: &HostName,
-    found: &[Objection],
+    objections: &[Objection],
 ) -> Failure {
     let us = hostname::host(context.system).ok();
     let reader = us.as_ref().unwrap_or(to);
     let mut text = msg!("Cannot migrate {} to {} (no changes made):", domu, to);
-    for o in found {
+    for objection in objections {
         // The peer that has asked may have been asked itself, by a `rebalance` on any host.
         let advice = match context.asked_by {
-            Some(_) => o.advice.clone(),
-            None => o.advice.as_seen_from(reader),
+            Some(_) => objection.advice.clone(),
+            None => objection.advice.as_seen_from(reader),
         };
-        text += msg!("\n  {}: {}\n    {}", o.check.title(), o.what, advice);
+        text += msg!(
+            "\n  {}: {}\n    {}",
+            objection.check.title(),
+            objection.what,
+            advice
+        );
     }
-    let is_unreachable = found.iter().all(|objection| objection.unreachable);
+    let is_unreachable = objections.iter().all(|objection| objection.unreachable);
     Failure::new(
         if is_unreachable {
             Exit::Unreachable
@@ -273,16 +281,16 @@ pub(crate) fn refusal(
     )
 }
 
-/// The text for the domUs that cannot migrate (`left`): each objection once, with all domUs that it
+/// The text for the domUs that cannot migrate: each objection once, with all domUs that it
 /// concerns. `verb` is `migrate` or `reverse`.
-pub(crate) fn of_several(
+pub(crate) fn describe_refusals(
     context: Context<'_>,
     us: &HostName,
     verb: &str,
-    left: &[Left],
+    refused_domus: &[BlockedDomu],
 ) -> Message {
     let mut reported: Vec<(Vec<&DomuName>, &Objection)> = Vec::new();
-    for refused in left {
+    for refused in refused_domus {
         for objection in refused.objections.iter().flat_map(|(_, list)| list) {
             match reported.iter_mut().find(|(_, other)| *other == objection) {
                 Some((domus, _)) if domus.contains(&&refused.domu) => {}
@@ -310,7 +318,7 @@ pub(crate) fn of_several(
         .map(|(_, objection)| objection.clone())
         .collect();
     if !objections_reported.is_empty() {
-        text += precheck::ignoring(&objections_reported);
+        text += precheck::ignore_hint(&objections_reported);
     }
     if !cold.is_empty() {
         let command = format!("xen-migrate {verb} {cold} --cold");
@@ -321,10 +329,11 @@ pub(crate) fn of_several(
 
 /// The exit code that `migrate` would have for this domU alone: "unreachable" if none of its hosts
 /// could be reached, and otherwise "refused".
-pub(crate) fn exit_of_refusal(left: &Left) -> Exit {
-    let is_unreachable =
-        |(_, objections): &(HostName, Vec<Objection>)| objections.iter().any(|o| o.unreachable);
-    if !left.objections.is_empty() && left.objections.iter().all(is_unreachable) {
+pub(crate) fn exit_of_refusal(refused: &BlockedDomu) -> Exit {
+    let is_unreachable = |(_, objections): &(HostName, Vec<Objection>)| {
+        objections.iter().any(|objection| objection.unreachable)
+    };
+    if !refused.objections.is_empty() && refused.objections.iter().all(is_unreachable) {
         Exit::Unreachable
     } else {
         Exit::Refused

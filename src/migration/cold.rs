@@ -20,13 +20,13 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, StateEntry};
-use crate::host::act::shutdown::{OnSignal, end_guest, release_disks};
+use crate::host::act::shutdown::{OnSignal, release_disks, shut_down_guest};
 use crate::host::context::Context;
 use crate::host::placement;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::shutdown_list;
 use crate::migration::session::Session;
-use crate::migration::{checks, cold_steps, events, move_not_cancelled, send};
+use crate::migration::{checks, cold_steps, events, fail_if_move_cancelled, send};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::standby;
@@ -49,45 +49,45 @@ pub(super) fn send(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
-    how: &MigrateFlags,
+    flags: &MigrateFlags,
 ) -> CommandResult {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
-    move_not_cancelled(context, &session.domu)?;
-    if source.copies_config_to(target) {
-        copy_config(session, source, target, migration, how)?;
+    fail_if_move_cancelled(context, &session.domu)?;
+    if source.should_send_config_to(target) {
+        copy_config(session, source, target, migration, flags)?;
     }
-    let with_absent_thirds = thirds::to_disconnect(source, target);
+    let with_absent_thirds = thirds::resources_to_disconnect(source, target);
     announce(session, source, migration, &with_absent_thirds)?;
     shutdown_list::unlist_before_migration(context, domu);
-    events::begin(context, source, to);
-    let recording = Recording::begin(context, Operation::MigrateCold, domu)
-        .source(&source.host)
-        .target(to);
+    events::emit_begin(context, source, to);
+    let recording = HistoryRecorder::begin(context, Operation::MigrateCold, domu)
+        .with_source(&source.host)
+        .with_target(to);
 
     let peer = RemoteHost::new(context.system, &session.us, to);
     let began = context.system.clock();
     let halt = || {
-        end_guest(context, source, timeout(how), OnSignal::KeepWaiting)
+        shut_down_guest(context, source, timeout(flags), OnSignal::KeepWaiting)
             .map_err(ColdFailure::Shutdown)?;
         release_disks(context, source).map_err(ColdFailure::Handover)
     };
-    let boot = || match peer.lifecycle(domu, &boot_request(target, migration)) {
+    let boot = || match peer.request_lifecycle(domu, &boot_request(target, migration)) {
         // The answer was lost, but the domU runs there, so the start has worked.
         Err(error) if is_unanswered(&error) && runs_on(&peer, source) => Ok(()),
         answer => answer.map_err(|error| error.message()),
     };
     let moved = session
-        .execute(to, &plan::disconnecting_thirds(&with_absent_thirds))
+        .execute(to, &plan::steps_to_disconnect_thirds(&with_absent_thirds))
         .map_err(ColdFailure::Preparation)
         .and_then(|()| transfer(context, source, migration, &halt, &boot));
-    let arrived = now_running(context, migration, source, began);
+    let arrival_text = arrival_message(context, migration, source, began);
     if let Err(failure) = &moved {
         failure.report(context);
-        if let Err(why) = cold_steps::start_again(context, domu, &migration.opened) {
+        if let Err(why) = cold_steps::start_again(context, domu, &migration.affected_resources) {
             context.err(not_started_again(source, why));
         }
     }
-    recording.end_with(settle(session, migration, moved, arrived))
+    recording.end_with(settle(session, migration, moved, arrival_text))
 }
 
 /// Runs `reverse --cold`, for which this host is the target.
@@ -97,25 +97,25 @@ pub(super) fn fetch(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
-    how: &MigrateFlags,
+    flags: &MigrateFlags,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
-    move_not_cancelled(context, &session.domu)?;
-    let with_absent_thirds = thirds::to_disconnect(source, target);
+    fail_if_move_cancelled(context, &session.domu)?;
+    let with_absent_thirds = thirds::resources_to_disconnect(source, target);
     let returning = StateEntry {
-        open: with_absent_thirds.clone(),
+        resources_to_restore: with_absent_thirds.clone(),
         ..StateEntry::new(domu, MigrationState::Returning, &peer.host, migration.now)
     };
     cold_steps::write_state_entry(context, domu, Some(returning)).map_err(failed)?;
-    events::begin(context, source, us);
-    let recording = Recording::begin(context, Operation::ReverseCold, domu)
-        .source(&source.host)
-        .target(us);
+    events::emit_begin(context, source, us);
+    let recording = HistoryRecorder::begin(context, Operation::ReverseCold, domu)
+        .with_source(&source.host)
+        .with_target(us);
 
     let began = context.system.clock();
-    let request = LifecycleRequest::Halt(timeout(how), with_absent_thirds.clone());
+    let request = LifecycleRequest::HaltForColdMove(timeout(flags), with_absent_thirds.clone());
     let halt = || ask(peer, source, &request).map_err(ColdFailure::Shutdown);
-    let boot = || cold_steps::boot(context, domu, &migration.opened);
+    let boot = || cold_steps::start_and_end_move(context, domu, &migration.affected_resources);
     let moved = cold_steps::disconnect_for_move(context, domu, &peer.host, &with_absent_thirds)
         .map_err(ColdFailure::Preparation)
         .and_then(|()| transfer(context, source, migration, &halt, &boot));
@@ -125,21 +125,20 @@ pub(super) fn fetch(
             context, peer, source, target, migration, &failure,
         )));
     }
-    context.out(now_running(context, migration, source, began));
+    context.out(arrival_message(context, migration, source, began));
     let event = PlacementEvent::RunsOn {
         host: us,
-        lost: &[],
+        lost_hosts: &[],
     };
-    placement::record(context, &Domu::of_several(target, [source]), event);
+    placement::record(context, &Domu::from_snapshots(target, [source]), event);
     // This host had forwarded the domU. Now it is a visitor here again.
-    let passed = target
-        .state_entry
-        .as_ref()
-        .filter(|entry| entry.state == MigrationState::Passed);
-    let saved = passed.map_or(Ok(()), |entry| {
-        cold_steps::write_state_entry(context, domu, Some(entry.here_again()))
-    });
-    let cleaned = saved.and_then(|()| ask(peer, source, &LifecycleRequest::Left));
+    let saved = match &target.state_entry {
+        Some(entry) if entry.state == MigrationState::Passed => {
+            cold_steps::write_state_entry(context, domu, Some(entry.as_visiting_again()))
+        }
+        _ => Ok(()),
+    };
+    let cleaned = saved.and_then(|()| ask(peer, source, &LifecycleRequest::ConfirmColdMove));
     recording.end_with(
         cleaned
             .map(|()| Exit::Done)
@@ -168,7 +167,7 @@ fn transfer(
         &msg!("Shutting down {} on {} ...", domu, source.host),
     );
     halt()?;
-    if context.stopping() {
+    if context.should_stop() {
         return Err(ColdFailure::Handover(msg!("cancelled")));
     }
     context.step(msg!("  {}: starting {}", to, domu));
@@ -182,26 +181,26 @@ fn copy_config(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
     migration: &Migration,
-    how: &MigrateFlags,
+    flags: &MigrateFlags,
 ) -> CommandResult<()> {
     let (context, to) = (session.context, &migration.to);
     standby::configs::send_to(context.system, source, &mut target.clone(), to)?;
     let (here, there) = send::inspect(session, Transfer::Cold)?;
     let there = there.transpose()?;
-    let mut found = precheck::objections(&here, there.as_ref(), migration, &how.ignore);
+    let mut objections = precheck::objections(&here, there.as_ref(), migration, &flags.ignore);
     // The target still needs a copy, so it has not taken the one that was sent.
-    if there.is_some_and(|there| here.copies_config_to(&there)) {
-        found.extend(
+    if there.is_some_and(|there| here.should_send_config_to(&there)) {
+        objections.extend(
             here.config
                 .found()
                 .into_iter()
-                .map(|config| precheck::no_config(&here, config, to)),
+                .map(|config| precheck::no_config_objection(&here, config, to)),
         );
     }
-    if found.is_empty() {
+    if objections.is_empty() {
         return Ok(());
     }
-    Err(checks::refusal(context, &here.domu, to, &found))
+    Err(checks::refusal(context, &here.domu, to, &objections))
 }
 
 /// Saves the migration in the state files of both hosts. The source's is written first, because the
@@ -213,22 +212,22 @@ fn announce(
     with_absent_thirds: &[ResourceName],
 ) -> CommandResult<()> {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
-    let leaving = Step::here(Action::WriteStatus(
+    let leaving = Step::here(Action::WriteStateEntry(
         migration.entry_when_leaving(domu, with_absent_thirds),
     ));
     session.execute(to, &[leaving]).map_err(failed)?;
     let expect = Action::ExpectIncoming {
-        open: with_absent_thirds.to_vec(),
+        dual_primary_resources: with_absent_thirds.to_vec(),
         home: Some(migration.home.as_ref().unwrap_or(&source.host).clone()),
     };
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
         Ok(()) => Ok(()),
-        Err(error) if error.untouched() => {
+        Err(error) if error.has_changed_nothing() => {
             cold_steps::write_state_entry(context, domu, source.state_entry.clone())
                 .map_err(failed)?;
             Err(error.into())
         }
-        Err(error) => Err(failed(error.message()).advise(Advice::recover(domu))),
+        Err(error) => Err(failed(error.message()).with_advice(Advice::recover(domu))),
     }
 }
 
@@ -238,16 +237,21 @@ fn settle(
     session: &mut Session<'_>,
     migration: &Migration,
     moved: Result<(), ColdFailure>,
-    arrived: Message,
+    arrival_text: Message,
 ) -> CommandResult {
     let outcome = session.settle(migration, moved.is_ok())?;
     let (domu, us) = (&session.domu, &session.us);
-    let (place, at_least) = match outcome.0.ending {
-        Outcome::Arrived(None) => (Some(arrived), Exit::Done),
-        Outcome::Stayed(None) => (Some(stayed(domu, us, moved.as_ref().err())), Exit::Failed),
+    let (location_text, minimum_exit) = match outcome.0.outcome {
+        Outcome::Arrived(None) => (Some(arrival_text), Exit::Done),
+        Outcome::Stayed(None) => (
+            Some(stayed_message(domu, us, moved.as_ref().err())),
+            Exit::Failed,
+        ),
         _ => (None, Exit::Undecided),
     };
-    Ok(session.report(migration, &outcome, place).max(at_least))
+    Ok(session
+        .report(migration, &outcome, location_text)
+        .max(minimum_exit))
 }
 
 /// Has the source start the domU again after a failed `reverse --cold`, and returns the failure to
@@ -271,14 +275,14 @@ fn roll_back_on_peer(
             domu,
             not_started_again(source, why)
         );
-        return Failure::new(Exit::Undecided, text).advise(Advice::recover(domu));
+        return Failure::new(Exit::Undecided, text).with_advice(Advice::recover(domu));
     }
-    let mut failure = failed(stayed(domu, &source.host, Some(cause)));
-    let with_absent_thirds = thirds::to_disconnect(source, target);
+    let mut failure = failed(stayed_message(domu, &source.host, Some(cause)));
+    let with_absent_thirds = thirds::resources_to_disconnect(source, target);
     let cleaned = cold_steps::reconnect_after_move(context, domu, &peer.host, &with_absent_thirds)
         .and_then(|()| cold_steps::write_state_entry(context, domu, target.state_entry.clone()));
     if let Err(why) = cleaned {
-        failure.append(msg!("\n{}", cleanup_pending(source, why).text()));
+        failure.append_text(msg!("\n{}", cleanup_pending(source, why).text()));
     }
     failure
 }
@@ -294,7 +298,7 @@ fn start_on_source(
     let there = peer
         .inspect(&source.domu, &[])
         .map_err(|error| error.message())?;
-    match there.running() {
+    match there.running_domain() {
         Some(_) => Ok(()),
         None => Err(there.describe_domains()),
     }
@@ -308,15 +312,15 @@ impl ColdFailure {
 }
 
 fn boot_request(peer: &DomuSnapshot, migration: &Migration) -> LifecycleRequest {
-    if peer.contact().has(Ability::BootWithDisks) {
-        LifecycleRequest::Boot(migration.opened.clone())
+    if peer.capabilities().supports(Ability::BootWithDisks) {
+        LifecycleRequest::BootForColdMove(migration.affected_resources.clone())
     } else {
-        LifecycleRequest::Boot(Vec::new())
+        LifecycleRequest::BootForColdMove(Vec::new())
     }
 }
 
-fn timeout(how: &MigrateFlags) -> Duration {
-    how.timeout.unwrap_or(DEFAULT_TIMEOUT)
+fn timeout(flags: &MigrateFlags) -> Duration {
+    flags.timeout.unwrap_or(DEFAULT_TIMEOUT)
 }
 
 fn ask(
@@ -324,7 +328,7 @@ fn ask(
     source: &DomuSnapshot,
     request: &LifecycleRequest,
 ) -> Result<(), Message> {
-    peer.lifecycle(&source.domu, request)
+    peer.request_lifecycle(&source.domu, request)
         .map_err(|error| error.message())
 }
 
@@ -336,10 +340,10 @@ fn is_unanswered(error: &PeerError) -> bool {
 /// Whether the domU runs there, and the state file there has no unfinished migration.
 fn runs_on(peer: &RemoteHost<'_>, source: &DomuSnapshot) -> bool {
     let there = peer.inspect(&source.domu, &[]);
-    there.is_ok_and(|there| there.running().is_some() && !there.in_flight())
+    there.is_ok_and(|there| there.running_domain().is_some() && !there.has_unfinished_migration())
 }
 
-fn now_running(
+fn arrival_message(
     context: Context<'_>,
     migration: &Migration,
     source: &DomuSnapshot,
@@ -355,7 +359,7 @@ fn now_running(
     )
 }
 
-fn stayed(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Message {
+fn stayed_message(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Message {
     let text = msg!("{} is running on {}.", domu, host);
     match cause {
         Some(ColdFailure::Shutdown(_)) => {
@@ -375,5 +379,5 @@ fn not_started_again(source: &DomuSnapshot, why: Message) -> Message {
 }
 
 fn cleanup_pending(source: &DomuSnapshot, why: Message) -> Failure {
-    failed(msg!("Cleanup pending: {}", why)).advise(Advice::recover(&source.domu))
+    failed(msg!("Cleanup pending: {}", why)).with_advice(Advice::recover(&source.domu))
 }

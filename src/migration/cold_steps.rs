@@ -1,12 +1,12 @@
 //! The steps of a cold move on this host. The caller holds the domU's lock.
 //!
 //! Both state files record the move as they do a live migration, so `recover` ends it if it is
-//! interrupted. The entry's `open` holds three different things in turn:
+//! interrupted. The entry's `resources_to_restore` holds three different things in turn:
 //!
 //! 1. From the beginning of the move: the resources whose absent third hosts are disconnected for
 //!    it (`with_absent_thirds`). Those hosts are reconnected at the end.
 //! 2. When a start is tried on this host: the resources that the guest used before its shutdown
-//!    (`used`). The gate reads them from the entry, and refuses a config that lacks one.
+//!    (`used_resources`). The gate reads them from the entry, and refuses a config that lacks one.
 //! 3. Once the gate has permitted the start: those, and all that the start claims. The claim
 //!    changes their options in DRBD, which `recover` has to restore after a crash.
 //!
@@ -23,7 +23,7 @@ use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
-use crate::host::act::actions::{self, Cause};
+use crate::host::act::actions::{self, ActionContext};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -39,7 +39,7 @@ use std::time::Duration;
 
 /// Saves that the domU leaves, and shuts it down. It runs on the source, for a peer that asks for
 /// the domU. Before the shutdown, it disconnects the third hosts of `with_absent_thirds`.
-pub(crate) fn halt(
+pub(crate) fn shut_down_for_move(
     context: Context<'_>,
     here: &DomuSnapshot,
     to: &HostName,
@@ -47,13 +47,13 @@ pub(crate) fn halt(
     with_absent_thirds: &[ResourceName],
 ) -> Result<(), Message> {
     let domu = &here.domu;
-    if here.running().is_none() {
+    if here.running_domain().is_none() {
         return Err(msg!("{} is not running on {}", domu, here.host));
     }
     shutdown_list::unlist_before_migration(context, domu);
     let now = Moment::from(context.system.now());
-    let is_fetched = true;
-    let migration = Migration::planned(here, to, is_fetched, Transfer::Cold, now);
+    let is_reverse = true;
+    let migration = Migration::planned(here, to, is_reverse, Transfer::Cold, now);
     write_state_entry(
         context,
         domu,
@@ -63,8 +63,8 @@ pub(crate) fn halt(
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
-/// Disconnects the third hosts of these resources. The entry of the move must list them in `open`
-/// already, so that `recover` reconnects them after a crash.
+/// Disconnects the third hosts of these resources. The entry of the move must list them in
+/// `resources_to_restore` already, so that `recover` reconnects them after a crash.
 pub(super) fn disconnect_for_move(
     context: Context<'_>,
     domu: &DomuName,
@@ -72,7 +72,12 @@ pub(super) fn disconnect_for_move(
     with_absent_thirds: &[ResourceName],
 ) -> Result<(), Message> {
     for name in with_absent_thirds {
-        act(context, domu, peer, &Action::DisconnectThirds(name.clone()))?;
+        act(
+            context,
+            domu,
+            peer,
+            &Action::DisconnectThirdHosts(name.clone()),
+        )?;
     }
     Ok(())
 }
@@ -92,37 +97,39 @@ pub(super) fn reconnect_after_move(
 
 /// Starts the domU unless it is here already, and ends the move in the state file. On the target
 /// the domU has then arrived. On the source, where this undoes a failed move, it has stayed.
-/// `used`: the resources that the guest had before its shutdown.
-pub(crate) fn boot(
+/// `used_resources`: the resources that the guest had before its shutdown.
+pub(crate) fn start_and_end_move(
     context: Context<'_>,
     domu: &DomuName,
-    used: &[ResourceName],
+    used_resources: &[ResourceName],
 ) -> Result<(), Message> {
     let system = context.system;
     let _receiving = lock_start(context, domu)?;
-    let entry = start(context, domu, used)?;
-    // `entry` is from before the start, so its `open` still names the disconnected resources. The
-    // domU runs, so an error does not fail the start. `status` reports what stays StandAlone.
-    if let Err(why) = reconnect_after_move(context, domu, &entry.host, &entry.open) {
+    let entry = start(context, domu, used_resources)?;
+    // `entry` is from before the start, so its `resources_to_restore` still names the disconnected
+    // resources. The domU runs, so an error does not fail the start. `status` reports what stays
+    // StandAlone.
+    if let Err(why) = reconnect_after_move(context, domu, &entry.host, &entry.resources_to_restore)
+    {
         system.log(&why.english());
     }
     if entry.state == MigrationState::Leaving {
         let migration = Migration::of_entry(&entry, Moment::from(system.now()));
         write_state_entry(context, domu, migration.entry_when_stayed(domu))
     } else {
-        act(context, domu, &entry.host, &Action::Arrived)
+        act(context, domu, &entry.host, &Action::RecordArrival)
     }
 }
 
 /// Starts the domU again on the source, after a failure. Only one host can start it, even if the
-/// target is still at work. Unlike `boot`, it leaves the move in the state file.
+/// target is still at work. Unlike `start_and_end_move`, it leaves the move in the state file.
 pub(super) fn start_again(
     context: Context<'_>,
     domu: &DomuName,
-    used: &[ResourceName],
+    used_resources: &[ResourceName],
 ) -> Result<(), Message> {
     let _receiving = lock_start(context, domu)?;
-    start(context, domu, used).map(drop)
+    start(context, domu, used_resources).map(drop)
 }
 
 /// Takes the lock for receiving, which tells `recover` and a start on the other host that a start
@@ -134,13 +141,13 @@ fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard
 
 /// Ends the move on the source: reconnects the third hosts, and saves that the domU runs on the
 /// target.
-pub(crate) fn left(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
+pub(crate) fn end_move_on_source(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
     let file = status_file::read(system, &hostname::host(system)?)?;
     let Some(entry) = file.state_entry(domu) else {
         return Ok(());
     };
-    reconnect_after_move(context, domu, &entry.host, &entry.open)?;
+    reconnect_after_move(context, domu, &entry.host, &entry.resources_to_restore)?;
     let migration = Migration::of_entry(entry, Moment::from(system.now()));
     write_state_entry(context, domu, migration.entry_when_arrived(domu))
 }
@@ -152,14 +159,14 @@ fn act(
     peer: &HostName,
     action: &Action,
 ) -> Result<(), Message> {
-    let cause = Cause {
+    let cause = ActionContext {
         domu: domu.clone(),
         peer: peer.clone(),
         toolstack: context.toolstack,
         drbd: None,
         replicas: vec![],
     };
-    actions::act(context.system, &cause, action)
+    actions::perform_action(context.system, &cause, action)
 }
 
 /// Replaces the domU's entry in the state file. `None` removes it.
@@ -169,21 +176,21 @@ pub(crate) fn write_state_entry(
     entry: Option<StateEntry>,
 ) -> Result<(), Message> {
     Ok(status_file::update(context.system, |file| match entry {
-        Some(entry) => file.put(entry),
-        None => file.forget(domu),
+        Some(entry) => file.set_entry(entry),
+        None => file.remove_entry(domu),
     })?)
 }
 
-/// Starts the domU unless it is here. It rewrites `open` in the state file twice (see the top of
-/// the module), and returns the entry as it was before that.
+/// Starts the domU unless it is here. It rewrites `resources_to_restore` in the state file twice
+/// (see the top of the module), and returns the entry as it was before that.
 ///
 /// As at boot, DRBD has to confirm that no other host uses the disks. So it is safe to try this on
-/// the source without knowing what became of the start on the target. `used`: the resources that
-/// the guest had before its shutdown.
+/// the source without knowing what became of the start on the target. `used_resources`: the
+/// resources that the guest had before its shutdown.
 fn start(
     context: Context<'_>,
     domu: &DomuName,
-    used: &[ResourceName],
+    used_resources: &[ResourceName],
 ) -> Result<StateEntry, Message> {
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
@@ -206,14 +213,14 @@ fn start(
         cause,
         trust_quorum: false,
     };
-    // First meaning of `open`: the resources that are disconnected for the move. The start does not
-    // wait for their absent hosts.
-    let inquiry =
-        &mut StartInquiry::new(system, &host_state).disconnecting_thirds(&host_state, &entry.open);
+    // First meaning of `resources_to_restore`: the resources that are disconnected for the move.
+    // The start does not wait for their absent hosts.
+    let inquiry = &mut StartInquiry::new(system, &host_state)
+        .skipping_disconnected_thirds(&host_state, &entry.resources_to_restore);
     // Second meaning: the resources that the guest has used. `check` reads the state file again,
     // and so the gate finds them there.
     let mut claiming = StateEntry {
-        open: used.to_vec(),
+        resources_to_restore: used_resources.to_vec(),
         ..entry.clone()
     };
     write_state_entry(context, domu, Some(claiming.clone()))?;
@@ -223,11 +230,13 @@ fn start(
     // Third meaning: also those that the start claims. The claim changes options of DRBD for a
     // moment, which `recover` has to know after a crash.
     let claimed = permit.proofs().iter().map(|(name, _)| name);
-    claiming.open = unique(used.iter().chain(claimed).cloned());
+    claiming.resources_to_restore = unique(used_resources.iter().chain(claimed).cloned());
     write_state_entry(context, domu, Some(claiming))?;
     let claim = starter.claim(check);
     let StartResult {
-        result, save_error, ..
+        outcome: result,
+        save_error,
+        ..
     } = starter.finish(wanted, claim);
     if let Some(why) = save_error {
         system.log(&why.english());

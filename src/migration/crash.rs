@@ -1,4 +1,5 @@
-//! A guest that crashes as soon as it runs on the target. `xl migrate` calls that a success.
+//! Detects and reports a guest that crashes as soon as it runs on the target. `xl migrate` calls
+//! that a success.
 
 use crate::core::advice::Advice;
 use crate::core::event::Event;
@@ -28,7 +29,7 @@ pub(super) fn watch(
     if has_crashed(before, after) {
         return true;
     }
-    if after.running().is_none() || !known_to_differ_in_cpu(source, before) {
+    if after.running_domain().is_none() || !known_to_differ_in_cpu(source, before) {
         return false;
     }
     context.sleep(WATCHING_TIME);

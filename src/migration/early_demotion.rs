@@ -6,8 +6,8 @@
 use crate::core::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, Promoter, resources_of};
 use crate::drbd;
-use crate::system::{ProgramEvent, QuietAfter, System};
-use crate::xen::migrate_log::TARGET_RUNS;
+use crate::system::{ProgramEvent, SilenceLimitAfterLine, System};
+use crate::xen::migrate_log::TARGET_RUNS_LINE;
 use std::time::Duration;
 
 /// The time allowed for freeing a GiB of memory. It is several times what Xen needs.
@@ -23,7 +23,10 @@ pub(super) struct EarlyDemotion {
 
 impl EarlyDemotion {
     pub(super) fn new(here: &DomuSnapshot) -> EarlyDemotion {
-        let phy = here.disks.iter().filter(|d| d.promoter != Promoter::Script);
+        let phy = here
+            .disks
+            .iter()
+            .filter(|d| d.promoter != Promoter::HotplugScript);
         EarlyDemotion {
             resources: resources_of(phy).into_iter().cloned().collect(),
             target_runs: false,
@@ -35,7 +38,7 @@ impl EarlyDemotion {
     /// time is reported.
     pub(super) fn on_event(&mut self, system: &dyn System, event: ProgramEvent<'_>) {
         match event {
-            ProgramEvent::Line(line) => self.target_runs |= line.contains(TARGET_RUNS),
+            ProgramEvent::Line(line) => self.target_runs |= line.contains(TARGET_RUNS_LINE),
             ProgramEvent::Tick if self.target_runs => {
                 self.resources
                     .retain(|name| drbd::demote(system, name).is_err());
@@ -47,10 +50,16 @@ impl EarlyDemotion {
 
 /// The limit for the silence of `xl` while it frees the memory. That time comes on top of the
 /// `usual` limit.
-pub(super) fn quiet_while_freeing(here: &DomuSnapshot, usual: Duration) -> QuietAfter {
-    let gib = here.running().map_or(0, |copy| copy.domain.memory) / 1024;
-    QuietAfter {
-        line: TARGET_RUNS,
+pub(super) fn silence_limit_while_freeing(
+    here: &DomuSnapshot,
+    usual: Duration,
+) -> SilenceLimitAfterLine {
+    let gib = here
+        .running_domain()
+        .map_or(0, |domain| domain.domain.memory)
+        / 1024;
+    SilenceLimitAfterLine {
+        line: TARGET_RUNS_LINE,
         limit: usual + FREEING_A_GIB * u32::try_from(gib).unwrap_or(u32::MAX),
     }
 }

@@ -1,6 +1,6 @@
-//! The events of `--json` before the migration of one domU.
+//! Emits the events of `--json` that come before the migration of one domU.
 
-use crate::core::event::{Against, Event, PlannedMove, Refused};
+use crate::core::event::{Event, FailedCheck, PlannedMove, RefusedDomu};
 use crate::core::message::ToMessage;
 use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName};
@@ -8,14 +8,14 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 
 /// Reports the plan for one domU: its move, or its refusal if there are objections.
-pub(crate) fn plan(
+pub(crate) fn emit_plan(
     context: Context<'_>,
     source: &DomuSnapshot,
     to: &HostName,
     objections: &[Objection],
 ) {
     if !objections.is_empty() {
-        return refusal(context, &source.domu, &[(to.clone(), objections.to_vec())]);
+        return emit_refusal(context, &source.domu, &[(to.clone(), objections.to_vec())]);
     }
     let planned = PlannedMove {
         domu: source.domu.clone(),
@@ -28,28 +28,28 @@ pub(crate) fn plan(
 }
 
 /// Reports that one domU can go to none of these hosts.
-pub(crate) fn refusal(
+pub(crate) fn emit_refusal(
     context: Context<'_>,
     domu: &DomuName,
     objections: &[(HostName, Vec<Objection>)],
 ) {
-    report_plan(context, vec![], vec![refused(domu, objections)]);
+    report_plan(context, vec![], vec![describe_refused(domu, objections)]);
 }
 
-fn report_plan(context: Context<'_>, moves: Vec<PlannedMove>, left: Vec<Refused>) {
+fn report_plan(context: Context<'_>, moves: Vec<PlannedMove>, refused_domus: Vec<RefusedDomu>) {
     if let Some(events) = context.events {
         events(&Event::Plan {
             moves,
-            left,
+            refused: refused_domus,
             skipped: vec![],
-            stays: vec![],
+            staying_domains: vec![],
             jobs: 1,
         });
     }
 }
 
 /// Reports that the migration of one domU begins.
-pub(crate) fn begin(context: Context<'_>, source: &DomuSnapshot, to: &HostName) {
+pub(crate) fn emit_begin(context: Context<'_>, source: &DomuSnapshot, to: &HostName) {
     if let Some(events) = context.events {
         let (domu, from) = (source.domu.clone(), source.host.clone());
         let to = to.clone();
@@ -58,17 +58,20 @@ pub(crate) fn begin(context: Context<'_>, source: &DomuSnapshot, to: &HostName) 
 }
 
 /// The failed checks for each host that the domU could go to.
-pub(crate) fn refused(domu: &DomuName, objections: &[(HostName, Vec<Objection>)]) -> Refused {
+pub(crate) fn describe_refused(
+    domu: &DomuName,
+    objections: &[(HostName, Vec<Objection>)],
+) -> RefusedDomu {
     let objections = objections.iter().flat_map(|(host, list)| {
-        list.iter().map(|o| Against {
+        list.iter().map(|objection| FailedCheck {
             host: host.clone(),
-            check: o.check.to_string(),
-            what: o.what.english(),
-            expected: o.check.expected().to_string(),
-            advice: o.advice.to_message().english(),
+            check: objection.check.to_string(),
+            what: objection.what.english(),
+            expected: objection.check.expected().to_string(),
+            advice: objection.advice.to_message().english(),
         })
     });
-    Refused {
+    RefusedDomu {
         domu: domu.clone(),
         objections: objections.collect(),
     }

@@ -3,7 +3,7 @@
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::contact::Sending;
+use crate::core::contact::SendMethod;
 use crate::core::event::Event;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem};
@@ -16,14 +16,14 @@ use crate::core::xen::Toolstack;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::migration::progress::Progress;
-use crate::migration::search::Found;
+use crate::migration::search::DomuSearchResult;
 use crate::migration::session::Session;
 use crate::migration::{crash, events, transfer, wire};
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 use crate::system::{LockSignal, To};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -38,25 +38,25 @@ pub(super) struct FetchRequest<'r> {
 }
 
 /// Asks the host that has the domU to send it, and prints what came of it.
-pub(super) fn live(
+pub(super) fn fetch_live(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
-    found: &Found<'_>,
+    found: &DomuSearchResult<'_>,
     request: FetchRequest<'_>,
-    recording: &mut Recording<'_>,
+    recording: &mut HistoryRecorder<'_>,
 ) -> CommandResult {
     let (context, host) = (session.context, &found.peer.host);
     let (us, domu, before) = (&here.host, &here.domu, here.state_entry.as_ref());
     context.step(msg!("{}: {} -> {}", domu, host, us));
-    events::begin(context, &found.there, us);
-    let sending = found.there.contact().sending;
+    events::emit_begin(context, &found.there, us);
+    let sending = found.there.capabilities().send_method;
     prepare(session, sending, here, host)?;
 
     let mut options = request.options.to_vec();
-    options.extend(wire::options_for(context, &found.there).arguments());
+    options.extend(wire::options_for_source(context, &found.there).arguments());
     // This host enforces the timeout by stopping its `migrate2` that receives the stream. There is
     // one only with `xl`, and if the peer has a migration key.
-    let has_receiver = sending == Sending::WithKey && found.there.toolstack == Toolstack::Xl;
+    let has_receiver = sending == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
     if request.timeout.is_some() && !has_receiver {
         wire::warn_of_bypass(context, "timeout");
     }
@@ -64,13 +64,13 @@ pub(super) fn live(
     recording.note_pause(reply.pause);
     let (after, has_crashed) = match sending {
         // The peer has cleaned up here, and has watched for a crash.
-        Sending::WithKey => {
+        SendMethod::WithKey => {
             let after = session.inspect_domains()?;
             let has_crashed = arrival::has_crashed(here, &after);
             (after, has_crashed)
         }
-        Sending::Keyless => {
-            finish_alone(session, &found.peer)?;
+        SendMethod::Keyless => {
+            finish_for_keyless_peer(session, &found.peer)?;
             let after = session.inspect_here()?;
             check_disks(&after)?;
             let has_crashed = crash::watch(context, &found.there, here, &after, || {
@@ -92,10 +92,10 @@ pub(super) fn live(
         Ok(code) => *code == 0,
         Err(error) => error.fault == PeerFault::Lost,
     };
-    if may_have_succeeded && after.running().is_some() && !after.in_flight() {
+    if may_have_succeeded && after.running_domain().is_some() && !after.has_unfinished_migration() {
         // This host had forwarded the domU. Now it is a visitor here again.
         if let Some(entry) = before.filter(|entry| entry.state == MigrationState::Passed) {
-            let step = Step::here(Action::WriteStatus(entry.here_again()));
+            let step = Step::here(Action::WriteStateEntry(entry.as_visiting_again()));
             session.execute(host, &[step]).map_err(failed)?;
         }
         context.out(msg!("{} is now running on {} ({}).", domu, us, reply.took));
@@ -111,38 +111,45 @@ pub(super) fn live(
     } else {
         To::Err
     };
-    for line in &reply.detail {
+    for line in &reply.printed_lines {
         context.console.say(to, line);
     }
-    let untouched = match &reply.answer {
-        Ok(code) => matches!(Exit::of_code(*code), Exit::Refused | Exit::Unreachable),
-        Err(error) => error.untouched(),
+    let is_peer_unchanged = match &reply.answer {
+        Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
+        Err(error) => error.has_changed_nothing(),
     };
     // A peer without a migration key cannot tell this host that the domU has stayed there, so it is
     // asked.
     let has_stayed = || {
         let there = found.peer.inspect(domu, &[]);
         there.is_ok_and(|there| {
-            there.running().is_some() && !there.is_in_migration() && there.worker().is_none()
+            there.running_domain().is_some()
+                && !there.is_in_migration()
+                && there.active_lock_holder().is_none()
         })
     };
-    // The entry `returning` is taken back if nothing of the domU has come here. Its `open` lists
-    // the resources on which this host has enabled dual-primary mode, for a peer without a
-    // migration key. Those are restored only if the peer has changed nothing and DRBD is still
-    // connected; anything else is left to `recover`.
+    // The entry `returning` is taken back if nothing of the domU has come here. Its
+    // `resources_to_restore` lists the resources on which this host has enabled dual-primary mode,
+    // for a peer without a migration key. Those are restored only if the peer has changed nothing
+    // and DRBD is still connected; anything else is left to `recover`.
     let can_be_undone = |entry: &&StateEntry| {
         entry.state == MigrationState::Returning
-            && (entry.open.is_empty() || untouched && session.is_replicating())
+            && (entry.resources_to_restore.is_empty()
+                || is_peer_unchanged && session.is_replicating())
     };
-    if after.copies.is_empty()
-        && after.receiving.is_none()
+    if after.domains.is_empty()
+        && after.receive_lock_holder.is_none()
         && let Some(entry) = after.state_entry.as_ref().filter(can_be_undone)
-        && (untouched || has_stayed())
+        && (is_peer_unchanged || has_stayed())
     {
-        let restore = entry.open.iter().cloned().map(Action::RestoreOptions);
+        let restore = entry
+            .resources_to_restore
+            .iter()
+            .cloned()
+            .map(Action::RestoreOptions);
         let former = before
             .cloned()
-            .map_or(Action::ClearStatus, Action::WriteStatus);
+            .map_or(Action::RemoveStateEntry, Action::WriteStateEntry);
         let steps: Vec<Step> = restore.chain([former]).map(Step::here).collect();
         session.execute(host, &steps).map_err(failed)?;
     }
@@ -151,7 +158,7 @@ pub(super) fn live(
             Exit::Undecided,
             msg!("{}: {}", us, after.describe_domains()),
         ),
-        Ok(code) if !reply.detail.is_empty() => return Ok(Exit::of_code(code)),
+        Ok(code) if !reply.printed_lines.is_empty() => return Ok(Exit::from_code(code)),
         Ok(code) => {
             let why = msg!(
                 "{} did not migrate {}, and gave no reason (exit {}).",
@@ -159,15 +166,15 @@ pub(super) fn live(
                 domu,
                 code
             );
-            (Exit::of_code(code), why)
+            (Exit::from_code(code), why)
         }
-        Err(error) if untouched => return Err(error.into()),
+        Err(error) if is_peer_unchanged => return Err(error.into()),
         Err(error) => (
             Exit::Undecided,
             msg!("{}\n{} may still be migrating.", error, domu),
         ),
     };
-    Err(Failure::new(exit, text).advise(if untouched {
+    Err(Failure::new(exit, text).with_advice(if is_peer_unchanged {
         Advice::See(format!("{} --dry-run", OwnCommand::Reverse(domu)))
     } else {
         Advice::recover(domu)
@@ -179,20 +186,20 @@ pub(super) fn live(
 /// could be promoted after the link was cut.
 fn prepare(
     session: &Session<'_>,
-    sending: Sending,
+    sending: SendMethod,
     here: &DomuSnapshot,
     host: &HostName,
 ) -> CommandResult<()> {
     let now = Moment::from(session.context.system.now());
     let mut entry = StateEntry::new(&here.domu, MigrationState::Returning, host, now);
     match sending {
-        Sending::WithKey => session
-            .execute(host, &[Step::here(Action::WriteStatus(entry))])
+        SendMethod::WithKey => session
+            .execute(host, &[Step::here(Action::WriteStateEntry(entry))])
             .map_err(|why| failed(msg!("{}\nNo changes made.", why))),
-        Sending::Keyless => {
-            entry.open = plan::opening(here);
+        SendMethod::Keyless => {
+            entry.resources_to_restore = plan::resources_needing_dual_primary(here);
             // The peer refuses if the guest uses a disk that is down here.
-            entry.open.retain(|name| {
+            entry.resources_to_restore.retain(|name| {
                 here.replica(name)
                     .is_some_and(|resource| resource.replica.is_up())
             });
@@ -201,28 +208,33 @@ fn prepare(
                 .as_ref()
                 .and_then(|before| before.home.clone());
             let allow = entry
-                .open
+                .resources_to_restore
                 .clone()
                 .into_iter()
                 .map(Action::AllowTwoPrimaries);
-            let actions = [Action::WriteStatus(entry)].into_iter().chain(allow);
+            let actions = [Action::WriteStateEntry(entry)].into_iter().chain(allow);
             let steps: Vec<Step> = actions.map(Step::here).collect();
             session
                 .execute(host, &steps)
-                .map_err(|why| failed(why).advise(Advice::recover(&here.domu)))
+                .map_err(|why| failed(why).with_advice(Advice::recover(&here.domu)))
         }
     }
 }
 
 /// Does what a peer without a migration key could not do here at the end of the migration. If the
 /// peer has not finished its own side, that is left to `recover`.
-fn finish_alone(session: &mut Session<'_>, peer: &RemoteHost<'_>) -> Result<(), Failure> {
+fn finish_for_keyless_peer(
+    session: &mut Session<'_>,
+    peer: &RemoteHost<'_>,
+) -> Result<(), Failure> {
     let (system, here) = (session.context.system, session.inspect_here()?);
-    if let Some(copy) = here.running() {
-        login_scope::take_out(system, &here.domu, &copy.domain);
+    if let Some(domain) = here.running_domain() {
+        login_scope::move_domu_out_of_login_session(system, &here.domu, &domain.domain);
     }
     let there = peer.inspect(&here.domu, &[]);
-    let has_finished = there.is_ok_and(|there| !there.in_flight() && there.worker().is_none());
+    let has_finished = there.is_ok_and(|there| {
+        !there.has_unfinished_migration() && there.active_lock_holder().is_none()
+    });
     if let Some(entry) = &here.state_entry
         && has_finished
     {
@@ -241,20 +253,20 @@ fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
         .here()
         .disks
         .iter()
-        .find(|disk| domu.here().lacks(disk))
+        .find(|disk| domu.here().runs_on_secondary(disk))
     else {
         return Ok(());
     };
-    let problem = Problem::WithoutDisk(disk.name().clone());
-    let note = domu.seen_on(domu.here(), problem).note(&here.host);
-    Err(Failure::about(Exit::Undecided, &here.domu, note))
+    let problem = Problem::RunningOnSecondary(disk.name().clone());
+    let note = domu.problem_on(domu.here(), problem).note(&here.host);
+    Err(Failure::with_subject(Exit::Undecided, &here.domu, note))
 }
 
 /// How the peer has ended a migration to this host.
-struct Reply {
+struct FetchReply {
     answer: Result<i32, PeerError>,
     /// What it has printed about the result. That is printed here only if the domU has not arrived.
-    detail: Vec<String>,
+    printed_lines: Vec<String>,
     took: Message,
     pause: Option<Duration>,
     /// The migration was cancelled, by `--timeout` here or by the peer.
@@ -267,7 +279,7 @@ fn ask_to_send(
     peer: &RemoteHost<'_>,
     options: &[String],
     timeout: Option<Duration>,
-) -> Reply {
+) -> FetchReply {
     let (console, domu) = (session.context.console, &session.domu);
     let progress = RefCell::new(Progress::new(session.context, domu));
     let printed = RefCell::new(Vec::new());
@@ -284,49 +296,49 @@ fn ask_to_send(
             }
         }
         To::Step => console.say(to, line),
-        To::Copied { sent_mib, wire_mib } => {
+        To::CopyTotals { sent_mib, wire_mib } => {
             console.say(to, line);
             wire::emit_event(session.context, domu, sent_mib, wire_mib);
         }
-        To::Paused { pause_ms } => {
+        To::PauseTime { pause_ms } => {
             progress.borrow_mut().pause = Some(Duration::from_millis(pause_ms.into()));
             if let Some(events) = session.context.events {
                 let domu = domu.clone();
-                events(&Event::Paused { domu, pause_ms });
+                events(&Event::Resumed { domu, pause_ms });
             }
         }
-        To::Notice => progress.borrow().above_bar(|| console.say(to, line)),
+        To::Notice => progress.borrow().print_above_bar(|| console.say(to, line)),
         To::Cancelled => {
             has_peer_cancelled.set(true);
             printed.borrow_mut().push(line.to_string());
         }
         _ => printed.borrow_mut().push(line.to_string()),
     };
-    let redirected = Redirected::new(console, &say);
+    let redirected = RedirectedConsole::new(console, &say);
     let system = session.context.system;
     let until = timeout.map(|time| system.clock() + time);
     let (mut is_cancelled, mut has_timed_out) = (false, false);
-    let answer = peer.send(&redirected, domu, options, &mut || {
+    let answer = peer.send_domu_here(&redirected, domu, options, &mut || {
         let is_late = until.is_some_and(|until| system.clock() >= until);
-        if (session.context.stopping() || is_late) && !is_cancelled {
+        if (session.context.should_stop() || is_late) && !is_cancelled {
             is_cancelled = stop_receiver(session.context, domu);
             has_timed_out = is_cancelled && is_late;
         }
     });
     if has_timed_out {
-        let text = msg!("{}: {}", domu, transfer::timed_out());
+        let text = msg!("{}: {}", domu, transfer::timeout_message());
         printed
             .borrow_mut()
             .insert(0, console.language().text(&text));
     }
     let progress = progress.borrow();
-    progress.end();
-    Reply {
+    progress.clear_bar();
+    FetchReply {
         answer,
-        took: progress.took(),
+        took: progress.timing_summary(),
         pause: progress.pause,
         was_cancelled: has_timed_out || has_peer_cancelled.get(),
-        detail: printed.take(),
+        printed_lines: printed.take(),
     }
 }
 

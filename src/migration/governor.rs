@@ -2,8 +2,8 @@
 //! `xen-migrate` is killed, and so the limit still holds and the cap is still lifted.
 
 use crate::cli::send_stream::SendStreamCli;
-use crate::core::pause::controller::{Controller, PauseLimit};
-use crate::core::pause::{CopyEvent, CopyNote, MaxPause, Steering};
+use crate::core::pause::controller::{PauseController, PauseLimit};
+use crate::core::pause::{MaxPause, MemoryCopyEvent, StreamControl, TransportNote};
 use crate::core::wire::options::WireOptions;
 use crate::core::xen::Toolstack;
 use crate::host::act::cap::Throttle;
@@ -12,11 +12,11 @@ use crate::system::{Background, System};
 use crate::xen::{self, argv};
 
 /// Connects the controller of the pause to Xen: it sets the caps, and writes the notes to the log.
-pub struct Governor<'a> {
+pub struct PauseGovernor<'a> {
     system: &'a dyn System,
     /// Writes a line to the log of `xl migrate`.
     log: &'a dyn Fn(&str),
-    controller: Controller,
+    controller: PauseController,
     domid: Option<u32>,
     /// Sets and lifts the guest's cap. `None`: there is no limit on the pause.
     throttle: Option<Throttle<'a>>,
@@ -26,12 +26,11 @@ pub struct Governor<'a> {
     guard: Option<HandoverGuard<'a>>,
     /// The guard has refused the handover, so the stream must end.
     is_refused: bool,
-    /// A running `xl list`. It answers the controller's doubt whether the guest is suspended
-    /// already.
-    listing: Option<Box<dyn Background + 'a>>,
+    /// A running `xl list`, which tells the controller whether the guest is suspended already.
+    suspend_check: Option<Box<dyn Background + 'a>>,
 }
 
-impl<'a> Governor<'a> {
+impl<'a> PauseGovernor<'a> {
     pub fn new(system: &'a dyn System, log: &'a dyn Fn(&str), cli: &SendStreamCli) -> Self {
         let limit = cli.max_pause.and_then(MaxPause::limit);
         let limit = limit.map(|time| PauseLimit {
@@ -45,10 +44,10 @@ impl<'a> Governor<'a> {
             }
             _ => None,
         };
-        Governor {
+        PauseGovernor {
             system,
             log,
-            controller: Controller::new(limit, has_bwlimit),
+            controller: PauseController::new(limit, has_bwlimit),
             domid: cli.domid,
             throttle,
             percent: None,
@@ -57,7 +56,7 @@ impl<'a> Governor<'a> {
                 .as_ref()
                 .map(|target| HandoverGuard::new(system, &cli.shared, target)),
             is_refused: false,
-            listing: None,
+            suspend_check: None,
         }
     }
 
@@ -67,38 +66,38 @@ impl<'a> Governor<'a> {
 
     /// Takes one event of the stream, changes the guest's cap if need be, and returns what the
     /// transport does next.
-    pub fn on_event(&mut self, event: CopyEvent) -> Steering {
-        if matches!(event, CopyEvent::Complete { .. })
+    pub fn on_event(&mut self, event: MemoryCopyEvent) -> StreamControl {
+        if matches!(event, MemoryCopyEvent::Complete { .. })
             && let Some(line) = self.guard.as_ref().and_then(HandoverGuard::refusal)
         {
             (self.log)(&line);
             self.is_refused = true;
         }
         if self.is_refused {
-            return Steering::Stop;
+            return StreamControl::Stop;
         }
-        if event == CopyEvent::Tick {
-            self.answer_doubt();
+        if event == MemoryCopyEvent::Tick {
+            self.poll_suspend_check();
         }
         let steering = self.controller.on_event(self.system.clock(), event);
         // `xl list` runs in the background. Waiting for it would lengthen the round, and the guest
         // would seem busier than it is.
-        if event == CopyEvent::Tick
-            && self.listing.is_none()
+        if event == MemoryCopyEvent::Tick
+            && self.suspend_check.is_none()
             && self.controller.take_suspend_check()
         {
-            self.listing = Some(self.system.start(&argv::list(Toolstack::Xl)));
+            self.suspend_check = Some(self.system.start_in_background(&argv::list(Toolstack::Xl)));
         }
         for note in self.controller.take_notes() {
             self.note(&note);
         }
         // If the stream is to end, no time is spent on the cap, because the guest may be standing
         // still. `finish` lifts it.
-        if steering != Steering::Stop && self.controller.percent() != self.percent {
+        if steering != StreamControl::Stop && self.controller.percent() != self.percent {
             self.percent = self.controller.percent();
             match self.percent {
                 Some(percent) => self.slow_to(percent),
-                None => self.lift(),
+                None => self.lift_cap(),
             }
         }
         steering
@@ -107,23 +106,27 @@ impl<'a> Governor<'a> {
     /// Gives the guest its own cap back, however the stream has ended.
     pub fn finish(mut self) {
         if self.percent.is_some() {
-            self.lift();
+            self.lift_cap();
         }
         if let Some(throttle) = self.throttle {
-            throttle.end();
+            throttle.finish();
         }
     }
 
     /// Tells the controller whether the guest is suspended, once `xl list` has answered.
-    fn answer_doubt(&mut self) {
-        let Some(answer) = self.listing.as_mut().and_then(|listing| listing.answer()) else {
+    fn poll_suspend_check(&mut self) {
+        let Some(answer) = self
+            .suspend_check
+            .as_mut()
+            .and_then(|listing| listing.try_result())
+        else {
             return;
         };
-        self.listing = None;
+        self.suspend_check = None;
         let domains = xen::parse_domains(Toolstack::Xl, answer).unwrap_or_default();
         match domains.iter().find(|domain| Some(domain.id) == self.domid) {
-            Some(domain) if domain.state.is_suspended() => self.controller.guest_is_suspended(),
-            Some(_) => self.controller.guest_runs(),
+            Some(domain) if domain.state.is_suspended() => self.controller.note_guest_suspended(),
+            Some(_) => self.controller.note_guest_running(),
             None => {}
         }
     }
@@ -136,30 +139,30 @@ impl<'a> Governor<'a> {
             Ok(slowdown) => {
                 self.controller.set_least_percent(slowdown.least_percent);
                 self.controller
-                    .note_cap_change(self.system.clock(), Some(slowdown.share));
+                    .note_cap_change(self.system.clock(), Some(slowdown.speed_share));
                 self.percent = self.controller.percent();
-                self.note(&CopyNote::Slowed(slowdown.cap));
+                self.note(&TransportNote::Slowed(slowdown.cap));
             }
             Err(why) => {
                 self.controller.do_without_caps();
-                self.note(&CopyNote::NoCap(why.english()));
+                self.note(&TransportNote::NoCap(why.english()));
             }
         }
     }
 
     /// Lifts the cap. A failure is tried once more, since the guest is about to suspend. After that
     /// it is left to `xen-migrate`, which reports it.
-    fn lift(&mut self) {
+    fn lift_cap(&mut self) {
         let Some(throttle) = &mut self.throttle else {
             return;
         };
         if throttle.lift().or_else(|_| throttle.lift()).is_ok() {
             self.controller.note_cap_change(self.system.clock(), None);
-            self.note(&CopyNote::FullSpeed);
+            self.note(&TransportNote::FullSpeed);
         }
     }
 
-    fn note(&self, note: &CopyNote) {
+    fn note(&self, note: &TransportNote) {
         (self.log)(&note.line());
     }
 }

@@ -33,7 +33,7 @@ impl<'a> HandoverGuard<'a> {
             system,
             resources: resources.to_vec(),
             target: target.clone(),
-            drbd: us.map(|us| inspect::drbd_files(system, &us)),
+            drbd: us.map(|us| inspect::read_drbd_conf(system, &us)),
         }
     }
 
@@ -45,7 +45,7 @@ impl<'a> HandoverGuard<'a> {
 
     fn check(&self) -> Result<(), Message> {
         let drbd = self.drbd.as_ref().map_err(Message::clone)?;
-        let replicas = drbd.replicas_now(self.system)?;
+        let replicas = drbd.query_replicas(self.system)?;
         for name in &self.resources {
             let resource = drbd.replica_without_options(name);
             let mut resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
@@ -58,6 +58,6 @@ impl<'a> HandoverGuard<'a> {
 }
 
 /// The reason in a line of [`HandoverGuard::refusal`].
-pub(super) fn refusal_in(line: &str) -> Option<Message> {
+pub(super) fn parse_refusal(line: &str) -> Option<Message> {
     Some(Message::plain(line.split_once(STOPPED)?.1))
 }

@@ -1,53 +1,57 @@
 //! `--json`: every line is printed as an event on standard output. The last event is always `done`.
 
 use crate::cli::migrate::DomuSelection;
-use crate::core::event::{Done, Event};
+use crate::core::event::{Event, RunSummary};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::messages::Language;
 use crate::system::To;
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 use std::cell::RefCell;
 
 /// Runs `body` with a console and an event handler that print JSON.
 pub(crate) fn run(
     context: Context<'_>,
-    which: &DomuSelection,
+    selection: &DomuSelection,
     body: &dyn Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult {
     let console = context.console;
-    let so_far: RefCell<SoFar> = RefCell::default();
-    let print = |event: &Event| console.say(To::Machine, &event.line());
+    let so_far: RefCell<EventsSoFar> = RefCell::default();
+    let print = |event: &Event| console.say(To::Machine, &event.to_json_line());
     let events = |event: &Event| {
         // With `--wait` each attempt has its own `done`; one is printed, after the last.
-        if !so_far.borrow_mut().holds_back(event) {
+        if !so_far.borrow_mut().record_and_hold_back(event) {
             print(event);
         }
     };
-    let printed = |to: To, line: &str| match to {
+    let print_line = |to: To, line: &str| match to {
         To::Machine => console.say(to, line),
-        _ => print(&line_event(which.one(), to, line)),
+        _ => print(&line_event(selection.single_domu(), to, line)),
     };
-    let language = if which.french {
+    let language = if selection.french {
         Language::french()
     } else {
         Language::english()
     };
     let exit = body(Context {
-        console: &Redirected {
+        console: &RedirectedConsole {
             console,
-            say: &printed,
+            say: &print_line,
             language: &language,
         },
         events: Some(&events),
         ..context
     })
     .unwrap_or_else(|failure| {
-        printed(To::Err, &language.text(&failure.text()));
+        print_line(To::Err, &language.text(&failure.text()));
         failure.exit
     });
-    so_far.take().end(which, exit).iter().for_each(print);
+    so_far
+        .take()
+        .final_events(selection, exit)
+        .iter()
+        .for_each(print);
     Ok(exit)
 }
 
@@ -57,13 +61,13 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
         to: if to == To::Out { "out" } else { "err" }.to_string(),
         text: line.to_string(),
         warning: matches!(to, To::Warning | To::Notice),
-        step: matches!(to, To::Step | To::Copied { .. }),
+        step: matches!(to, To::Step | To::CopyTotals { .. }),
         cancelled: to == To::Cancelled,
     }
 }
 
 /// The line of a text event, and where it goes.
-pub(crate) fn printed(event: Event) -> Option<(To, String)> {
+pub(crate) fn line_of_event(event: Event) -> Option<(To, String)> {
     let Event::Text {
         to,
         text,
@@ -83,32 +87,32 @@ pub(crate) fn printed(event: Event) -> Option<(To, String)> {
     Some((to, text))
 }
 
-/// What the last event depends on.
+/// What has to be remembered of earlier events, to make the final `done` event.
 #[derive(Default)]
-struct SoFar {
+struct EventsSoFar {
     /// What the last plan wanted to migrate.
-    planned: Vec<DomuName>,
+    planned_domus: Vec<DomuName>,
     /// What the last plan could not migrate.
-    left: Vec<DomuName>,
+    refused_domus: Vec<DomuName>,
     /// The last migration that began, and its target.
-    begun: Option<(DomuName, HostName)>,
-    done: Option<Done>,
+    last_begun: Option<(DomuName, HostName)>,
+    done: Option<RunSummary>,
 }
 
-impl SoFar {
+impl EventsSoFar {
     /// Notes an event, and returns whether it must not be printed yet. That is so for `done`, which
-    /// `end` returns.
-    fn holds_back(&mut self, event: &Event) -> bool {
+    /// `final_events` returns.
+    fn record_and_hold_back(&mut self, event: &Event) -> bool {
         match event {
-            Event::Plan { moves, left, .. } => {
-                self.planned = moves.iter().map(|m| m.domu.clone()).collect();
-                self.left = left.iter().map(|l| l.domu.clone()).collect();
+            Event::Plan { moves, refused, .. } => {
+                self.planned_domus = moves.iter().map(|m| m.domu.clone()).collect();
+                self.refused_domus = refused.iter().map(|refusal| refusal.domu.clone()).collect();
             }
-            Event::Begin { domu, to, .. } => self.begun = Some((domu.clone(), to.clone())),
+            Event::Begin { domu, to, .. } => self.last_begun = Some((domu.clone(), to.clone())),
             Event::Done(done) => {
                 // `moved` is that of all attempts, the rest that of the last one.
                 let before = self.done.take().unwrap_or_default().moved;
-                self.done = Some(Done {
+                self.done = Some(RunSummary {
                     moved: [before, done.moved.clone()].concat(),
                     ..done.clone()
                 });
@@ -121,17 +125,17 @@ impl SoFar {
 
     /// The events that are still to be printed at the end. If the command has reported no `done`,
     /// one is made from the other events.
-    fn end(self, which: &DomuSelection, exit: Exit) -> Vec<Event> {
+    fn final_events(self, selection: &DomuSelection, exit: Exit) -> Vec<Event> {
         let code = exit.code();
         if let Some(done) = self.done {
-            return vec![Event::Done(Done { exit: code, ..done })];
+            return vec![Event::Done(RunSummary { exit: code, ..done })];
         }
-        let mut done = Done {
+        let mut done = RunSummary {
             exit: code,
-            ..Done::default()
+            ..RunSummary::default()
         };
-        let one = which.one();
-        if let Some((domu, to)) = self.begun.filter(|(domu, _)| one == Some(domu)) {
+        let one = selection.single_domu();
+        if let Some((domu, to)) = self.last_begun.filter(|(domu, _)| one == Some(domu)) {
             match exit {
                 Exit::Done => done.moved.push(domu.clone()),
                 _ => done.failed.push(domu.clone()),
@@ -140,10 +144,11 @@ impl SoFar {
             return vec![Event::End { domu, to, exit }, Event::Done(done)];
         }
         // A named domU that was refused before there was a plan.
-        let is_refused = exit != Exit::Done && self.planned.is_empty() && self.left.is_empty();
+        let is_refused =
+            exit != Exit::Done && self.planned_domus.is_empty() && self.refused_domus.is_empty();
         let refused = one.filter(|_| is_refused).cloned();
-        done.failed = self.left.into_iter().chain(refused).collect();
-        done.not_begun = self.planned;
+        done.failed = self.refused_domus.into_iter().chain(refused).collect();
+        done.not_begun = self.planned_domus;
         vec![Event::Done(done)]
     }
 }
@@ -177,11 +182,11 @@ mod tests {
         }
     }
 
-    fn ends(so_far: SoFar, words: &[&str], exit: Exit) -> String {
+    fn ends(so_far: EventsSoFar, words: &[&str], exit: Exit) -> String {
         so_far
-            .end(&which(words), exit)
+            .final_events(&which(words), exit)
             .iter()
-            .map(|event| event.line() + "\n")
+            .map(|event| event.to_json_line() + "\n")
             .collect()
     }
 
@@ -193,17 +198,17 @@ mod tests {
             ) + "\n"
         };
         assert_eq!(
-            ends(SoFar::default(), &["web"], Exit::Refused),
+            ends(EventsSoFar::default(), &["web"], Exit::Refused),
             done(3, "", "\"web\"", "")
         );
         assert_eq!(
-            ends(SoFar::default(), &["web"], Exit::Done),
+            ends(EventsSoFar::default(), &["web"], Exit::Done),
             done(0, "", "", ""),
             "it was there already"
         );
-        let mut so_far = SoFar::default();
+        let mut so_far = EventsSoFar::default();
         let (web, beta): (DomuName, HostName) = ("web".parse().unwrap(), "beta".parse().unwrap());
-        assert!(!so_far.holds_back(&Event::Begin {
+        assert!(!so_far.record_and_hold_back(&Event::Begin {
             domu: web.clone(),
             from: beta.clone(),
             to: beta.clone()
@@ -223,21 +228,21 @@ mod tests {
         };
         let plan = Event::Plan {
             moves: vec![planned],
-            left: vec![],
+            refused: vec![],
             skipped: vec![],
-            stays: vec![],
+            staying_domains: vec![],
             jobs: 1,
         };
-        let mut dry = SoFar::default();
-        dry.holds_back(&plan);
+        let mut dry = EventsSoFar::default();
+        dry.record_and_hold_back(&plan);
         assert_eq!(ends(dry, &["ALL"], Exit::Done), done(0, "", "", "\"web\""));
 
-        let mut rounds = SoFar::default();
+        let mut rounds = EventsSoFar::default();
         for moved in [vec![web.clone()], vec![]] {
-            assert!(rounds.holds_back(&Event::Done(Done {
+            assert!(rounds.record_and_hold_back(&Event::Done(RunSummary {
                 exit: 6,
                 moved,
-                ..Done::default()
+                ..RunSummary::default()
             })));
         }
         assert_eq!(

@@ -3,12 +3,14 @@
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::{Advice, Note};
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::batch::{Drawbacks, Left, Move, Plan, emptied_target_warning};
+use crate::core::batch::{
+    BatchPlan, BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning,
+};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, twice_warning};
-use crate::core::migrate_options::{BadOption, Checked};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, running_twice_warning};
+use crate::core::migrate_options::{BadOption, CheckedOptions};
 use crate::core::migrate_tab::{self, Table};
 use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
@@ -20,7 +22,7 @@ use crate::core::storage::own_resource_advice;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
-use crate::host::observe::inspect::Purpose;
+use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};
 use crate::host::store::{domu_lock, status_file};
 use crate::migration::placement;
@@ -35,10 +37,10 @@ pub(crate) fn run(
     context: Context<'_>,
     domu: &DomuName,
     to: Option<&HostName>,
-    how: &MigrateFlags,
+    flags: &MigrateFlags,
 ) -> CommandResult {
     let system = context.system;
-    conflicts::refuse_where_clustered(system, domu)?;
+    conflicts::refuse_if_externally_managed(system, domu)?;
     let table = crate::host::store::migrate_tab::read(system)?;
     print_faults(context, &table, domu);
     let us = hostname::host(system)?;
@@ -48,7 +50,7 @@ pub(crate) fn run(
     // same command would send the domU there and back. So a domU without an entry moves only if a
     // target is named, the move is cold, it was taken over, or its disk has failed here.
     let may_use_route =
-        table.entry(domu).is_some() || to.is_some() || how.cold || !fallback_hosts.is_empty();
+        table.entry(domu).is_some() || to.is_some() || flags.cold || !fallback_hosts.is_empty();
     let route = Route::of(
         &us,
         table.entry(domu),
@@ -56,48 +58,53 @@ pub(crate) fn run(
         &fallback_hosts,
     );
     let Some(mut route) = route.filter(|_| may_use_route || has_failed_disk(context, domu)) else {
-        return Err(not_in_table(context, &session::host_state(context)?, domu));
+        return Err(no_route_failure(
+            context,
+            &session::host_state(context)?,
+            domu,
+        ));
     };
     if let Some(to) = to {
-        let Some(only) = route.only_to(to) else {
+        let Some(only) = route.restricted_to(to) else {
             let here = session::host_state(context)?;
-            let objection = route::not_in_entry(context, &here, domu, &route.hosts, to, how);
+            let objection =
+                route::unlisted_target_objection(context, &here, domu, &route.hosts, to, flags);
             let text = msg!("{}.", objection.what);
-            return Err(Failure::new(Exit::Usage, text).advise(objection.advice));
+            return Err(Failure::new(Exit::Usage, text).with_advice(objection.advice));
         };
         route = only;
     }
 
     let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
     let first = others.next().unwrap_or(&route.hosts[0]);
-    let mut session = send::session_to(context, &us, domu, first)?;
-    let snapshots = send::inspect(&mut session, how.transfer())?;
-    let options = route.options(snapshots.0.toolstack, how.transfer());
+    let mut session = send::start_session_to(context, &us, domu, first)?;
+    let snapshots = send::inspect(&mut session, flags.transfer())?;
+    let options = route.options(snapshots.0.toolstack, flags.transfer());
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
     // The target is chosen only if there are several, the domU is ready to leave, and there is a
     // migration key. Otherwise the first one is tried, and any refusal names that.
     let (here, there) = &snapshots;
-    let is_ready = here.running().is_some()
+    let is_ready = here.running_domain().is_some()
         && !here
             .state_entry
             .as_ref()
             .is_some_and(StateEntry::is_unfinished);
     if route.hosts.len() > 1 && is_ready && there.is_some() {
-        let (planned, snapshots) = choose(&mut session, &route, snapshots, &options, how)?;
-        for (host, why) in &planned.passed_over {
+        let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options, flags)?;
+        for (host, why) in &planned.rejected_hosts {
             context.warn(msg!("Warning: not to {}: {}", host, why));
         }
         warn_if_emptied(context, &snapshots);
-        return send::send_inspected(session, snapshots, &planned.to, &options, how);
+        return send::send_inspected(session, snapshots, &planned.to, &options, flags);
     }
     // A command for several domUs names the target, and has warned already.
-    if is_ready && (to.is_none() || context.typed.is_some()) {
+    if is_ready && (to.is_none() || context.typed_command.is_some()) {
         warn_if_emptied(context, &snapshots);
     }
-    send::send_inspected(session, snapshots, first, &options, how).map_err(|failure| {
+    send::send_inspected(session, snapshots, first, &options, flags).map_err(|failure| {
         let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
         match others.next() {
-            Some(next) if refused => failure.advise(Advice::Do(msg!(
+            Some(next) if refused => failure.with_advice(Advice::Do(msg!(
                 "Another host in its entry: {}",
                 OwnCommand::Migrate { domu, to: next }
             ))),
@@ -119,16 +126,16 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
 /// Chooses the target, and returns the move with the snapshots of this host and that target. The
 /// hosts of the route are inspected in turn, until one has no drawbacks. If none is found, the best
 /// is taken. `first` has the snapshots for the first host.
-fn choose(
+fn choose_target(
     session: &mut Session<'_>,
     route: &Route<'_>,
     first: BothSnapshots,
-    options: &Checked,
-    how: &MigrateFlags,
-) -> CommandResult<(Move, BothSnapshots)> {
+    options: &CheckedOptions,
+    flags: &MigrateFlags,
+) -> CommandResult<(PlannedMigration, BothSnapshots)> {
     let context = session.context;
     let mut planner = Planner::new(PlanRules {
-        ignored: [&how.ignore[..], &options.ignored].concat(),
+        ignored_checks: [&flags.ignore[..], &options.ignored_checks].concat(),
         ..PlanRules::default()
     });
     let source = first.0.clone();
@@ -136,49 +143,60 @@ fn choose(
     let mut choices = Vec::new();
     for to in &route.hosts {
         if to.same_host(&session.us) {
-            choices.push(planner.ruled_out(&source, to, precheck::target_is_this_host(to)));
+            choices.push(planner.ruled_out_target(&source, to, precheck::target_is_this_host(to)));
             continue;
         }
         session.connect_peer(to);
         let (here, there) = match first.take() {
             Some(observed) => observed,
-            None => send::inspect(session, how.transfer())?,
+            None => send::inspect(session, flags.transfer())?,
         };
         choices.push(match &there {
             Some(Ok(there)) => {
-                let migration = send::planned(context, &here, Some(there), to, how);
-                planner.choice(&here, there, &migration.with_options(options))
+                let migration = send::planned_migration(context, &here, Some(there), to, flags);
+                planner.check_target(&here, there, &migration.with_options(options))
             }
-            Some(Err(error)) => planner.ruled_out(&here, to, error.objection()),
-            None => planner.ruled_out(&here, to, precheck::no_key(to)),
+            Some(Err(error)) => planner.ruled_out_target(&here, to, error.objection()),
+            None => planner.ruled_out_target(&here, to, precheck::no_key_objection(to)),
         });
         let planned = planner.plan_for_one(&source, &choices).moves.pop();
         if let Some(planned) = planned.filter(|start| start.drawbacks == Drawbacks::default()) {
             return Ok((planned, (here, there)));
         }
     }
-    let Plan {
-        mut moves, left, ..
+    let BatchPlan {
+        mut moves,
+        blocked_domus: refused,
+        ..
     } = planner.plan_for_one(&source, &choices);
-    let planned = moves.pop().ok_or_else(|| refusal(session, &left[0]))?;
+    let planned = moves.pop().ok_or_else(|| refusal(session, &refused[0]))?;
     session.connect_peer(&planned.to);
-    Ok((planned, send::inspect(session, how.transfer())?))
+    Ok((planned, send::inspect(session, flags.transfer())?))
 }
 
 /// The failure for a domU that no host of its route accepts.
-fn refusal(session: &Session<'_>, left: &Left) -> Failure {
-    let (context, domu) = (session.context, &left.domu);
-    events::refusal(context, domu, &left.objections);
+fn refusal(session: &Session<'_>, refused: &BlockedDomu) -> Failure {
+    let (context, domu) = (session.context, &refused.domu);
+    events::emit_refusal(context, domu, &refused.objections);
     let mut text = msg!("Cannot migrate {} ({}):", domu, msg!("no changes made"));
-    text += checks::of_several(context, &session.us, "migrate", std::slice::from_ref(left));
-    Failure::new(checks::exit_of_refusal(left), text)
+    text += checks::describe_refusals(
+        context,
+        &session.us,
+        "migrate",
+        std::slice::from_ref(refused),
+    );
+    Failure::new(checks::exit_of_refusal(refused), text)
 }
 
 fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
     let Some(entry) = route.entry else {
         return Failure::new(Exit::Usage, &bad.text);
     };
-    let column = entry.columns.get(bad.place).copied().unwrap_or(1);
+    let column = entry
+        .option_columns
+        .get(bad.word_index)
+        .copied()
+        .unwrap_or(1);
     let fault = Fault::new(entry.line, column, &bad.text, "");
     Failure::new(Exit::Usage, fault.render(migrate_tab::PATH, &table.text))
 }
@@ -189,7 +207,7 @@ pub(crate) fn print_faults(context: Context<'_>, table: &Table, domu: &DomuName)
         let text = fault.render(migrate_tab::PATH, &table.text);
         context.console.print_message(To::Err, &text);
     }
-    print_other_faults(context, table.faults_of_others(domu));
+    print_other_faults(context, table.count_other_faulty_lines(domu));
 }
 
 /// Prints the number of other entries with errors.
@@ -209,7 +227,7 @@ pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
 fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
     let snapshot = session::host_state(context).ok().and_then(|host_state| {
         host_state
-            .snapshot(context.system, domu, &[], Purpose::General)
+            .snapshot(context.system, domu, &[], SnapshotPurpose::General)
             .ok()
     });
     snapshot.is_some_and(|snapshot| {
@@ -221,7 +239,11 @@ fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
 }
 
 /// The failure for a domU that has no route, with the most specific reason that can be found.
-fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &DomuName) -> Failure {
+fn no_route_failure(
+    context: Context<'_>,
+    host_state: &inspect::HostState,
+    domu: &DomuName,
+) -> Failure {
     let usage = |text| Failure::new(Exit::Usage, text);
     if let Some(line) = host_state.table.faulty_line(domu) {
         let path = migrate_tab::PATH;
@@ -235,60 +257,60 @@ fn not_in_table(context: Context<'_>, host_state: &inspect::HostState, domu: &Do
     let entry = host_state.status_file.state_entry(domu);
     if let Some(entry) = entry.filter(|r| r.state == MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
-        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).fix());
-        return usage(msg!("{} is visiting; its home is {}.", domu, home)).advise(advice);
+        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
+        return usage(msg!("{} is visiting; its home is {}.", domu, home)).with_advice(advice);
     }
     // While the domU is on its way home, no second one may be started from a new entry.
-    if let Some(entry) = entry.filter(|r| r.state.in_flight()) {
+    if let Some(entry) = entry.filter(|r| r.state.is_in_flight()) {
         return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
-            Some(holder) => session::locked(domu, &holder),
-            None => session::interrupted(entry),
+            Some(holder) => session::locked_failure(domu, &holder),
+            None => session::unfinished_migration_failure(entry),
         };
     }
     if !host_state.domains.iter().any(|d| d.name == domu.as_str()) {
-        return fleet::not_found(context, host_state, domu);
+        return fleet::domu_not_found(context, host_state, domu);
     }
-    let snapshot = host_state.snapshot(context.system, domu, &[], Purpose::Sending);
+    let snapshot = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending);
     if let Ok(snapshot) = snapshot {
-        let only_here = snapshot.why_only_here();
+        let only_here = snapshot.why_tied_to_this_host();
         let only_here = only_here.map(|why| Note::new(why, [own_resource_advice()]));
-        if let Some(note) = twice_warning(&snapshot).or(only_here) {
-            return Failure::about(Exit::Usage, domu, note);
+        if let Some(note) = running_twice_warning(&snapshot).or(only_here) {
+            return Failure::with_subject(Exit::Usage, domu, note);
         }
     }
-    no_entry(context.system, host_state, domu)
+    no_entry_failure(context.system, host_state, domu)
 }
 
 /// The failure of a command for a domU without an entry in the table.
-pub(crate) fn no_entry(
+pub(crate) fn no_entry_failure(
     system: &dyn System,
     host_state: &inspect::HostState,
     domu: &DomuName,
 ) -> Failure {
-    let what = if host_state.table.missing {
+    let what = if host_state.table.is_missing {
         msg!("There is no {}.", migrate_tab::PATH)
     } else {
         msg!("{} has no entry in {}.", domu, migrate_tab::PATH)
     };
     Failure::new(Exit::Usage, what)
-        .advise(add_entry(system, host_state, domu))
-        .advise(Advice::If(
+        .with_advice(advice_to_add_entry(system, host_state, domu))
+        .with_advice(Advice::If(
             msg!("its home is another host"),
             OwnCommand::Rebalance.to_string(),
         ))
 }
 
 /// How to get an entry for the domU. `init` writes one only for a domU that runs here.
-pub(crate) fn add_entry(
+pub(crate) fn advice_to_add_entry(
     system: &dyn System,
     host_state: &inspect::HostState,
     domu: &DomuName,
 ) -> Advice {
     if host_state.has_domain(domu) {
-        let init = OwnCommand::Init.to_string();
+        let init = OwnCommand::InitWrite.to_string();
         return Advice::If(msg!("its home is here"), init);
     }
-    Advice::Do(match fleet::elsewhere(system, host_state, domu) {
+    Advice::Do(match fleet::other_host_of_domu(system, host_state, domu) {
         Some(host) => msg!(
             "It is running on {}. If its home is here, add a line: {}",
             host,

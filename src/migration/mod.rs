@@ -35,14 +35,15 @@ use crate::msg;
 
 /// Fails after SIGINT or SIGTERM. Only called before the first change.
 pub(crate) fn fail_if_cancelled(context: Context<'_>) -> Result<(), Failure> {
-    if context.stopping() {
+    if context.should_stop() {
         Err(failed(msg!("Cancelled. No changes made.")))
     } else {
         Ok(())
     }
 }
 
-/// Like `fail_if_cancelled`, before the move of one domU. In a batch, others may have moved already.
-fn move_not_cancelled(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
+/// Like `fail_if_cancelled`, before the move of one domU. In a batch, others may have moved
+/// already.
+fn fail_if_move_cancelled(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
     fail_if_cancelled(context).map_err(|_| failed(msg!("Cancelled. {} was not moved.", domu)))
 }

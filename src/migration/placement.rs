@@ -1,4 +1,5 @@
-//! The migrations of a domU that was taken over from a dead home.
+//! Keeps the takeover record with a domU that was taken over from a dead home, when that domU is
+//! migrated. It also tells to which hosts such a domU may migrate.
 
 use crate::core::exit::CommandResult;
 use crate::core::fleet::Domu;
@@ -41,9 +42,12 @@ pub(super) fn record_outcome(
     };
     if here.takeover().is_some() || there.takeover().is_some() {
         // The snapshot of a domU that has just arrived leaves out its config.
-        let whole = session.inspect_peer().and_then(Result::ok);
-        let domu = Domu::of_several(here, [whole.as_ref().unwrap_or(there)]);
-        let event = PlacementEvent::RunsOn { host, lost: &[] };
+        let full_snapshot = session.inspect_peer().and_then(Result::ok);
+        let domu = Domu::from_snapshots(here, [full_snapshot.as_ref().unwrap_or(there)]);
+        let event = PlacementEvent::RunsOn {
+            host,
+            lost_hosts: &[],
+        };
         placement::record(session.context, &domu, event);
     }
     true
@@ -53,7 +57,7 @@ pub(super) fn record_outcome(
 pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &Migration) {
     let (context, domu, to) = (session.context, session.domu.clone(), &migration.to);
     // A host that has fetched the domU records that by itself.
-    if !placement::has_takeover(context.system, &domu) || migration.is_fetched {
+    if !placement::has_takeover(context.system, &domu) || migration.is_reverse {
         return;
     }
     if session.has_key() {

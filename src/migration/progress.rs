@@ -1,4 +1,5 @@
-//! The progress bar of a migration, its transfer rate and its duration.
+//! Shows the progress of a live migration, as a bar and as `--json` events, and measures its
+//! transfer rate and duration.
 
 use crate::core::event::Event;
 use crate::core::history::MemoryCopy;
@@ -45,7 +46,7 @@ impl<'a> Progress<'a> {
             wire_mib: None,
             sent: None,
             meter: RateMeter::default(),
-            bar: progress_bar::bar(domu.as_str(), 0),
+            bar: progress_bar::migration_bar(domu.as_str(), 0),
             bars,
         }
     }
@@ -85,17 +86,17 @@ impl<'a> Progress<'a> {
     }
 
     /// Removes the bar from the terminal.
-    pub(crate) fn end(&self) {
+    pub(crate) fn clear_bar(&self) {
         self.bar.finish_and_clear();
     }
 
     /// Takes the bar away while lines are printed.
-    pub(crate) fn above_bar(&self, print: impl FnOnce()) {
+    pub(crate) fn print_above_bar(&self, print: impl FnOnce()) {
         self.bars.suspend(print);
     }
 
     /// The figures of the memory copy that has just ended, for the history.
-    pub(crate) fn copy_of(&self, memory_mib: u64) -> MemoryCopy {
+    pub(crate) fn memory_copy_figures(&self, memory_mib: u64) -> MemoryCopy {
         let now = self.context.system.clock();
         MemoryCopy {
             memory_mib,
@@ -105,19 +106,19 @@ impl<'a> Progress<'a> {
     }
 
     /// The duration, rate and pause: `14 s, 61 MiB/s, paused 0.8 s`.
-    pub(crate) fn took(&self) -> Message {
-        let time = time(self.context.system.clock().saturating_sub(self.began));
-        let copy = match self.meter.rate() {
+    pub(crate) fn timing_summary(&self) -> Message {
+        let time = format_duration(self.context.system.clock().saturating_sub(self.began));
+        let time_and_rate = match self.meter.rate() {
             Some(rate) => msg!("{}, {} MiB/s", time, rate),
             None => time,
         };
-        let pause = self.pause.map(millis).map(paused);
-        Message::join([copy].into_iter().chain(pause), ", ")
+        let pause = self.pause.map(millis).map(format_pause);
+        Message::join([time_and_rate].into_iter().chain(pause), ", ")
     }
 }
 
-pub(crate) fn paused(milliseconds: u32) -> Message {
-    msg!("paused {}", pause::seconds(milliseconds))
+pub(crate) fn format_pause(milliseconds: u32) -> Message {
+    msg!("paused {}", pause::format_seconds(milliseconds))
 }
 
 /// Measures the copy from its first tenth to its last. That leaves out the waits before and after
@@ -150,19 +151,19 @@ impl RateMeter {
     fn rate(&self) -> Option<String> {
         let first = self.first?;
         let seconds = self.last.time.saturating_sub(first.time).as_secs_f64();
-        (seconds > 0.0).then(|| rate(self.last.bytes - first.bytes, seconds))
+        (seconds > 0.0).then(|| format_rate(self.last.bytes - first.bytes, seconds))
     }
 }
 
 /// Formats a rate in MiB/s.
-pub(crate) fn rate(bytes: u64, seconds: f64) -> String {
+pub(crate) fn format_rate(bytes: u64, seconds: f64) -> String {
     let rate = bytes as f64 / seconds.max(0.001) / 1_048_576.0;
     let digits = usize::from(rate < 9.95);
     format!("{rate:.digits$}")
 }
 
 /// Formats a time as `14 s` or `2 min 5 s`.
-pub(crate) fn time(time: Duration) -> Message {
+pub(crate) fn format_duration(time: Duration) -> Message {
     match (time.as_secs_f64().round() as u64).max(1) {
         seconds @ ..60 => msg!("{} s", seconds),
         seconds => msg!("{} min {} s", seconds / 60, seconds % 60),
@@ -192,12 +193,12 @@ mod tests {
 
     #[test]
     fn times_and_rates_are_short() {
-        let printed = |seconds| time(Duration::from_secs_f64(seconds)).english();
+        let printed = |seconds| format_duration(Duration::from_secs_f64(seconds)).english();
         assert_eq!(
             [printed(0.2), printed(13.6), printed(59.7), printed(125.0)],
             ["1 s", "14 s", "1 min 0 s", "2 min 5 s"]
         );
-        assert_eq!(rate(64 << 20, 1.0), "64");
-        assert_eq!(rate(3 << 20, 2.0), "1.5");
+        assert_eq!(format_rate(64 << 20, 1.0), "64");
+        assert_eq!(format_rate(3 << 20, 2.0), "1.5");
     }
 }

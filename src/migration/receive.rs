@@ -14,16 +14,16 @@ use crate::core::message::{Message, ToMessage};
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::protocol::{Coming, REFUSAL, STOPPED};
+use crate::core::protocol::{IncomingDomu, REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::StateEntry;
 use crate::core::storage::shared::check_handover;
-use crate::host::act::actions::{self, Cause};
+use crate::host::act::actions::{self, ActionContext};
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{self, DrbdState, Purpose};
-use crate::host::store::arrival::{self, Prepared};
+use crate::host::observe::inspect::{self, DrbdState, SnapshotPurpose};
+use crate::host::store::arrival::{self, CachedDrbdConf};
 use crate::host::store::{domu_lock, maintenance, status_file};
 use crate::msg;
 use crate::system::{Call, ExitStatus, Flow, Input, LockError, LockGuard, StreamStage, System, To};
@@ -31,28 +31,29 @@ use std::time::Duration;
 
 /// How long to wait for a disk to become Primary. DRBD 9 promotes when the block backend opens the
 /// device, which may be some time after `xl` has attached the disk.
-const OPENING_TIME: Duration = Duration::from_secs(10);
+const PROMOTION_WAIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Receives a domU. Returns the exit code, which is that of `xl` if that ran.
 pub fn receive(
     context: Context<'_>,
     peer: Option<HostName>,
-    what: Option<Coming>,
+    announced: Option<IncomingDomu>,
     words: &[String],
 ) -> i32 {
-    match admit(context, peer, what) {
+    match admit(context, peer, announced) {
         Ok(receiver) => relay(context, receiver, words),
         Err(why) => refuse(context, &why),
     }
 }
 
+/// Logs a refusal, prints it for the source, and returns the exit code.
 fn refuse(context: Context<'_>, why: &Message) -> i32 {
     context
         .system
         .log(&format!("migrate2: receive refused: {}", why.english()));
     context
         .console
-        .say(To::Err, &format!("{REFUSAL}{}", why.english()));
+        .say(To::Err, &format!("{REFUSAL_PREFIX}{}", why.english()));
     3
 }
 
@@ -61,13 +62,13 @@ fn refuse(context: Context<'_>, why: &Message) -> i32 {
 fn admit<'a>(
     context: Context<'a>,
     peer: Option<HostName>,
-    what: Option<Coming>,
+    announced: Option<IncomingDomu>,
 ) -> Result<Option<Receiver<'a>>, Message> {
     let system = context.system;
-    if let Some(why) = maintenance::closed(system) {
+    if let Some(why) = maintenance::why_host_refuses_domus(system) {
         return Err(why);
     }
-    let Some(coming) = what else {
+    let Some(coming) = announced else {
         return Ok(None);
     };
     let peer = peer.ok_or_else(|| msg!("the request does not say who sends"))?;
@@ -78,7 +79,8 @@ fn admit<'a>(
     }
     let expected_entry = || {
         let status_file = status_file::read(system, &us)?;
-        let is_expected = |entry: &&StateEntry| entry.state.comes() && entry.host.same_host(&peer);
+        let is_expected =
+            |entry: &&StateEntry| entry.state.is_incoming() && entry.host.same_host(&peer);
         let entry = status_file.state_entry(domu).filter(is_expected).cloned();
         entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
     };
@@ -94,17 +96,22 @@ fn admit<'a>(
     // the lock.
     let entry = expected_entry()?;
     // An earlier transfer under the same entry has noted that the domU never ran here
-    // ([`Leftovers::note_never_ran`]). This one may let it run, so that note is removed.
-    if entry.never {
+    // ([`FailedReceive::note_never_ran`]). This one may let it run, so that note is removed.
+    if entry.never_ran_here {
         let never = false;
-        status_file::update(system, |file| file.put(StateEntry { never, ..entry }))?;
+        status_file::update(system, |file| {
+            file.set_entry(StateEntry {
+                never_ran_here: never,
+                ..entry
+            })
+        })?;
     }
     let checks = &coming.checks;
     // Only as much of DRBD is read as the checks need. The roles matter at this point only if this
     // process promotes a disk itself, and not if a hotplug script does.
-    let drbd = match (&checks.promote[..], &checks.primary[..]) {
-        ([], []) if checks.shared.is_empty() => DrbdState::default(),
-        ([], _) => inspect::drbd_files(system, &us),
+    let drbd = match (&checks.to_promote[..], &checks.must_be_primary[..]) {
+        ([], []) if checks.shared_resources.is_empty() => DrbdState::default(),
+        ([], _) => inspect::read_drbd_conf(system, &us),
         _ => inspect::drbd_state(system, &us),
     };
     if !drbd.read_errors.is_empty() {
@@ -117,11 +124,11 @@ fn admit<'a>(
         drbd,
         promoted: vec![],
         never_ran: false,
-        ready: false,
+        has_relayed_ready: false,
         _lock: lock,
     };
     // Refuses before any memory is sent.
-    for name in &receiver.coming.checks.promote {
+    for name in &receiver.coming.checks.to_promote {
         receive_checks::may_promote(&receiver.snapshot(name)?, receiver.drbd.major_version)?;
     }
     receiver.prepare_block_drbd();
@@ -131,7 +138,7 @@ fn admit<'a>(
 /// Runs `xl migrate-receive` and checks each stage of the migration.
 fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[String]) -> i32 {
     let system = context.system;
-    login_scope::leave(system);
+    login_scope::leave_login_session(system);
     let mut call = Call::new("xl", words.iter().cloned());
     call.stdin = Input::Inherited;
     call.limit = None;
@@ -141,7 +148,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     let mut gate = |stage| {
         receiver
             .as_mut()
-            .map_or(Flow::On, |receiver| receiver.on_stage(stage))
+            .map_or(Flow::Continue, |receiver| receiver.on_stage(stage))
     };
     let ended = if has_frames {
         system.relay_frames(&call, &mut gate)
@@ -150,7 +157,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     };
     if let Some(receiver) = receiver
         .as_ref()
-        .filter(|receiver| receiver.has_script_disks())
+        .filter(|receiver| receiver.has_disks_promoted_by_others())
     {
         arrival::remove(system, &receiver.coming.domu);
     }
@@ -159,7 +166,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     {
         refuse(context, &Message::plain(output.stderr.clone()));
     }
-    let code = match ended.map(|output| output.ended) {
+    let code = match ended.map(|output| output.status) {
         Ok(ExitStatus::Exit(code)) => code,
         Ok(ExitStatus::Signal(signal)) => 128 + signal,
         Err(error) => refuse(context, &error.into()),
@@ -167,7 +174,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
     // `xl` also exits with 0 after it was not given permission to run the domU and has destroyed
     // its domain (`xl_migrate.c`, `migrate_receive`).
     if let Some(receiver) = receiver.filter(|receiver| code != 0 || receiver.never_ran) {
-        let leftovers = Leftovers {
+        let leftovers = FailedReceive {
             domu: receiver.coming.domu.clone(),
             peer: receiver.peer.clone(),
             promoted: receiver.promoted.clone(),
@@ -182,7 +189,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
 struct Receiver<'a> {
     context: Context<'a>,
     peer: HostName,
-    coming: Coming,
+    coming: IncomingDomu,
     /// DRBD as it was before the transfer. At its end the domU is suspended, so to save time only
     /// the roles and connections are read again.
     drbd: DrbdState,
@@ -191,30 +198,30 @@ struct Receiver<'a> {
     /// The memory is complete, and the source has not given permission to run the domU. False if
     /// the format of the memory stream is unknown.
     never_ran: bool,
-    /// The source may have heard "ready".
-    ready: bool,
+    /// "Ready" was let through, so the source may have heard it.
+    has_relayed_ready: bool,
     _lock: Box<dyn LockGuard>,
 }
 
 impl Receiver<'_> {
     /// Whether a disk has to become Primary that this process does not promote itself.
-    fn has_script_disks(&self) -> bool {
+    fn has_disks_promoted_by_others(&self) -> bool {
         let checks = &self.coming.checks;
         checks
-            .primary
+            .must_be_primary
             .iter()
-            .any(|name| !checks.promote.contains(name))
+            .any(|name| !checks.to_promote.contains(name))
     }
 
     /// Saves drbd.conf for `block-drbd`. That runs while the domU is paused, and would spend much
     /// of the pause on reading it.
     fn prepare_block_drbd(&self) {
-        if self.has_script_disks()
+        if self.has_disks_promoted_by_others()
             && let Some(major_version) = self.drbd.major_version
         {
-            let prepared = Prepared {
+            let prepared = CachedDrbdConf {
                 major_version,
-                resources: self.drbd.files.resources.clone(),
+                resources: self.drbd.conf.resources.clone(),
             };
             arrival::write(self.context.system, &self.coming.domu, prepared);
         }
@@ -223,32 +230,34 @@ impl Receiver<'_> {
     /// Does what is due at a stage of the stream. [`Flow::Stop`] refuses the domU.
     fn on_stage(&mut self, stage: StreamStage) -> Flow {
         let domu = self.coming.domu.clone();
-        if stage == StreamStage::Unknown && !self.coming.checks.promote.is_empty() {
+        if stage == StreamStage::UnknownFormat && !self.coming.checks.to_promote.is_empty() {
             self.log(&format!("unknown format of the memory stream of {domu}: its disks are Primary during the whole copy"));
         }
-        if stage == StreamStage::Go && self.ready {
+        if stage == StreamStage::PermissionToRun && self.has_relayed_ready {
             // The source has given the domU away, so it is too late to refuse.
             self.never_ran = false;
-            return Flow::On;
+            return Flow::Continue;
         }
         let checked = self.check(stage);
         // From the moment at which the memory is complete until the permission above, it is certain
         // that the domU has not run here.
-        self.never_ran =
-            stage != StreamStage::Unknown && (self.never_ran || stage == StreamStage::Complete);
-        let checked = if self.context.stopping() {
-            Err(Message::plain(STOPPED))
+        self.never_ran = stage != StreamStage::UnknownFormat
+            && (self.never_ran || stage == StreamStage::MemoryComplete);
+        let checked = if self.context.should_stop() {
+            Err(Message::plain(STOPPED_AS_ASKED))
         } else {
             checked
         };
         // If this stage passes, "ready" is relayed to the source.
-        self.ready |= stage == StreamStage::Ready && checked.is_ok();
-        let Err(why) = checked else { return Flow::On };
+        self.has_relayed_ready |= stage == StreamStage::ReceiverReady && checked.is_ok();
+        let Err(why) = checked else {
+            return Flow::Continue;
+        };
         let text = msg!("refused {}: {}", domu, why);
         self.log(&text.english());
         self.context
             .console
-            .say(To::Err, &format!("{REFUSAL}{}", text.english()));
+            .say(To::Err, &format!("{REFUSAL_PREFIX}{}", text.english()));
         Flow::Stop
     }
 
@@ -256,24 +265,26 @@ impl Receiver<'_> {
     /// before "ready". An error refuses the domU.
     fn check(&mut self, stage: StreamStage) -> Result<(), Message> {
         // Until the source hears "ready" it resumes the domU when this host refuses it.
-        if stage != StreamStage::Go
-            && let Some(why) = maintenance::closed(self.context.system)
+        if stage != StreamStage::PermissionToRun
+            && let Some(why) = maintenance::why_host_refuses_domus(self.context.system)
         {
             return Err(why);
         }
         match stage {
-            StreamStage::Unknown | StreamStage::Complete => self.promote(),
-            StreamStage::Ready => self.may_say_ready(),
-            StreamStage::Go => Err(msg!("the permission came before it was asked for")),
+            StreamStage::UnknownFormat | StreamStage::MemoryComplete => self.promote(),
+            StreamStage::ReceiverReady => self.may_say_ready(),
+            StreamStage::PermissionToRun => {
+                Err(msg!("the permission came before it was asked for"))
+            }
         }
     }
 
     fn promote(&mut self) -> Result<(), Message> {
-        if self.promoted.len() == self.coming.checks.promote.len() {
+        if self.promoted.len() == self.coming.checks.to_promote.len() {
             return Ok(());
         }
         self.refresh()?;
-        for name in self.coming.checks.promote.clone() {
+        for name in self.coming.checks.to_promote.clone() {
             receive_checks::may_promote(&self.snapshot(&name)?, self.drbd.major_version)?;
             self.promoted.push(name.clone());
             actions::promote(self.context.system, &name)?;
@@ -285,26 +296,37 @@ impl Receiver<'_> {
         Ok(())
     }
 
+    /// Checks the disks before the source may hear "ready".
     fn may_say_ready(&mut self) -> Result<(), Message> {
         self.wait_for_own_resources()?;
-        for name in &self.coming.checks.shared {
+        for name in &self.coming.checks.shared_resources {
             let resource = self.drbd.replica_without_options(name);
-            check_handover(&resource.ok_or_else(|| unknown(name))?, &self.peer)?;
+            check_handover(
+                &resource.ok_or_else(|| unknown_resource_error(name))?,
+                &self.peer,
+            )?;
         }
         Ok(())
     }
 
+    /// Waits until the resources that must be Primary here pass their check, or the time is over.
     fn wait_for_own_resources(&mut self) -> Result<(), Message> {
         let system = self.context.system;
         let start = system.clock();
         loop {
             let observed = self.refresh().and_then(|()| {
-                self.coming.checks.primary.iter().try_for_each(|name| {
-                    let observed = self.drbd.shown(name);
-                    receive_checks::may_say_ready(observed.ok_or_else(|| not_up(name))?)
-                })
+                self.coming
+                    .checks
+                    .must_be_primary
+                    .iter()
+                    .try_for_each(|name| {
+                        let observed = self.drbd.kernel_replica(name);
+                        receive_checks::may_say_ready(
+                            observed.ok_or_else(|| resource_down_error(name))?,
+                        )
+                    })
             });
-            if observed.is_ok() || system.clock().saturating_sub(start) >= OPENING_TIME {
+            if observed.is_ok() || system.clock().saturating_sub(start) >= PROMOTION_WAIT_LIMIT {
                 return observed;
             }
             system.sleep_uninterrupted(Duration::from_millis(200));
@@ -319,14 +341,14 @@ impl Receiver<'_> {
         if self.drbd.major_version.is_none() {
             return Err(msg!("cannot find out the version of DRBD"));
         }
-        self.drbd.replicas = self.drbd.replicas_now(self.context.system)?;
+        self.drbd.replicas = self.drbd.query_replicas(self.context.system)?;
         Ok(())
     }
 
     fn snapshot(&self, name: &ResourceName) -> Result<ResourceSnapshot, Message> {
         self.drbd
-            .replica(self.context.system, name)
-            .ok_or_else(|| unknown(name))
+            .replica_with_options(self.context.system, name)
+            .ok_or_else(|| unknown_resource_error(name))
     }
 
     fn log(&self, text: &str) {
@@ -335,7 +357,7 @@ impl Receiver<'_> {
 }
 
 /// What a migration to this host has done before it failed.
-pub struct Leftovers {
+pub struct FailedReceive {
     pub domu: DomuName,
     pub peer: HostName,
     pub promoted: Vec<ResourceName>,
@@ -343,7 +365,7 @@ pub struct Leftovers {
     pub never_ran: bool,
 }
 
-impl Leftovers {
+impl FailedReceive {
     /// After a migration that failed, demotes the disks at once: if the link were cut now, a second
     /// Primary would cause a split brain. If a domain of the domU is left here, `recover` on the
     /// source demotes them.
@@ -354,14 +376,14 @@ impl Leftovers {
         let (system, domu) = (context.system, &self.domu);
         let here = inspect::host_state(system, context.toolstack)
             .and_then(|host_state| {
-                host_state.snapshot(system, domu, &self.promoted, Purpose::General)
+                host_state.snapshot(system, domu, &self.promoted, SnapshotPurpose::General)
             })
             .map_err(Message::from);
-        let is_gone = |here: &DomuSnapshot| here.copies.is_empty() && here.read_errors.is_empty();
+        let is_gone = |here: &DomuSnapshot| here.domains.is_empty() && here.read_errors.is_empty();
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {
             self.note_never_ran(system);
         }
-        let cause = Cause {
+        let cause = ActionContext {
             domu: domu.clone(),
             peer: self.peer.clone(),
             toolstack: context.toolstack,
@@ -373,7 +395,7 @@ impl Leftovers {
             let here = here.as_ref().map_err(Message::clone);
             let done = here
                 .and_then(|here| permit(&action, here, &self.peer))
-                .and_then(|()| actions::act(system, &cause, &action));
+                .and_then(|()| actions::perform_action(system, &cause, &action));
             log(
                 system,
                 &match done {
@@ -389,15 +411,16 @@ impl Leftovers {
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
         let noted = status_file::update(system, |status_file| {
-            let is_this_migration =
-                |entry: &&StateEntry| entry.state.in_flight() && entry.host.same_host(&self.peer);
+            let is_this_migration = |entry: &&StateEntry| {
+                entry.state.is_in_flight() && entry.host.same_host(&self.peer)
+            };
             if let Some(entry) = status_file
                 .state_entry(domu)
                 .filter(is_this_migration)
                 .cloned()
             {
-                status_file.put(StateEntry {
-                    never: true,
+                status_file.set_entry(StateEntry {
+                    never_ran_here: true,
                     ..entry
                 });
             }
@@ -419,10 +442,10 @@ fn log(system: &dyn System, text: &str) {
     system.log(&format!("migrate2: {text}"));
 }
 
-fn not_up(name: &ResourceName) -> Message {
+fn resource_down_error(name: &ResourceName) -> Message {
     msg!("DRBD resource {} is down here", name)
 }
 
-fn unknown(name: &ResourceName) -> Message {
+fn unknown_resource_error(name: &ResourceName) -> Message {
     msg!("no resource {} in drbd.conf here", name)
 }

@@ -1,4 +1,4 @@
-//! Commands that another host runs for this one.
+//! Runs a command such as `recover` on another host, and prints its messages here.
 
 use crate::core::advice::Advice;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -6,7 +6,7 @@ use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::PeerError;
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 use crate::system::{Console, To};
 use std::cell::RefCell;
 
@@ -23,7 +23,7 @@ pub(crate) fn run_on(
         To::Progress { .. } => context.console.say(to, line),
         _ => printed.borrow_mut().push(line.to_string()),
     };
-    let console = Redirected::new(context.console, &say);
+    let console = RedirectedConsole::new(context.console, &say);
     match request(&console) {
         Ok(code) => {
             let to = if code == 0 { To::Out } else { To::Err };
@@ -31,11 +31,11 @@ pub(crate) fn run_on(
             for line in printed.iter() {
                 context.console.say(to, line);
             }
-            Ok(Exit::of_code(code))
+            Ok(Exit::from_code(code))
         }
         Err(error) if error.is_unknown_request() => {
             let text = msg!("{} has an older xen-migrate.", host);
-            Err(Failure::new(Exit::Refused, text).advise(by_hand.on(host)))
+            Err(Failure::new(Exit::Refused, text).with_advice(by_hand.on(host)))
         }
         Err(error) => Err(error.into()),
     }

@@ -7,7 +7,7 @@ use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::drbd::{Disk, Replica};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
@@ -29,7 +29,7 @@ const ATTEMPTS: usize = 2;
 
 /// What is repaired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Repair {
+pub(crate) enum RepairScope {
     /// Only different data generations, which mostly takes no time.
     Generations,
     /// Marked blocks too, which may be most of a disk.
@@ -46,8 +46,13 @@ struct Resync {
 
 /// Resyncs one pair of disks after the other, and waits for each. If any still disagree, it prints
 /// them and returns [`Exit::Failed`].
-pub(crate) fn repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> Exit {
-    try_repair(context, us, domu, what).unwrap_or_else(|failure| {
+pub(crate) fn repair(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    scope: RepairScope,
+) -> Exit {
+    try_repair(context, us, domu, scope).unwrap_or_else(|failure| {
         context.err(failure.text());
         Exit::Failed
     })
@@ -60,7 +65,7 @@ pub(crate) fn repair_generations(
     us: &HostName,
     disks: &[ResourceName],
 ) -> Exit {
-    let fleet = match ask_connected(context, us) {
+    let fleet = match survey_connected_hosts(context, us) {
         Ok(Some(fleet)) => fleet,
         Ok(None) => return Exit::Done,
         Err(failure) => {
@@ -78,7 +83,7 @@ pub(crate) fn repair_generations(
             .iter()
             .any(ReplicaMismatch::generations_differ)
         {
-            exit = exit.max(repair(context, us, &domu.name, Repair::Generations));
+            exit = exit.max(repair(context, us, &domu.name, RepairScope::Generations));
         } else {
             exit = exit.max(report_uncompared(context, &domu));
         }
@@ -88,7 +93,10 @@ pub(crate) fn repair_generations(
 
 /// Asks the hosts with which this one can compare disks, and returns them with this one as a fleet.
 /// `None` if there are none.
-pub(super) fn ask_connected(context: Context<'_>, us: &HostName) -> CommandResult<Option<Fleet>> {
+pub(super) fn survey_connected_hosts(
+    context: Context<'_>,
+    us: &HostName,
+) -> CommandResult<Option<Fleet>> {
     let drbd = inspect::drbd_state(context.system, us);
     let mut hosts = Vec::new();
     for replica in &drbd.replicas {
@@ -99,16 +107,21 @@ pub(super) fn ask_connected(context: Context<'_>, us: &HostName) -> CommandResul
     if hosts.is_empty() {
         return Ok(None);
     }
-    let here = fleet::survey(context, &Scope::default(), None)?;
+    let here = fleet::full_inventory(context, &InventoryScope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
-    let answers = fleet::follow(context.system, &here, unique(hosts), &request, |_| {
+    let answers = fleet::ask_transitively(context.system, &here, unique(hosts), &request, |_| {
         Vec::new()
     });
     Ok(Some(Fleet::new(here, answers)))
 }
 
 /// Begins one resync after the other until the replicas agree, or none can be begun.
-fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair) -> CommandResult {
+fn try_repair(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    scope: RepairScope,
+) -> CommandResult {
     let until = context.system.clock() + LONGEST_RESYNC;
     let mut begun: Vec<Resync> = Vec::new();
     loop {
@@ -116,11 +129,11 @@ fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair
         let mut session =
             Session::start(context, us, domu, &format!("xen-migrate recover {domu}"))?;
         let here = session.inspect_here()?;
-        let others = inspect_at(context.system, &here, &here.hosts_to_compare_with());
-        let domu = Domu::of_several(&here, &others);
+        let others = inspect_on_hosts(context.system, &here, &here.hosts_to_compare_with());
+        let domu = Domu::from_snapshots(&here, &others);
         let mut mismatches = domu.mismatches();
         mismatches.retain(|mismatch| {
-            what == Repair::Everything
+            scope == RepairScope::Everything
                 || mismatch.generations_differ()
                 || begun.contains(&Resync::of(mismatch))
         });
@@ -131,31 +144,31 @@ fn try_repair(context: Context<'_>, us: &HostName, domu: &DomuName, what: Repair
             mismatch.is_repairable() && tried.count() < ATTEMPTS
         });
         let Some(mismatch) = next else {
-            renew_proofs(context.system, &here);
+            renew_absence_proofs(context.system, &here);
             let exit = report_uncompared(context, &domu);
-            return Ok(exit.max(report(context, &here, &mismatches)));
+            return Ok(exit.max(report_mismatches(context, &here, &mismatches)));
         };
         let resync = Resync::of(mismatch);
         resync.begin(&mut session).map_err(|why| {
             failed(msg!("{}: {}\n  {}", here.domu, mismatch.message(), why))
-                .advise(Advice::recover(&here.domu).when(msg!("that is resolved")))
+                .with_advice(Advice::recover(&here.domu).when(msg!("that is resolved")))
         })?;
         drop(session);
-        wait(context, &here, &resync.resource, until)?;
+        wait_for_resync(context, &here, &resync.resource, until)?;
         begun.push(resync);
     }
 }
 
 /// Whether [`repair`] would find something.
 pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
-    let others = inspect_at(system, here, &here.hosts_to_compare_with());
-    !Domu::of_several(here, &others).mismatches().is_empty()
+    let others = inspect_on_hosts(system, here, &here.hosts_to_compare_with());
+    !Domu::from_snapshots(here, &others).mismatches().is_empty()
 }
 
 /// Renews the proofs that dead hosts have been absent from the domU's disks. A resync or a
 /// promotion can rewrite the UUIDs that such a proof rests on, and the host would stop counting as
 /// dead.
-pub(super) fn renew_proofs(system: &dyn System, here: &DomuSnapshot) {
+pub(super) fn renew_absence_proofs(system: &dyn System, here: &DomuSnapshot) {
     let mut degraded = Vec::new();
     for resource in here.all_replicas() {
         if resource.configured.has_three_disks() && !resource.replica.is_connected() {
@@ -164,12 +177,12 @@ pub(super) fn renew_proofs(system: &dyn System, here: &DomuSnapshot) {
     }
     if !degraded.is_empty() {
         let drbd = inspect::drbd_state(system, &here.host);
-        survivors::renew_proofs(system, &here.host, &drbd, &degraded);
+        survivors::renew_absence_proofs(system, &here.host, &drbd, &degraded);
     }
 }
 
 /// The snapshots of the domU on those of these hosts that answer.
-pub(super) fn inspect_at(
+pub(super) fn inspect_on_hosts(
     system: &dyn System,
     here: &DomuSnapshot,
     hosts: &[HostName],
@@ -209,22 +222,22 @@ impl Resync {
 }
 
 /// Waits until no connected disk of the resource is being resynced.
-fn wait(
+fn wait_for_resync(
     context: Context<'_>,
     here: &DomuSnapshot,
     resource: &ResourceName,
     until: Duration,
 ) -> CommandResult<()> {
     let system = context.system;
-    while system.clock() < until && context.sleep(Duration::from_secs(2)) == SleepEnd::Over {
+    while system.clock() < until && context.sleep(Duration::from_secs(2)) == SleepEnd::Elapsed {
         let drbd = inspect::drbd_state(system, &here.host);
-        if !drbd.shown(resource).is_some_and(shows_a_resync) {
+        if !drbd.kernel_replica(resource).is_some_and(shows_a_resync) {
             return Ok(());
         }
     }
     let text = msg!("The resync of {} is still running.", resource);
     let again = Advice::recover(&here.domu).when(msg!("the resync is over"));
-    Err(failed(text).advise(again))
+    Err(failed(text).with_advice(again))
 }
 
 /// Whether any disk of the resource is being resynced. A resync between two other hosts shows only
@@ -247,7 +260,9 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
             host
         );
         let see = Advice::See(format!("drbdadm get-gi {resource}")).on(&host);
-        context.console.advise(To::Warning, &text, &[see], 2);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &[see], 2);
         if domu.has_unread_generation() {
             exit = Exit::Failed;
         }
@@ -255,7 +270,11 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
     exit
 }
 
-fn report(context: Context<'_>, here: &DomuSnapshot, mismatches: &[ReplicaMismatch<'_>]) -> Exit {
+fn report_mismatches(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    mismatches: &[ReplicaMismatch<'_>],
+) -> Exit {
     for mismatch in mismatches {
         let Note { what, advice } = mismatch.note(&here.domu);
         let advice = advice.iter().map(|advice| advice.as_seen_from(&here.host));

@@ -1,4 +1,5 @@
-//! Ends the visit of a domU whose home has been retired.
+//! Ends the visit of a domU whose home has been retired, when `reverse` is run on the host that it
+//! visits.
 
 use crate::core::action::{Action, Step};
 use crate::core::exit::{CommandResult, failed};
@@ -12,19 +13,22 @@ use crate::msg;
 /// That host cannot fetch the domU any more, and nothing else would end the visit. Returns whether
 /// it has done so, or would have without `is_dry_run`.
 ///
-/// `glance` is a quick snapshot. A full one is taken only for a running visitor.
-pub(super) fn adopt(
+/// `brief_snapshot` may lack the disks. A full one is taken only for a running visitor.
+pub(super) fn adopt_visitor(
     session: &mut Session<'_>,
     host_state: &HostState,
-    glance: &DomuSnapshot,
+    brief_snapshot: &DomuSnapshot,
     is_dry_run: bool,
 ) -> CommandResult<bool> {
-    if !glance.is_visited() || glance.running().is_none() {
+    if !brief_snapshot.is_visiting() || brief_snapshot.running_domain().is_none() {
         return Ok(false);
     }
     let here = session.snapshot_from(host_state)?;
-    let on = DomuOnHost::of(&here);
-    let Some(former) = on.retired_home().filter(|_| on.lists_as_own()) else {
+    let domu_here = DomuOnHost::of(&here);
+    let Some(former_home) = domu_here
+        .retired_home()
+        .filter(|_| domu_here.has_own_entry())
+    else {
         return Ok(false);
     };
     if is_dry_run {
@@ -36,13 +40,13 @@ pub(super) fn adopt(
         session.context.out(text);
         return Ok(true);
     }
-    let clear = Step::here(Action::ClearStatus);
-    session.execute(former, &[clear]).map_err(failed)?;
+    let clear = Step::here(Action::RemoveStateEntry);
+    session.execute(former_home, &[clear]).map_err(failed)?;
     session.context.out(msg!(
         "{} is now at home on {}, because {} no longer has its disks.",
         here.domu,
         here.host,
-        former
+        former_home
     ));
     Ok(true)
 }

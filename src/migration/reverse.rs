@@ -7,113 +7,115 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{third_primary, twice_warning};
+use crate::core::fleet::{running_twice_warning, third_primary};
 use crate::core::history::Operation;
 use crate::core::migration::Migration;
 use crate::core::migration::Transfer;
-use crate::core::migration::by_hand::go_on;
+use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::precheck::{self, Check};
 use crate::core::names::{DomuName, HostName, unique};
 use crate::core::pause::MaxPause;
 use crate::core::placement::events::PlacementWrite;
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::observe::{conflicts, details, hostname};
 use crate::host::peers::Peers;
 use crate::host::placement;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::maintenance;
 use crate::host::store::shutdown_mark;
 use crate::host::store::status_file;
 use crate::migration::fetch::{self, FetchRequest};
 use crate::migration::replicas;
 use crate::migration::retired;
-use crate::migration::search::{Depth, Found, PeerInspection, find};
+use crate::migration::search::{DomuSearchResult, PeerInspection, SnapshotDepth, find};
 use crate::migration::session::{self, Session};
 use crate::migration::verbosity;
 use crate::migration::{self, events, migrate};
 use crate::migration::{checks, cold, wire};
 use crate::msg;
 
-pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> CommandResult {
-    refuse_while_closed(context, how)?;
-    conflicts::refuse_where_clustered(context.system, domu)?;
+/// Brings the domU back to this host: finds the host that has it, and migrates it from there.
+pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -> CommandResult {
+    refuse_in_maintenance_or_shutdown(context, flags)?;
+    conflicts::refuse_if_externally_managed(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
     // The peer makes the checks. Only a dry run, a cold move and the plan of `--json` need their
     // facts here.
-    let depth = if how.dry_run || how.cold || context.events.is_some() {
-        Depth::Everything
+    let depth = if flags.dry_run || flags.cold || context.events.is_some() {
+        SnapshotDepth::Full
     } else {
-        Depth::Glance
+        SnapshotDepth::Brief
     };
-    let (inspected, early) = inspect_while_asking(&mut session, depth);
+    let (inspected, early_answer) = inspect_while_asking(&mut session, depth);
     let (host_state, mut here) = inspected?;
-    if retired::adopt(&mut session, &host_state, &here, how.dry_run)? {
+    if retired::adopt_visitor(&mut session, &host_state, &here, flags.dry_run)? {
         return Ok(Exit::Done);
     }
-    if let Some(exit) = at_home(context, &here)? {
+    if let Some(exit) = exit_if_already_here(context, &here)? {
         return Ok(exit);
     }
     let hosts = hosts_to_ask(context, &host_state, &here)?;
-    let found = find(context, &here, &hosts, early)?;
+    let found = find(context, &here, &hosts, early_answer)?;
     let there = &found.there;
     // The first snapshot may have left out the disks, which matter only in these cases. Without a
     // migration key the peer cannot look at this host, so both are checked from here.
-    let is_checked_here = how.dry_run || there.contact().is_keyless();
-    if there.running().is_none() || is_checked_here {
+    let is_checked_here = flags.dry_run || there.capabilities().is_keyless();
+    if there.running_domain().is_none() || is_checked_here {
         here = session.snapshot_from(&host_state)?;
     }
-    if there.running().is_none() {
+    if there.running_domain().is_none() {
         let interrupted = there
             .state_entry
             .as_ref()
-            .filter(|entry| entry.state.in_flight());
-        let failure = interrupted.map(session::interrupted);
-        return Err(failure.unwrap_or_else(|| not_running(&here, there)));
+            .filter(|entry| entry.state.is_in_flight());
+        let failure = interrupted.map(session::unfinished_migration_failure);
+        return Err(failure.unwrap_or_else(|| not_running_failure(&here, there)));
     }
-    if let Some(objection) = precheck::would_not_send(there, us) {
-        return Err(Failure::new(Exit::Refused, objection.what).advise(objection.advice));
+    if let Some(objection) = precheck::refusal_to_send(there, us) {
+        return Err(Failure::new(Exit::Refused, objection.what).with_advice(objection.advice));
     }
-    let ignored = precheck::ignored_checks(&here, Some(there), &how.ignore);
-    let exit = if how.cold {
-        let (source, target) = both_hosts(context, &host_state, &found)?;
-        let migration = way_here(context, &source, us, Transfer::Cold);
-        if how.dry_run {
+    let ignored = precheck::ignored_checks(&here, Some(there), &flags.ignore);
+    let exit = if flags.cold {
+        let (source, target) = source_and_target(context, &host_state, &found)?;
+        let migration = migration_to_this_host(context, &source, us, Transfer::Cold);
+        if flags.dry_run {
             return checks::dry_run(context, &source, Some(&target), &migration, &ignored);
         }
         checks::check(context, &source, Some(&target), &migration, &ignored)?;
-        let exit = cold::fetch(&session, &found.peer, &source, &target, &migration, how)?;
-        replicas::renew_proofs(context.system, &target);
+        let exit = cold::fetch(&session, &found.peer, &source, &target, &migration, flags)?;
+        replicas::renew_absence_proofs(context.system, &target);
         exit
     } else {
-        let options = options(context, &host_state, there, &ignored, how.max_pause);
+        let options = options_for_peer(context, &host_state, there, &ignored, flags.max_pause);
         if is_checked_here {
             let options = migrate_options::check_from_peer(there.toolstack, &options)
                 .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
-            let (source, target) = both_hosts(context, &host_state, &found)?;
-            let migration = way_here(context, &source, us, Transfer::Live).with_options(&options);
-            let (target, ignored) = (Some(&target), &options.ignored);
-            if how.dry_run {
+            let (source, target) = source_and_target(context, &host_state, &found)?;
+            let migration =
+                migration_to_this_host(context, &source, us, Transfer::Live).with_options(&options);
+            let (target, ignored) = (Some(&target), &options.ignored_checks);
+            if flags.dry_run {
                 return checks::dry_run(context, &source, target, &migration, ignored);
             }
             checks::check(context, &source, target, &migration, ignored)?;
         } else {
-            events::plan(context, there, us, &[]);
+            events::emit_plan(context, there, us, &[]);
         }
-        migration::move_not_cancelled(context, domu)?;
-        let mut recording = Recording::begin(context, Operation::Reverse, domu)
-            .source(&there.host)
-            .target(us);
+        migration::fail_if_move_cancelled(context, domu)?;
+        let mut recording = HistoryRecorder::begin(context, Operation::Reverse, domu)
+            .with_source(&there.host)
+            .with_target(us);
         let request = FetchRequest {
             options: &options,
-            timeout: how.live_timeout(),
+            timeout: flags.live_timeout(),
         };
-        let fetched = fetch::live(&mut session, &here, &found, request, &mut recording);
+        let fetched = fetch::fetch_live(&mut session, &here, &found, request, &mut recording);
         recording.end_with(fetched)?
     };
     if exit != Exit::Done {
@@ -130,23 +132,27 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, how: &MigrateFlags) -> 
     {
         context.warn(msg!("Warning: {}", why));
     }
-    clear_trail(&mut session, &here, &found);
+    clear_forwarding_entries(&mut session, &here, &found);
     Ok(exit)
 }
 
 /// Runs `reverse DOMU` without options, as a part of another command.
 pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandResult {
-    verbosity::with(context, Verbosity::default(), &|context| {
+    verbosity::run_with(context, Verbosity::default(), &|context| {
         run(context, domu, &MigrateFlags::default())
     })
 }
 
 /// Refuses if this host shuts down or is in maintenance.
-pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> Result<(), Failure> {
-    let Some(why) = maintenance::closed(context.system).filter(|_| !how.dry_run) else {
+pub(crate) fn refuse_in_maintenance_or_shutdown(
+    context: Context<'_>,
+    flags: &MigrateFlags,
+) -> Result<(), Failure> {
+    let Some(why) = maintenance::why_host_refuses_domus(context.system).filter(|_| !flags.dry_run)
+    else {
         return Ok(());
     };
-    let (condition, command) = match maintenance::mark(context.system) {
+    let (condition, command) = match maintenance::description(context.system) {
         Some(_) => (msg!("it is over"), OwnCommand::EndMaintenance),
         None => (msg!("this host stays up"), OwnCommand::ReverseEvacuated),
     };
@@ -158,7 +164,7 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
     // The person reads this on another host.
     let us = hostname::host(context.system)?;
     let advice = note.advice.into_iter().map(|advice| advice.on(&us));
-    Err(Failure::about(
+    Err(Failure::with_subject(
         Exit::Refused,
         &us,
         Note::new(note.what, advice),
@@ -168,10 +174,14 @@ pub(crate) fn refuse_while_closed(context: Context<'_>, how: &MigrateFlags) -> R
 /// Removes the domU from the state files of the hosts that had forwarded it. Those are the hosts
 /// that the search has passed, and any other with its disks that has such an entry: after a
 /// recovery, the state file here need not lead to them.
-fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'_>) {
+fn clear_forwarding_entries(
+    session: &mut Session<'_>,
+    before: &DomuSnapshot,
+    found: &DomuSearchResult<'_>,
+) {
     let (context, domu) = (session.context, &before.domu);
     let mut hosts = match before.state_entry {
-        Some(_) => found.passed.clone(),
+        Some(_) => found.forwarding_hosts.clone(),
         None => Vec::new(),
     };
     // The other hosts are asked only if the domU is at home now. Otherwise their entries are still
@@ -204,7 +214,7 @@ fn clear_trail(session: &mut Session<'_>, before: &DomuSnapshot, found: &Found<'
 /// Inspects this host. If the state file has the domU on another one, that is asked meanwhile.
 fn inspect_while_asking<'a>(
     session: &mut Session<'a>,
-    depth: Depth,
+    depth: SnapshotDepth,
 ) -> (
     CommandResult<(HostState, DomuSnapshot)>,
     Option<PeerInspection<'a>>,
@@ -217,32 +227,32 @@ fn inspect_while_asking<'a>(
         .filter(|entry| entry.state == MigrationState::Away && has_key)
         .map(|entry| entry.host);
     let mut inspected = None;
-    let early = away_on.map(|host| {
-        PeerInspection::at(context, &us, &host, &domu, depth, &mut || {
+    let early_answer = away_on.map(|host| {
+        PeerInspection::ask(context, &us, &host, &domu, depth, &mut || {
             inspected = Some(inspect_here(session, depth));
         })
     });
-    let inspected = inspected.unwrap_or_else(|| inspect_here(session, Depth::Everything));
-    (inspected, early)
+    let inspected = inspected.unwrap_or_else(|| inspect_here(session, SnapshotDepth::Full));
+    (inspected, early_answer)
 }
 
 fn inspect_here(
     session: &mut Session<'_>,
-    depth: Depth,
+    depth: SnapshotDepth,
 ) -> CommandResult<(HostState, DomuSnapshot)> {
     let host_state = session::host_state(session.context)?;
     migrate::print_faults(session.context, &host_state.table, &session.domu);
-    let mut here = session.domains_in(&host_state);
+    let mut here = session.domains_snapshot_from(&host_state);
     // With a third host, the disks tell where else the domU may be, or may have been.
     let is_pair = unique(host_state.drbd.peer_names()).len() == 1;
-    if depth == Depth::Everything || !is_pair || !here.copies.is_empty() {
+    if depth == SnapshotDepth::Full || !is_pair || !here.domains.is_empty() {
         here = session.snapshot_from(&host_state)?;
     }
     Ok((host_state, here))
 }
 
 /// The migration by which this host, `us`, fetches the domU.
-fn way_here(
+fn migration_to_this_host(
     context: Context<'_>,
     source: &DomuSnapshot,
     us: &HostName,
@@ -258,17 +268,18 @@ fn way_here(
 }
 
 /// The source and the target of the migration to this host.
-fn both_hosts(
+fn source_and_target(
     context: Context<'_>,
     host_state: &HostState,
-    found: &Found<'_>,
+    found: &DomuSearchResult<'_>,
 ) -> CommandResult<(DomuSnapshot, DomuSnapshot)> {
     let (system, mut source) = (context.system, found.there.clone());
     let resources: Vec<_> = source.resources().cloned().collect();
-    let mut target = host_state.snapshot(system, &source.domu, &resources, Purpose::General)?;
+    let mut target =
+        host_state.snapshot(system, &source.domu, &resources, SnapshotPurpose::General)?;
     // The lock is that of this process.
-    target.busy = None;
-    details::complete(
+    target.locked_by = None;
+    details::add_to_snapshots(
         system,
         &host_state.host,
         &found.peer,
@@ -281,7 +292,7 @@ fn both_hosts(
 /// The options that are sent to the peer: those of the domU's entry, although they were written for
 /// the way there, and the checks to ignore. If the entry has an option that may not be passed to a
 /// peer, only its `--max-pause` is used.
-fn options(
+fn options_for_peer(
     context: Context<'_>,
     host_state: &HostState,
     there: &DomuSnapshot,
@@ -306,17 +317,17 @@ fn options(
             } else {
                 context.warn(msg!("Warning: options of the entry are ignored: {}", bad));
             }
-            migrate_options::live(toolstack)
+            migrate_options::default_options(toolstack)
         }
-        None => migrate_options::live(toolstack),
+        None => migrate_options::default_options(toolstack),
     };
-    if there.contact().has(Ability::MaxPause) {
+    if there.capabilities().supports(Ability::MaxPause) {
         words.extend(max_pause.map(MaxPause::argument));
     } else if max_pause.and_then(MaxPause::limit).is_some() {
         wire::warn_of_older_version(context, &there.host, "max-pause");
     }
-    if there.contact().has(Ability::IgnoreOnReverse) {
-        words.extend(ignored.iter().copied().map(migrate_options::ignore_word));
+    if there.capabilities().supports(Ability::IgnoreOnReverse) {
+        words.extend(ignored.iter().copied().map(migrate_options::ignore_option));
         return words;
     }
     // An older version cannot be told to ignore a check. For the CPU check that needs no warning,
@@ -344,12 +355,12 @@ fn hosts_to_ask(
         (Some(state_entry), _) => vec![state_entry.host.clone()],
         (None, Some(entry)) => entry.hosts.clone(),
         (None, None) => {
-            if !host_state.knows(context.system, domu) {
-                return Err(fleet::not_found(context, host_state, domu));
+            if !host_state.knows_domu(context.system, domu) {
+                return Err(fleet::domu_not_found(context, host_state, domu));
             }
-            return Err(match fleet::redirection(context, domu) {
+            return Err(match fleet::redirect_to_right_host(context, domu) {
                 Some(note) => Failure::of_note(Exit::Usage, note),
-                None => migrate::no_entry(context.system, host_state, domu),
+                None => migrate::no_entry_failure(context.system, host_state, domu),
             });
         }
     };
@@ -357,13 +368,13 @@ fn hosts_to_ask(
     if first.same_host(us) {
         let text = msg!("{} is stopped, and its entry names only this host.", domu);
         return Err(Failure::new(Exit::Usage, text)
-            .advise(Advice::Do(msg!("Name its peer in {}.", migrate_tab::PATH))));
+            .with_advice(Advice::Do(msg!("Name its peer in {}.", migrate_tab::PATH))));
     }
-    if here.contact().is_keyless() {
+    if here.capabilities().is_keyless() {
         let text = msg!("There is no migration key for {}.", first);
-        let setup = OwnCommand::Setup(first.as_str()).fix().on(us);
+        let setup = OwnCommand::Setup(first.as_str()).as_fix().on(us);
         let setup = setup.as_seen_from(context.asked_by.unwrap_or(us));
-        return Err(Failure::new(Exit::Unreachable, text).advise(setup));
+        return Err(Failure::new(Exit::Unreachable, text).with_advice(setup));
     }
     Ok(hosts)
 }
@@ -371,31 +382,37 @@ fn hosts_to_ask(
 /// Ends a `reverse` early if the domU is here: with success if it runs here as it should, and with
 /// a failure if it is in any other state or its migration is unfinished. `None`: it has to be
 /// fetched.
-pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Option<Exit>, Failure> {
+pub(crate) fn exit_if_already_here(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+) -> Result<Option<Exit>, Failure> {
     let domu = &here.domu;
-    if let Some(failure) = session::being_received(here) {
+    if let Some(failure) = session::failure_if_being_received(here) {
         return Err(failure);
     }
     let entry = here.state_entry.as_ref();
     if let Some(entry) = entry.filter(|entry| entry.is_unfinished()) {
-        return Err(session::interrupted(entry));
+        return Err(session::unfinished_migration_failure(entry));
     }
-    let is = |state| entry.filter(|entry| entry.state == state);
-    if here.copies.is_empty() {
+    let entry_in_state = |state| entry.filter(|entry| entry.state == state);
+    if here.domains.is_empty() {
         return Ok(None);
     }
-    if here.running().is_none() || here.copies.len() > 1 || is(MigrationState::Away).is_some() {
+    if here.running_domain().is_none()
+        || here.domains.len() > 1
+        || entry_in_state(MigrationState::Away).is_some()
+    {
         let text = msg!("{}: {}", here.host, here.describe_domains());
-        return Err(Failure::new(Exit::Refused, text).advise(Advice::recover(domu)));
+        return Err(Failure::new(Exit::Refused, text).with_advice(Advice::recover(domu)));
     }
-    if let Some(entry) = is(MigrationState::Visiting) {
+    if let Some(entry) = entry_in_state(MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
         let text = msg!("{} is visiting; its home is {}.", domu, home);
-        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).fix());
-        return Err(Failure::new(Exit::Refused, text).advise(advice));
+        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
+        return Err(Failure::new(Exit::Refused, text).with_advice(advice));
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
-    if let Some(note) = twice_warning(here) {
+    if let Some(note) = running_twice_warning(here) {
         session::print_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))
@@ -405,46 +422,46 @@ pub(crate) fn at_home(context: Context<'_>, here: &DomuSnapshot) -> Result<Optio
 pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let is_away = |entry: &StateEntry| {
         entry.state == MigrationState::Away
-            && entry.open.is_empty()
+            && entry.resources_to_restore.is_empty()
             && entry.host.same_host(&there.host)
     };
     here.state_entry.as_ref().is_some_and(is_away)
-        && here.copies.is_empty()
-        && there.running().is_none()
-        && there.went_on_to().is_none()
+        && here.domains.is_empty()
+        && there.running_domain().is_none()
+        && there.migrated_to().is_none()
 }
 
 /// The failure for a domU that is not here and does not run on the peer either: its state there,
 /// and what to type.
-pub(crate) fn not_running(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure {
+pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure {
     let (domu, us, host) = (&here.domu, &here.host, &there.host);
-    if let Some(copy) = there.copies.first() {
-        let (name, state) = (&copy.domain.name, copy.domain.state.to_message());
+    if let Some(first) = there.domains.first() {
+        let (name, state) = (&first.domain.name, first.domain.state.to_message());
         let text = msg!("{} is {} on {}.", name, state, host);
-        return Failure::new(Exit::Refused, text).advise(match copy.called {
-            CopyName::Plain => go_on(there, copy),
+        return Failure::new(Exit::Refused, text).with_advice(match first.name_kind {
+            DomainNameKind::Plain => advice_to_unpause_or_destroy(there, first),
             _ => Advice::recover(domu),
         });
     }
-    if !here.shows_no_trace() {
+    if !here.seems_stopped_everywhere() {
         let text = msg!("{} is neither on {} nor on {}.", domu, us, host);
-        return Failure::new(Exit::Undecided, text).advise(match third_primary(here, there) {
+        return Failure::new(Exit::Undecided, text).with_advice(match third_primary(here, there) {
             Some(link) => Advice::Do(msg!(
                 "DRBD is Primary on {}: add that host to its entry.",
-                link.called()
+                link.display_name()
             )),
-            None => OwnCommand::Where(domu).see(),
+            None => OwnCommand::Where(domu).as_see(),
         });
     }
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
-    Failure::new(Exit::Undecided, text).advise(match here.went_on_to() {
-        Some(_) if here.is_at_home() => OwnCommand::Start(domu).fix(),
+    Failure::new(Exit::Undecided, text).with_advice(match here.migrated_to() {
+        Some(_) if here.is_at_home() => OwnCommand::Start(domu).as_fix(),
         Some(_) => OwnCommand::Failover {
             domu,
             dead: &[],
             reason: Some("'stopped on both hosts'"),
         }
-        .fix(),
+        .as_fix(),
         None => here.how_to_start().as_seen_from(us),
     })
 }

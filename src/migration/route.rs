@@ -1,10 +1,11 @@
-//! The [`Route`] of a domU of this host, and what to do if it has none.
+//! Finds the [`Route`] of a domU of this host, which is where it may migrate to. If it has none, or
+//! the wanted target is not on it, this module words the objection and the advice.
 
-use crate::cli::migrate::Migrate;
+use crate::cli::migrate::MigrateArgs;
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::migrate_options::Checked;
+use crate::core::migrate_options::CheckedOptions;
 use crate::core::migrate_tab;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::migration::route::Route;
@@ -19,6 +20,7 @@ use crate::migration::migrate;
 use crate::msg;
 use crate::system::System;
 
+/// The route of a domU by the table, the state file and its takeover.
 pub(crate) fn find<'a>(
     system: &dyn System,
     here: &'a HostState,
@@ -33,14 +35,15 @@ pub(crate) fn find<'a>(
 }
 
 /// The hosts that the domU may migrate to by this command, and the options of `xl migrate`.
-pub(crate) fn of(
+pub(crate) fn targets_and_options(
     context: Context<'_>,
     here: &HostState,
     domu: &DomuName,
-    args: &Migrate,
-) -> Result<(Vec<HostName>, Checked), Objection> {
+    args: &MigrateArgs,
+) -> Result<(Vec<HostName>, CheckedOptions), Objection> {
     let system = context.system;
-    let mut route = find(system, here, domu).ok_or_else(|| no_entry(context, here, domu))?;
+    let mut route =
+        find(system, here, domu).ok_or_else(|| no_entry_objection(context, here, domu))?;
     let options = route
         .options(here.toolstack, args.how.transfer())
         .map_err(|bad| {
@@ -48,18 +51,19 @@ pub(crate) fn of(
             Objection::new(Check::Domu, bad.to_string(), advice)
         })?;
     if let Some(to) = &args.to {
-        let only = route.only_to(to);
-        route =
-            only.ok_or_else(|| not_in_entry(context, here, domu, &route.hosts, to, &args.how))?;
+        let only = route.restricted_to(to);
+        route = only.ok_or_else(|| {
+            unlisted_target_objection(context, here, domu, &route.hosts, to, &args.how)
+        })?;
     }
     Ok((route.hosts, options))
 }
 
-fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
+fn no_entry_objection(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
     // A domU of another host needs the command there, and no second entry.
     if !here.has_domain(domu)
         && here.table.faulty_line(domu).is_none()
-        && let Some(mut note) = fleet::redirection(context, domu)
+        && let Some(mut note) = fleet::redirect_to_right_host(context, domu)
         && let Some(advice) = note.advice.pop()
     {
         return Objection::new(Check::Domu, note.what, advice);
@@ -68,11 +72,11 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
     let (what, advice) = match here.table.faulty_line(domu) {
         Some(line) => (
             msg!("the entry of {} has an error ({}:{})", domu, path, line),
-            OwnCommand::Check.see(),
+            OwnCommand::Check.as_see(),
         ),
         None => (
             msg!("{} has no entry in {}", domu, path),
-            migrate::add_entry(context.system, here, domu),
+            migrate::advice_to_add_entry(context.system, here, domu),
         ),
     };
     Objection::new(Check::Domu, what, advice)
@@ -80,21 +84,21 @@ fn no_entry(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objectio
 
 /// The objection to a target `to` that is not among the `hosts` of the domU's route. Its advice
 /// depends on the likely reason.
-pub(super) fn not_in_entry(
+pub(super) fn unlisted_target_objection(
     context: Context<'_>,
     here: &HostState,
     domu: &DomuName,
     hosts: &[HostName],
     to: &HostName,
-    how: &MigrateFlags,
+    flags: &MigrateFlags,
 ) -> Objection {
-    let advice = here.table.meant_host(to).unwrap_or_else(|| {
+    let advice = here.table.suggest_similar_host(to).unwrap_or_else(|| {
         if to.same_host(&here.host) {
             return Advice::Do(msg!("{} is this host.", to));
         }
-        let (_, disks) = here.config(context.system, domu);
+        let (_, disks) = here.find_config(context.system, domu);
         let resources = all_resources_of(&disks).into_iter();
-        let files = resources.filter_map(|name| here.drbd.file(name));
+        let files = resources.filter_map(|name| here.drbd.configured_resource(name));
         let mut files = files
             .filter(|file| file.hosts().next().is_some())
             .peekable();
@@ -111,8 +115,8 @@ pub(super) fn not_in_entry(
             let way = WayThroughHome {
                 domu,
                 to: Some(to),
-                is_dry_run: how.dry_run,
-                is_cold: how.cold,
+                is_dry_run: flags.dry_run,
+                is_cold: flags.cold,
             };
             return fleet::advice_through_home(context, home, way);
         }

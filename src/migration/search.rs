@@ -1,7 +1,8 @@
-//! Finds the host that has a domU, along its [`Trail`].
+//! Finds the host that has a domU, for `reverse` and `recover`, by following its [`Trail`] from
+//! host to host.
 
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{Leads, Trail};
+use crate::core::fleet::{Trail, TrailSources};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
@@ -17,60 +18,60 @@ pub(crate) struct PeerInspection<'a> {
 
 /// How much of a snapshot a search asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Depth {
-    Everything,
-    /// See [`RemoteHost::glance`].
-    Glance,
+pub(crate) enum SnapshotDepth {
+    Full,
+    /// See [`RemoteHost::inspect_briefly`].
+    Brief,
 }
 
 impl<'a> PeerInspection<'a> {
-    pub(super) fn at(
+    pub(super) fn ask(
         context: Context<'a>,
         us: &HostName,
         host: &HostName,
         domu: &DomuName,
-        depth: Depth,
+        depth: SnapshotDepth,
         meanwhile: &mut dyn FnMut(),
     ) -> PeerInspection<'a> {
-        let peer = RemoteHost::connected(context.system, us, host);
+        let peer = RemoteHost::with_shared_connection(context.system, us, host);
         let answer = match depth {
-            Depth::Everything => peer.inspect_while(domu, &[], meanwhile),
-            Depth::Glance => peer.glance(domu, meanwhile),
+            SnapshotDepth::Full => peer.inspect_while(domu, &[], meanwhile),
+            SnapshotDepth::Brief => peer.inspect_briefly(domu, meanwhile),
         };
         PeerInspection { peer, answer }
     }
 }
 
 /// The result of a search for a domU.
-pub(crate) struct Found<'a> {
+pub(crate) struct DomuSearchResult<'a> {
     pub peer: RemoteHost<'a>,
     pub there: DomuSnapshot,
     /// The hosts that had forwarded the domU, or may have.
-    pub passed: Vec<HostName>,
+    pub forwarding_hosts: Vec<HostName>,
     /// Why the first host that could not be asked gave no answer.
-    pub silent: Option<PeerError>,
+    pub first_peer_error: Option<PeerError>,
 }
 
 /// Searches for the host that has the domU. It asks these hosts, and those that they lead to, by
 /// their state files or because DRBD is Primary there. If none has the domU, the first that
 /// answered is returned.
 ///
-/// The domU must be locked, see [`RemoteHost::connected`]. `early` is the answer of a host that was
-/// asked already.
+/// The domU must be locked, see [`RemoteHost::with_shared_connection`]. `early_answer` is the
+/// answer of a host that was asked already.
 pub(crate) fn find<'a>(
     context: Context<'a>,
     here: &DomuSnapshot,
     hosts: &[HostName],
-    mut early: Option<PeerInspection<'a>>,
-) -> CommandResult<Found<'a>> {
+    mut early_answer: Option<PeerInspection<'a>>,
+) -> CommandResult<DomuSearchResult<'a>> {
     let (us, domu) = (&here.host, &here.domu);
     let (mut found, mut silent, mut passed) = (None, None, vec![]);
-    let mut trail = Trail::new(here, hosts, Leads::StateFilesAndDrbd);
+    let mut trail = Trail::new(here, hosts, TrailSources::StateFilesAndDrbd);
     while let Some(host) = trail.next_host() {
-        let PeerInspection { peer, answer } = early
-            .take_if(|early| early.peer.host == host)
+        let PeerInspection { peer, answer } = early_answer
+            .take_if(|early_answer| early_answer.peer.host == host)
             .unwrap_or_else(|| {
-                PeerInspection::at(context, us, &host, domu, Depth::Everything, &mut || ())
+                PeerInspection::ask(context, us, &host, domu, SnapshotDepth::Full, &mut || ())
             });
         let there = match answer {
             Ok(there) => there,
@@ -80,7 +81,7 @@ pub(crate) fn find<'a>(
                 continue;
             }
         };
-        if !there.copies.is_empty() {
+        if !there.domains.is_empty() {
             found = Some((peer, there));
             break;
         }
@@ -95,21 +96,25 @@ pub(crate) fn find<'a>(
     }
     let Some((peer, there)) = found else {
         return Err(match silent {
-            Some(error) => unreachable(context, us, &error),
+            Some(error) => unreachable_failure(context, us, &error),
             None => Failure::new(Exit::Usage, msg!("No peer is known for {}.", domu)),
         });
     };
-    Ok(Found {
+    Ok(DomuSearchResult {
         peer,
         there,
-        passed,
-        silent,
+        forwarding_hosts: passed,
+        first_peer_error: silent,
     })
 }
 
 /// The failure for a host that does not answer. Its advice is for this host, even if a peer prints
 /// it.
-pub(crate) fn unreachable(context: Context<'_>, us: &HostName, error: &PeerError) -> Failure {
+pub(crate) fn unreachable_failure(
+    context: Context<'_>,
+    us: &HostName,
+    error: &PeerError,
+) -> Failure {
     let mut text = error.message();
     if let Some(advice) = error.advice.clone() {
         text += msg!("\n  {}", context.advice(&advice.on(us), us));

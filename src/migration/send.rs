@@ -2,9 +2,9 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{DomuOnHost, twice_warning};
+use crate::core::fleet::{DomuOnHost, running_twice_warning};
 use crate::core::history::Operation;
-use crate::core::migrate_options::{self, BadOption, Checked};
+use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migration::Transfer;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::precheck::{self, Check};
@@ -14,15 +14,15 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment};
 use crate::host::context::Context;
 use crate::host::observe::details;
-use crate::host::observe::inspect::KnownHost;
+use crate::host::observe::inspect::HostStateCache;
 use crate::host::store::caps;
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{last_migration, shutdown_list};
 use crate::migration::progress::Progress;
-use crate::migration::session::{BothSnapshots, Session, Settled};
-use crate::migration::transfer::{TransferFailure, TransferOrder};
+use crate::migration::session::{BothSnapshots, Session, SettlementAndError};
+use crate::migration::transfer::{LiveTransfer, TransferFailure};
 use crate::migration::{
-    checks, cold, crash, events, move_not_cancelled, pause, replicas, reverse, search, session,
+    checks, cold, crash, events, fail_if_move_cancelled, pause, replicas, reverse, search, session,
     transfer,
 };
 use crate::msg;
@@ -34,16 +34,16 @@ use std::time::Duration;
 /// Migrates the domU from this host. `known` is what an earlier inspection has found out about it.
 pub(crate) fn send(
     context: Context<'_>,
-    known: KnownHost,
+    known: HostStateCache,
     domu: &DomuName,
     to: &HostName,
-    options: &Checked,
-    how: &MigrateFlags,
+    options: &CheckedOptions,
+    flags: &MigrateFlags,
 ) -> CommandResult {
-    let mut session = session_to(context, &known.host, domu, to)?;
-    session.known = Some(known);
-    let snapshots = inspect(&mut session, how.transfer())?;
-    send_inspected(session, snapshots, to, options, how)
+    let mut session = start_session_to(context, &known.host, domu, to)?;
+    session.known_host = Some(known);
+    let snapshots = inspect(&mut session, flags.transfer())?;
+    send_inspected(session, snapshots, to, options, flags)
 }
 
 /// Migrates the domU to the peer that has asked for it with these options. The outer error is an
@@ -55,7 +55,7 @@ pub(crate) fn send_on_request(
     peer: &HostName,
     words: &[String],
 ) -> Result<CommandResult, BadOption> {
-    let inspected = session_to(context, us, domu, peer)
+    let inspected = start_session_to(context, us, domu, peer)
         .and_then(|mut session| Ok((inspect(&mut session, Transfer::Live)?, session)));
     let (observed, session) = match inspected {
         Ok(inspected) => inspected,
@@ -72,7 +72,7 @@ pub(crate) fn send_on_request(
 }
 
 /// The session of a migration from this host, `us`.
-pub(super) fn session_to<'a>(
+pub(super) fn start_session_to<'a>(
     context: Context<'a>,
     us: &HostName,
     domu: &DomuName,
@@ -101,11 +101,11 @@ pub(super) fn inspect(
         && let Some(Ok(target)) = &there
         && of_config.iter().any(|name| target.replica(name).is_none())
     {
-        session.include(&of_config);
+        session.include_resources(&of_config);
         there = session.inspect_peer();
     }
     if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
-        details::complete(session.context.system, &session.us, peer, &mut here, there);
+        details::add_to_snapshots(session.context.system, &session.us, peer, &mut here, there);
     }
     Ok((here, there))
 }
@@ -115,40 +115,41 @@ pub(super) fn send_inspected(
     mut session: Session<'_>,
     (here, there): BothSnapshots,
     to: &HostName,
-    options: &Checked,
-    how: &MigrateFlags,
+    options: &CheckedOptions,
+    flags: &MigrateFlags,
 ) -> CommandResult {
     let context = session.context;
-    let ignored = &[&how.ignore[..], &options.ignored].concat();
+    let ignored = &[&flags.ignore[..], &options.ignored_checks].concat();
     let domu = &here.domu;
     let mut there = there
         .transpose()
         .map_err(|error| target_unreachable(&session, &here, to, error))?;
     if let Some(there) = &there {
-        let is_there = there.running().is_some() && !there.in_flight();
-        if is_there && here.copies.is_empty() && !here.in_flight() {
+        let is_there = there.running_domain().is_some() && !there.has_unfinished_migration();
+        if is_there && here.domains.is_empty() && !here.has_unfinished_migration() {
             context.out(msg!("{} is already running on {}.", domu, to));
             return Ok(Exit::Done);
         }
         if reverse::has_ended_away(&here, there) {
             return Err(Failure {
                 exit: Exit::Refused,
-                ..reverse::not_running(&here, there)
+                ..reverse::not_running_failure(&here, there)
             });
         }
     }
 
-    let migration = planned(context, &here, there.as_ref(), to, how).with_options(options);
-    if how.dry_run {
+    let migration =
+        planned_migration(context, &here, there.as_ref(), to, flags).with_options(options);
+    if flags.dry_run {
         return checks::dry_run(context, &here, there.as_ref(), &migration, ignored);
     }
     checks::check(context, &here, there.as_ref(), &migration, ignored)?;
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
-        let moved = cold::send(&mut session, &here, there, &migration, how);
-        replicas::renew_proofs(context.system, &here);
+        let moved = cold::send(&mut session, &here, there, &migration, flags);
+        replicas::renew_absence_proofs(context.system, &here);
         return moved;
     }
-    events::begin(context, &here, to);
+    events::emit_begin(context, &here, to);
     // The config is sent to the target, which an older version does not accept. That only stops the
     // migration if the target has no config of its own, and that check is not ignored.
     if let Some(there) = &mut there
@@ -156,10 +157,9 @@ pub(super) fn send_inspected(
         && let (None, Some(config_here)) = (there.config.found(), here.config.found())
         && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
     {
-        let missing = precheck::no_config(&here, config_here, to);
-        let missing = [missing];
+        let missing = [precheck::no_config_objection(&here, config_here, to)];
         let mut failure = checks::refusal(context, domu, to, &missing);
-        failure.append(precheck::ignoring(&missing));
+        failure.append_text(precheck::ignore_hint(&missing));
         return Err(failure);
     }
     send_live(
@@ -168,7 +168,7 @@ pub(super) fn send_inspected(
         there.as_ref(),
         &migration,
         options,
-        how,
+        flags,
     )
 }
 
@@ -178,52 +178,52 @@ fn send_live(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     migration: &Migration,
-    options: &Checked,
-    how: &MigrateFlags,
+    options: &CheckedOptions,
+    flags: &MigrateFlags,
 ) -> CommandResult {
     let (context, us, domu, to) = (session.context, &here.host, &here.domu, &migration.to);
     let plan = plan::plan(here, there, migration);
-    move_not_cancelled(context, domu)?;
-    pause::lift_left_cap(context, domu)?;
+    fail_if_move_cancelled(context, domu)?;
+    pause::lift_leftover_cap(context, domu)?;
 
     shutdown_list::unlist_before_migration(context, domu);
     context.step(msg!("{}: {} -> {}", domu, us, to));
     let began = context.system.clock();
-    let mut recording = Recording::begin(context, Operation::Migrate, domu)
-        .source(us)
-        .target(to);
+    let mut recording = HistoryRecorder::begin(context, Operation::Migrate, domu)
+        .with_source(us)
+        .with_target(to);
     let mut progress = Progress::new(context, domu);
-    let order = TransferOrder {
+    let order = LiveTransfer {
         migration,
         plan: &plan,
-        abilities: there.and_then(|there| there.wire),
+        target_abilities: there.and_then(|there| there.wire_abilities),
         // A host that asks for the domU has sent its own options.
         max_pause_there: there
             .filter(|_| context.asked_by.is_none())
-            .and_then(|there| pause::limit_in_entry(context, there)),
+            .and_then(|there| pause::max_pause_in_entry(context, there)),
         options,
-        how,
+        flags,
     };
     let sent = transfer::run(session, here, &order, &mut progress);
     // The transport has lifted its cap, unless it was killed.
-    let lifted = pause::lift_left_cap(context, domu);
-    if let Err(failure) = &lifted {
+    let cap_lifted = pause::lift_leftover_cap(context, domu);
+    if let Err(failure) = &cap_lifted {
         context.err(failure.text());
     }
     recording.note_pause(progress.pause);
     // A limit that was typed for this once says nothing about later migrations.
     if sent.is_ok() && context.wire.bwlimit.is_none() {
-        recording.note_copy(progress.copy_of(here.memory()));
+        recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
     }
-    let is_wanted = sent.as_ref().is_err_and(|failure| failure.is_wanted);
-    if is_wanted {
+    let is_deliberate = sent.as_ref().is_err_and(|failure| failure.is_deliberate);
+    if is_deliberate {
         recording.note_cancelled();
     }
     let settled = settle(session, migration, &sent);
     // A guest that reboots takes the cap along, and may have had no domain a moment ago.
     if sent.is_err()
-        && lifted.is_ok()
-        && let Err(failure) = pause::lift_left_cap(context, domu)
+        && cap_lifted.is_ok()
+        && let Err(failure) = pause::lift_leftover_cap(context, domu)
     {
         context.err(failure.text());
     }
@@ -231,37 +231,42 @@ fn send_live(
         Ok(outcome) => outcome,
         Err(failure) => return recording.end_with(Err(failure)),
     };
-    let took = progress.took();
-    if let (Some(before), Some(after)) = (there, &session.last_there) {
+    let timing = progress.timing_summary();
+    if let (Some(before), Some(after)) = (there, &session.last_peer_snapshot) {
         let inspect = || session.inspect_peer()?.ok();
         if crash::watch(context, here, before, after, inspect) {
-            return recording.end_with(after_crash(session, migration, here, before));
+            return recording.end_with(report_crash_on_target(session, migration, here, before));
         }
     }
-    let arrived = matches!(outcome.0.ending, Outcome::Arrived(_));
+    let (settlement, _) = &outcome;
+    let arrived = matches!(settlement.outcome, Outcome::Arrived(_));
     match &sent {
         // The domU has arrived, and only the end of the connection was lost.
         Err(failure) if arrived => context.step(failure.why.clone()),
         Err(failure) if failure.cancelled => {
-            let is_wanted = is_wanted || context.stopping();
-            let to = if is_wanted { To::Cancelled } else { To::Err };
+            let is_deliberate = is_deliberate || context.should_stop();
+            let to = if is_deliberate {
+                To::Cancelled
+            } else {
+                To::Err
+            };
             let text = msg!("Migration cancelled: {}", failure.why);
             context.console.print_message(to, &text);
         }
         Err(failure) => context.err(msg!("Migration failed: {}", failure.why)),
         Ok(_) => {}
     }
-    let place = if arrived {
-        msg!("{} is now running on {} ({}).", domu, to, took)
+    let location_text = if arrived {
+        msg!("{} is now running on {} ({}).", domu, to, timing)
     } else {
         msg!("{} is still running on {}.", domu, us)
     };
-    let exit = session.report(migration, &outcome, Some(place));
+    let exit = session.report(migration, &outcome, Some(location_text));
     if arrived {
-        last_migration::note(context.system, domu, to, began, progress.pause);
+        last_migration::save(context.system, domu, to, began, progress.pause);
         // Whatever cap it has there is its own.
         let _ = caps::remove(context.system, domu);
-        replicas::renew_proofs(context.system, here);
+        replicas::renew_absence_proofs(context.system, here);
     } else if let Err(failure) = &sent {
         if failure.has_log {
             context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
@@ -271,14 +276,14 @@ fn send_live(
             session::warn_if_unwatched(context, &session.inspect_here()?);
         }
     }
-    recording.end_with(Ok(match outcome.0.ending {
+    recording.end_with(Ok(match settlement.outcome {
         Outcome::Stayed(_) => exit.max(Exit::Failed),
         _ => exit,
     }))
 }
 
 /// Reports a crash on the target, and what `on_crash` has made of the domU.
-fn after_crash(
+fn report_crash_on_target(
     session: &mut Session<'_>,
     migration: &Migration,
     source: &DomuSnapshot,
@@ -289,8 +294,8 @@ fn after_crash(
     crash::report(context, target, source);
     context.system.sleep_uninterrupted(crash::RESTART_TIME);
     let outcome = session.settle(migration, false)?;
-    let place = msg!("{} has booted again on {}.", source.domu, migration.to);
-    let exit = session.report(migration, &outcome, Some(place));
+    let location_text = msg!("{} has booted again on {}.", source.domu, migration.to);
+    let exit = session.report(migration, &outcome, Some(location_text));
     Ok(exit.max(Exit::Failed))
 }
 
@@ -301,17 +306,17 @@ fn target_unreachable(
     to: &HostName,
     error: PeerError,
 ) -> Failure {
-    if let Some(note) = twice_warning(here) {
+    if let Some(note) = running_twice_warning(here) {
         session::print_note(session.context, &here.domu, &note);
     }
     // The person is on the target, and has to be told which host has the problem.
     if session.context.asked_by.is_some() {
-        let why = search::unreachable(session.context, &here.host, &error);
-        return Failure::about(Failure::from(error).exit, &here.host, why.diagnostic.note);
+        let why = search::unreachable_failure(session.context, &here.host, &error);
+        return Failure::with_subject(Failure::from(error).exit, &here.host, why.diagnostic.note);
     }
     // The table may have a typing error in the host's name.
-    let meant = here.host_of_disks_meant_by(to);
-    meant.into_iter().fold(error.into(), Failure::advise)
+    let meant = here.suggest_similar_disk_host(to);
+    meant.into_iter().fold(error.into(), Failure::with_advice)
 }
 
 /// Finds out where the domU is, and cleans up.
@@ -319,15 +324,16 @@ fn settle(
     session: &mut Session<'_>,
     migration: &Migration,
     sent: &Result<bool, TransferFailure>,
-) -> CommandResult<Settled> {
+) -> CommandResult<SettlementAndError> {
     let outcome = session.settle(migration, matches!(sent, Ok(true)))?;
-    let is_in_order = matches!(outcome.0.ending, Outcome::Stayed(_)) && outcome.0.is_over();
+    let (settlement, _) = &outcome;
+    let is_rolled_back = matches!(settlement.outcome, Outcome::Stayed(_)) && settlement.is_over();
     // The transfer may have failed because the link was cut, which DRBD notices only within ten
     // seconds. So after that time DRBD is checked again, and if it is disconnected, the migration
     // is settled once more.
-    if is_in_order
+    if is_rolled_back
         && sent.as_ref().is_err_and(|failure| !failure.cancelled)
-        && session.context.sleep(Duration::from_secs(11)) == SleepEnd::Over
+        && session.context.sleep(Duration::from_secs(11)) == SleepEnd::Elapsed
         && !session.is_replicating()
     {
         return session.settle(migration, false);
@@ -336,12 +342,12 @@ fn settle(
 }
 
 /// The migration from `here`, as the target's state file shows it too.
-pub(crate) fn planned(
+pub(crate) fn planned_migration(
     context: Context<'_>,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
     to: &HostName,
-    how: &MigrateFlags,
+    flags: &MigrateFlags,
 ) -> Migration {
     let is_fetched = match there {
         Some(there) => there.state_entry.as_ref().is_some_and(|entry| {
@@ -350,12 +356,14 @@ pub(crate) fn planned(
         None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
     };
     let now = Moment::from(context.system.now());
-    let mut migration = Migration::planned(here, to, is_fetched, how.transfer(), now);
-    migration.empties_source = how.emptying;
+    let mut migration = Migration::planned(here, to, is_fetched, flags.transfer(), now);
+    migration.empties_source = flags.emptying;
     // For a domU that was taken over, the home is the one noted in the takeover. If the target's
     // table has the domU as its own, that is newer, and the target is the home.
-    let is_noted = here.takeover().is_some() && !here.is_visited() && !here.is_at_home();
-    if is_noted && there.is_some_and(|there| DomuOnHost::of(there).is_home_by_table()) {
+    let has_home_from_takeover =
+        here.takeover().is_some() && !here.is_visiting() && !here.is_at_home();
+    if has_home_from_takeover && there.is_some_and(|there| DomuOnHost::of(there).is_home_by_table())
+    {
         migration.home = Some(to.clone());
     }
     migration

@@ -1,5 +1,6 @@
-//! What every migration and every recovery has in common: the domU's lock, snapshots of both hosts,
-//! steps on either host, and the loop that inspects, decides and acts until nothing is left to do.
+//! [`Session`] is what every migration and every recovery works with. It holds the domU's lock,
+//! takes snapshots of both hosts, and does steps on either. [`Session::settle`] is the loop that
+//! inspects, decides and acts until nothing is left to do.
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
@@ -9,28 +10,30 @@ use crate::core::exit::{Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem};
 use crate::core::message::Message;
 use crate::core::migration::Transfer;
-use crate::core::migration::by_hand::recover;
+use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
 use crate::core::migration::precheck::recover_if_it_does_not_arrive;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
-use crate::core::migration::{Migration, unfinished};
+use crate::core::migration::{Migration, describe_unfinished};
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{Moment, StateEntry};
-use crate::host::act::actions::{self, Cause};
+use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError, KnownHost, Purpose};
+use crate::host::observe::inspect::{
+    self, DrbdState, HostState, HostStateCache, InspectError, SnapshotPurpose,
+};
 use crate::host::peers::signs_of_life;
 use crate::host::store::domu_lock;
 use crate::migration::placement;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
-use crate::system::{Holder, HolderState, LockError, LockGuard, SleepEnd, System, To};
+use crate::system::{LockError, LockGuard, LockHolder, LockHolderState, SleepEnd, System, To};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 /// How long a wait may last before it is announced.
-const SILENCE: Duration = Duration::from_secs(2);
+const ANNOUNCE_WAIT_AFTER: Duration = Duration::from_secs(2);
 
 /// How long to wait for a migration that is still moving, and for a peer that does not answer while
 /// DRBD is connected to it.
@@ -47,15 +50,16 @@ const STARTUP_LIMIT: Duration = Duration::from_secs(30);
 
 /// How long to wait for a domain that has no name. `xl list` shows `(null)` for a second or two
 /// while a domain is built or torn down.
-const NAMELESS_LIMIT: Duration = Duration::from_secs(10);
+const NAMELESS_DOMAIN_LIMIT: Duration = Duration::from_secs(10);
 
 /// More rounds of steps than any recovery needs. Going on beyond that is a bug.
 const MAX_ROUNDS: u32 = 20;
 
-/// The outcome, and the error of a step that failed.
-pub(crate) type Settled = (Settlement, Option<Message>);
+/// The result of [`Session::settle`]: its last decision, and the error of a step that failed.
+pub(crate) type SettlementAndError = (Settlement, Option<Message>);
 
-/// What this host shows of the domU, and the peer: `None` without a migration key.
+/// The snapshots of the domU on this host and on the peer. The second is `None` without a migration
+/// key.
 pub(crate) type BothSnapshots = (DomuSnapshot, Option<Result<DomuSnapshot, PeerError>>);
 
 /// Access to one domU on this host and on its peer. Holds the domU's lock.
@@ -71,20 +75,20 @@ pub(crate) struct Session<'a> {
     /// of this host, so a resource stays in view when the domain has gone.
     resources: Vec<ResourceName>,
     /// What an earlier inspection found out about this host; the next one need not ask again.
-    pub known: Option<KnownHost>,
+    pub known_host: Option<HostStateCache>,
     /// DRBD on this host, as last seen.
     drbd: Option<DrbdState>,
     /// The domU's replicas on this host, as last seen, with the options that the peer has changed
     /// since.
     replicas: RefCell<Vec<ResourceSnapshot>>,
     /// The peer, as [`Session::settle`] saw it last.
-    pub last_there: Option<DomuSnapshot>,
+    pub last_peer_snapshot: Option<DomuSnapshot>,
     /// Something may have been changed. From then on no message may say "No changes made."
-    pub changed: Cell<bool>,
+    pub may_have_changed: Cell<bool>,
     /// The last inspection of the peer failed to reach it.
     peer_unreachable: Cell<bool>,
     /// The person was told that the peer may not answer.
-    is_announced: Cell<bool>,
+    has_warned_of_lost_peer: Cell<bool>,
     _lock: Box<dyn LockGuard>,
 }
 
@@ -98,7 +102,7 @@ impl<'a> Session<'a> {
     ) -> Result<Session<'a>, Failure> {
         let lock = context.system.lock(&domu_lock::lock_name(domu), purpose);
         let lock = lock.map_err(|error| match error {
-            LockError::Held(holder) => locked(domu, &holder),
+            LockError::Held(holder) => locked_failure(domu, &holder),
             LockError::Io(why) => failed(msg!("cannot lock {}: {}\nNo changes made.", domu, why)),
         })?;
         Ok(Session {
@@ -108,13 +112,13 @@ impl<'a> Session<'a> {
             peer: None,
             has_key: ssh::has_key(context.system, us),
             resources: vec![],
-            known: None,
+            known_host: None,
             drbd: None,
             replicas: RefCell::default(),
-            last_there: None,
-            changed: Cell::new(false),
+            last_peer_snapshot: None,
+            may_have_changed: Cell::new(false),
             peer_unreachable: Cell::new(false),
-            is_announced: Cell::new(false),
+            has_warned_of_lost_peer: Cell::new(false),
             _lock: lock,
         })
     }
@@ -130,33 +134,33 @@ impl<'a> Session<'a> {
         }
         self.peer = self
             .has_key
-            .then(|| RemoteHost::connected(self.context.system, &self.us, host));
+            .then(|| RemoteHost::with_shared_connection(self.context.system, &self.us, host));
     }
 
     /// Inspects the domU on this host. The session remembers what it has seen, for its later steps.
     pub(crate) fn inspect_here(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.inspect_host(KnownHost::inspect)?;
+        let host_state = self.inspect_host(HostStateCache::inspect)?;
         self.snapshot_from(&host_state)
     }
 
     /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
     pub(crate) fn inspect_domains(&mut self) -> Result<DomuSnapshot, Failure> {
-        let host_state = self.inspect_host(KnownHost::inspect_domains)?;
-        Ok(self.domains_in(&host_state))
+        let host_state = self.inspect_host(HostStateCache::inspect_domains)?;
+        Ok(self.domains_snapshot_from(&host_state))
     }
 
     /// Like `inspect_domains`, if this host has just been inspected.
-    pub(crate) fn domains_in(&mut self, host_state: &HostState) -> DomuSnapshot {
-        self.known = Some(host_state.known_with_drbd());
+    pub(crate) fn domains_snapshot_from(&mut self, host_state: &HostState) -> DomuSnapshot {
+        self.known_host = Some(host_state.to_cache_with_drbd_conf());
         host_state.snapshot_of_domains(self.context.system, &self.domu)
     }
 
     fn inspect_host(
         &mut self,
-        refresh: fn(KnownHost, &dyn System) -> Result<HostState, InspectError>,
+        refresh: fn(HostStateCache, &dyn System) -> Result<HostState, InspectError>,
     ) -> Result<HostState, Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
-        let host_state = match self.known.take() {
+        let host_state = match self.known_host.take() {
             Some(known) => refresh(known, system),
             None => inspect::host_state(system, toolstack),
         };
@@ -169,26 +173,34 @@ impl<'a> Session<'a> {
         host_state: &HostState,
     ) -> Result<DomuSnapshot, Failure> {
         let system = self.context.system;
-        let here = host_state.snapshot(system, &self.domu, &self.resources, Purpose::Sending);
-        self.known = Some(host_state.known_with_drbd());
+        let here = host_state.snapshot(
+            system,
+            &self.domu,
+            &self.resources,
+            SnapshotPurpose::Sending,
+        );
+        self.known_host = Some(host_state.to_cache_with_drbd_conf());
         self.drbd = Some(host_state.drbd.clone());
         let here = here.map_err(|error| self.inspection_failure(error))?;
         self.replicas.replace(here.replicas.clone());
-        self.include(here.resources());
+        self.include_resources(here.resources());
         Ok(here)
     }
 
     fn inspection_failure(&self, error: InspectError) -> Failure {
-        if !self.changed.get() {
+        if !self.may_have_changed.get() {
             return error.into();
         }
-        Failure::new(Exit::Undecided, error.after_a_change())
-            .advise(Advice::Do(msg!("Fix that first.")))
-            .advise(recover(&self.domu))
+        Failure::new(Exit::Undecided, error.message_after_changes())
+            .with_advice(Advice::Do(msg!("Fix that first.")))
+            .with_advice(recover_afterwards(&self.domu))
     }
 
     /// Adds resources that the snapshots of both hosts are to show from now on.
-    pub(crate) fn include<'r>(&mut self, resources: impl IntoIterator<Item = &'r ResourceName>) {
+    pub(crate) fn include_resources<'r>(
+        &mut self,
+        resources: impl IntoIterator<Item = &'r ResourceName>,
+    ) {
         for resource in resources {
             if !self.resources.contains(resource) {
                 self.resources.push(resource.clone());
@@ -199,7 +211,7 @@ impl<'a> Session<'a> {
     /// Inspects the domU on the peer. `None` without a migration key.
     pub(crate) fn inspect_peer(&self) -> Option<Result<DomuSnapshot, PeerError>> {
         let peer = self.peer.as_ref()?;
-        self.announce(&peer.host);
+        self.warn_if_drbd_lost_peer(&peer.host);
         let there = peer.inspect(&self.domu, &self.resources);
         self.note_reachability(&there);
         Some(there)
@@ -238,7 +250,7 @@ impl<'a> Session<'a> {
         let mut here = None;
         let there = request(&peer, &domu, &resources, &mut || {
             here = Some(self.inspect_here());
-            self.announce(&peer.host);
+            self.warn_if_drbd_lost_peer(&peer.host);
         });
         self.peer = Some(peer);
         self.note_reachability(&there);
@@ -248,13 +260,14 @@ impl<'a> Session<'a> {
 
     /// Says that the peer may take time to answer. If DRBD has lost it, ssh may get no answer
     /// either.
-    fn announce(&self, peer: &HostName) {
+    fn warn_if_drbd_lost_peer(&self, peer: &HostName) {
         let is_lost = |resource: &ResourceSnapshot| {
             resource.replica.is_up()
                 && !is_connected(resource, peer)
                 && !is_standalone(resource, peer)
         };
-        if self.replicas.borrow().iter().any(is_lost) && !self.is_announced.replace(true) {
+        if self.replicas.borrow().iter().any(is_lost) && !self.has_warned_of_lost_peer.replace(true)
+        {
             self.context.warn(msg!(
                 "DRBD is not connected to {}. Trying ssh, for up to {} s ...",
                 peer,
@@ -266,7 +279,10 @@ impl<'a> Session<'a> {
     /// Writes the state file here after `xl` has reported success, and asks the target to clean up
     /// its own side. That saves an inspection of both hosts and a round of steps. Returns the
     /// snapshots of both hosts; `None` if they still have to be taken.
-    fn finish_there(&mut self, migration: &Migration) -> Result<Option<BothSnapshots>, Failure> {
+    fn finish_on_target(
+        &mut self,
+        migration: &Migration,
+    ) -> Result<Option<BothSnapshots>, Failure> {
         let Some(peer) = self
             .peer
             .as_ref()
@@ -274,8 +290,8 @@ impl<'a> Session<'a> {
         else {
             return Ok(None);
         };
-        if let Some(entry) = migration.entry_when_reported(&self.domu) {
-            let step = Step::here(Action::WriteStatus(entry));
+        if let Some(entry) = migration.entry_when_success_reported(&self.domu) {
+            let step = Step::here(Action::WriteStateEntry(entry));
             if self.execute(&migration.to, &[step]).is_err() {
                 return Ok(None);
             }
@@ -284,7 +300,8 @@ impl<'a> Session<'a> {
             "  {}: disabling dual-primary mode, saving that the domU has arrived",
             peer.host
         ));
-        self.inspect_here_while(RemoteHost::finish).map(Some)
+        self.inspect_here_while(RemoteHost::finish_migration)
+            .map(Some)
     }
 
     /// Remembers whether the peer could be reached. If it has answered, that also ends a
@@ -294,28 +311,28 @@ impl<'a> Session<'a> {
         self.peer_unreachable
             .set(there.as_ref().is_err_and(is_unreachable));
         if let Ok(there) = there {
-            signs_of_life::note(self.context.system, &there.host, "it answers");
+            signs_of_life::record(self.context.system, &there.host, "it answers");
         }
     }
 
     /// Whether the peer could not be reached, and nothing was changed.
     pub(crate) fn is_unreachable_and_unchanged(&self) -> bool {
-        self.peer_unreachable.get() && !self.changed.get()
+        self.peer_unreachable.get() && !self.may_have_changed.get()
     }
 
     /// Does the steps in order and stops at the first that fails. Consecutive steps on the peer go
     /// into one request. Prints each step before it is done.
     pub(crate) fn execute(&self, peer: &HostName, steps: &[Step]) -> Result<(), Message> {
-        self.changed.set(true);
-        for steps in steps.chunk_by(|a, b| a.place == Side::There && b.place == Side::There) {
+        self.may_have_changed.set(true);
+        for steps in steps.chunk_by(|a, b| a.side == Side::There && b.side == Side::There) {
             for step in steps {
-                self.context.step(line(step, &self.us, peer));
+                self.context.step(step_line(step, &self.us, peer));
             }
             if matches!(steps[0].action, Action::Resume { .. }) {
                 self.context
                     .warn(msg!("Resuming {}, which can take a minute ...", self.domu));
             }
-            match steps[0].place {
+            match steps[0].side {
                 Side::Here => self.act_here(&steps[0].action, peer)?,
                 Side::There => self.act_there(steps, peer)?,
             }
@@ -324,14 +341,14 @@ impl<'a> Session<'a> {
     }
 
     fn act_here(&self, action: &Action, peer: &HostName) -> Result<(), Message> {
-        let cause = Cause {
+        let cause = ActionContext {
             domu: self.domu.clone(),
             peer: peer.clone(),
             toolstack: self.context.toolstack,
             drbd: self.drbd.clone(),
             replicas: self.replicas.borrow().clone(),
         };
-        actions::act(self.context.system, &cause, action)
+        actions::perform_action(self.context.system, &cause, action)
             .map_err(|error| msg!("{}: {}", action.message(), error))
     }
 
@@ -354,11 +371,11 @@ impl<'a> Session<'a> {
         };
         let mut replicas = self.replicas.borrow_mut();
         for resource in replicas.iter_mut().filter(|r| r.replica.resource == *name) {
-            let by_file = resource.configured.options.two_primaries;
+            let allowed_in_drbd_conf = resource.configured.options.two_primaries;
             if let Some(options) = &mut resource.options
                 && resource.replica.is_connected()
             {
-                options.two_primaries = allowed || by_file;
+                options.two_primaries = allowed || allowed_in_drbd_conf;
             }
         }
     }
@@ -369,10 +386,10 @@ impl<'a> Session<'a> {
         &mut self,
         migration: &Migration,
         reported: bool,
-    ) -> Result<Settled, Failure> {
+    ) -> Result<SettlementAndError, Failure> {
         let mut is_placement_saved = false;
         let settled = self.inspect_and_act(migration, reported, &mut is_placement_saved)?;
-        if matches!(settled.0.ending, Outcome::Arrived(_)) && !is_placement_saved {
+        if matches!(settled.0.outcome, Outcome::Arrived(_)) && !is_placement_saved {
             placement::record_unconfirmed_arrival(self, migration);
         }
         Ok(settled)
@@ -385,70 +402,74 @@ impl<'a> Session<'a> {
         migration: &Migration,
         reported: bool,
         is_placement_saved: &mut bool,
-    ) -> Result<Settled, Failure> {
+    ) -> Result<SettlementAndError, Failure> {
         let system = self.context.system;
         let start = system.clock();
         // After SIGINT or SIGTERM the outcome is still needed, and a domU that is on the target
         // needs its time there. So a signal from before this loop only shortens the wait for a peer
         // that does not answer.
-        let stopped_before = self.context.stopping();
+        let stopped_before = self.context.should_stop();
         let mut migration = migration.clone();
         let (mut rounds, mut failures, mut last_error) = (0, 0, None);
         let mut waiting_for = Message::default();
-        let mut finished = if reported {
-            self.finish_there(&migration)?
+        let mut first_snapshots = if reported {
+            self.finish_on_target(&migration)?
         } else {
             None
         };
         loop {
-            let (here, there) = match finished.take() {
+            let (here, there) = match first_snapshots.take() {
                 Some(observed) => observed,
                 None => (self.inspect_here()?, self.inspect_peer()),
             };
-            self.last_there = there.clone().and_then(Result::ok);
+            self.last_peer_snapshot = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(start);
             // A domain without a name may be this domU, so nothing is decided while there is one.
-            let is_nameless = matches!(&there, Some(Ok(there)) if there.nameless > 0);
-            if waited < NAMELESS_LIMIT && (is_nameless || here.nameless > 0) {
+            let is_nameless = matches!(&there, Some(Ok(there)) if there.nameless_domain_count > 0);
+            if waited < NAMELESS_DOMAIN_LIMIT && (is_nameless || here.nameless_domain_count > 0) {
                 system.sleep_uninterrupted(Duration::from_secs(1));
                 continue;
             }
-            migration.waited = waited >= STARTUP_LIMIT;
-            let sent = here.copy(CopyName::MigratedAway);
-            migration.was_suspended |= sent.is_some_and(|copy| copy.domain.state.is_suspended());
+            migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
+            let migrated_away = here.domain_named(DomainNameKind::MigratedAway);
+            migration.was_suspended |=
+                migrated_away.is_some_and(|snapshot| snapshot.domain.state.is_suspended());
             migration.now = Moment::from(system.now());
-            let verdict = decide(&here, there.as_ref(), &migration, reported);
+            let settlement = decide(&here, there.as_ref(), &migration, reported);
             if !*is_placement_saved && let Some(Ok(there)) = &there {
                 *is_placement_saved =
-                    placement::record_outcome(self, &verdict.ending, &here, there);
+                    placement::record_outcome(self, &settlement.outcome, &here, there);
             }
-            let is_peer_silent = matches!(&there, Some(Err(error)) if error.may_pass());
+            let is_peer_silent = matches!(&there, Some(Err(error)) if error.is_transient());
             if is_peer_silent {
                 // A step has probably failed because the peer is silent, and only the silence is
                 // reported.
                 last_error = None;
             }
             let silent_peer = is_peer_silent.then_some(&migration.to);
-            let wait = wait_for(&verdict, &here, silent_peer, stopped_before);
+            let wait = reason_to_wait(&settlement, &here, silent_peer, stopped_before);
 
-            if !verdict.steps.is_empty() {
+            if !settlement.steps.is_empty() {
                 rounds += 1;
                 if rounds > MAX_ROUNDS {
-                    return Ok((verdict, Some(no_progress(&migration.to))));
+                    return Ok((settlement, Some(no_progress(&migration.to))));
                 }
-                match self.execute(&migration.to, &verdict.steps) {
-                    Ok(()) if verdict.is_last() && self.is_connected_after(&verdict, &here) => {
-                        return Ok((verdict, None));
+                match self.execute(&migration.to, &settlement.steps) {
+                    Ok(())
+                        if settlement.needs_no_reinspection()
+                            && self.is_connected_after(&settlement, &here) =>
+                    {
+                        return Ok((settlement, None));
                     }
                     Ok(()) => {
                         (last_error, failures) = (None, 0);
-                        self.note_done(&verdict.steps, &mut migration);
+                        self.note_done(&settlement.steps, &mut migration);
                     }
                     Err(why) => {
                         self.context.step(msg!("  {}: failed: {}", self.us, why));
                         (last_error, failures) = (Some(why), failures + 1);
                         if failures >= 3 {
-                            return Ok((verdict, last_error));
+                            return Ok((settlement, last_error));
                         }
                         system.sleep_uninterrupted(Duration::from_secs(2));
                     }
@@ -460,27 +481,28 @@ impl<'a> Session<'a> {
             let Some((what, limit)) = wait.filter(|(_, limit)| waited < *limit) else {
                 // If a step failed and nothing is left to do, it was done, and only its answer was
                 // lost.
-                let is_over = verdict.is_over() && verdict.steps.is_empty();
-                return Ok((verdict, last_error.filter(|_| !is_over)));
+                let is_over = settlement.is_over() && settlement.steps.is_empty();
+                return Ok((settlement, last_error.filter(|_| !is_over)));
             };
-            let is_told = what == waiting_for || is_peer_silent && self.is_announced.get();
-            if waited >= SILENCE && !is_told {
+            let is_wait_announced =
+                what == waiting_for || is_peer_silent && self.has_warned_of_lost_peer.get();
+            if waited >= ANNOUNCE_WAIT_AFTER && !is_wait_announced {
                 self.context
                     .warn(msg!("Waiting up to {} s: {}", limit.as_secs(), what));
                 waiting_for = what;
             }
             if stopped_before {
                 system.sleep_uninterrupted(Duration::from_secs(1));
-            } else if self.context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
-                return Ok((verdict, last_error));
+            } else if self.context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+                return Ok((settlement, last_error));
             }
         }
     }
 
     /// Whether DRBD is still connected after the last steps. If all of them were on this host, the
     /// snapshot before them is recent enough.
-    fn is_connected_after(&self, verdict: &Settlement, here: &DomuSnapshot) -> bool {
-        if verdict.steps.iter().all(|step| step.place == Side::Here) {
+    fn is_connected_after(&self, settlement: &Settlement, here: &DomuSnapshot) -> bool {
+        if settlement.steps.iter().all(|step| step.side == Side::Here) {
             here.replicas.iter().all(|r| r.replica.is_connected())
         } else {
             self.is_replicating()
@@ -489,18 +511,18 @@ impl<'a> Session<'a> {
 
     /// Remembers the steps that are tried only once.
     fn note_done(&self, steps: &[Step], migration: &mut Migration) {
-        let before = migration.reconnected.len();
+        let before = migration.reconnected_resources.len();
         for step in steps {
             match &step.action {
-                Action::Connect(resource) => migration.reconnected.push(resource.clone()),
+                Action::Connect(resource) => migration.reconnected_resources.push(resource.clone()),
                 Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
-                Action::Resume { .. } => migration.resumed = true,
+                Action::Resume { .. } => migration.has_tried_resume = true,
                 _ => {}
             }
         }
-        if migration.reconnected.len() > before {
+        if migration.reconnected_resources.len() > before {
             // DRBD needs a moment for its handshake, or to find a split brain.
-            let connected = join(unique(&migration.reconnected[before..]), ", ");
+            let connected = join(unique(&migration.reconnected_resources[before..]), ", ");
             self.context
                 .warn(msg!("Waiting 5 s for DRBD to connect {} ...", connected));
             let system = self.context.system;
@@ -512,7 +534,7 @@ impl<'a> Session<'a> {
     /// link only after some seconds.
     pub(crate) fn is_replicating(&self) -> bool {
         let drbd = self.drbd.as_ref();
-        let observed = drbd.and_then(|drbd| drbd.replicas_now(self.context.system).ok());
+        let observed = drbd.and_then(|drbd| drbd.query_replicas(self.context.system).ok());
         let observed = observed.unwrap_or_default();
         let mut resources = self.resources.iter();
         resources.all(|name| {
@@ -522,38 +544,40 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Prints the outcome and what a person has to do, and returns the exit code. `place` replaces
-    /// the usual sentence about where the domU runs.
+    /// Prints the outcome and what a person has to do, and returns the exit code. `location_text`
+    /// replaces the usual sentence about where the domU runs.
     pub(crate) fn report(
         &self,
         migration: &Migration,
-        outcome: &Settled,
-        place: Option<Message>,
+        outcome: &SettlementAndError,
+        location_text: Option<Message>,
     ) -> Exit {
-        let (verdict, failed) = outcome;
+        let (settlement, step_error) = outcome;
         let (context, domu, us, to) = (self.context, &self.domu, &self.us, &migration.to);
         let advise = |advice: &Advice| context.err(msg!("  {}", context.advice(advice, us)));
         let mut exit = Exit::Done;
-        match &verdict.ending {
+        match &settlement.outcome {
             Outcome::Arrived(None) if migration.leave_paused => {
                 context.out(msg!("{} is now on {}, paused (option -p).", domu, to));
             }
             Outcome::Arrived(None) => {
-                context.out(place.unwrap_or_else(|| msg!("{} is running on {}.", domu, to)));
+                context
+                    .out(location_text.unwrap_or_else(|| msg!("{} is running on {}.", domu, to)));
             }
-            Outcome::Stayed(None) => match place {
-                // `migrate` has its own sentence, and the domU was not to stay: an error.
-                Some(place) => context.err(place),
+            Outcome::Stayed(None) => match location_text {
+                // A caller with a sentence of its own has tried to move the domU, so this is an
+                // error.
+                Some(location_text) => context.err(location_text),
                 None => context.out(msg!("{} is running on {}.", domu, us)),
             },
             Outcome::Arrived(Some(state)) | Outcome::Stayed(Some(state)) => {
                 context.out(state.clone());
             }
-            Outcome::Unwell(what) => {
+            Outcome::ArrivedWithProblems(what) => {
                 exit = Exit::Undecided;
                 context.err(msg!("{} is on {}, but not healthy:\n  {}", domu, to, what));
             }
-            Outcome::Moving(what) | Outcome::Nowhere(what) | Outcome::Undecided(what) => {
+            Outcome::InProgress(what) | Outcome::RunsNowhere(what) | Outcome::Undecided(what) => {
                 exit = Exit::Undecided;
                 context.err(if self.peer_unreachable.get() {
                     what.clone()
@@ -565,9 +589,9 @@ impl<'a> Session<'a> {
         // The target's own `migrate ALL` has ended after our checks, and before it knew of this
         // domU. So it may be rebooted with the domU on it.
         if migration.empties_source
-            && matches!(verdict.ending, Outcome::Arrived(_))
+            && matches!(settlement.outcome, Outcome::Arrived(_))
             && self
-                .last_there
+                .last_peer_snapshot
                 .as_ref()
                 .is_some_and(|snapshot| snapshot.was_just_emptied)
         {
@@ -578,24 +602,24 @@ impl<'a> Session<'a> {
                 to,
                 domu
             ));
-            advise(&OwnCommand::Migrate { domu, to: us }.fix().on(to));
+            advise(&OwnCommand::Migrate { domu, to: us }.as_fix().on(to));
         }
-        if let Some(why) = failed {
+        if let Some(why) = step_error {
             exit = exit.max(Exit::Failed);
             context.err(msg!("Cleanup failed: {}", why));
         }
-        for what in &verdict.pending {
+        for what in &settlement.pending {
             exit = exit.max(Exit::Failed);
             context.err(msg!("Cleanup pending: {}", what));
         }
         // While two Primaries are allowed the domU could be started on two hosts, so no command
         // that starts it is printed.
-        if failed.is_none() || !matches!(verdict.ending, Outcome::Nowhere(_)) {
-            verdict.commands.iter().for_each(advise);
+        if step_error.is_none() || !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
+            settlement.advice.iter().for_each(advise);
         }
         // After a split brain there is nothing for `recover` to do.
-        if failed.is_some() || verdict.waits {
-            advise(&recover(domu));
+        if step_error.is_some() || settlement.needs_later_recover {
+            advise(&recover_afterwards(domu));
         }
         exit
     }
@@ -612,40 +636,42 @@ fn decide(
     let error = there.and_then(|there| there.as_ref().err());
     let reason = error.map(PeerError::message).unwrap_or_default();
     let peer = match there {
-        Some(Ok(there)) => PeerView::Seen(there),
-        Some(Err(_)) => PeerView::Hidden(&reason),
-        None => PeerView::Blind,
+        Some(Ok(there)) => PeerView::Inspected(there),
+        Some(Err(_)) => PeerView::Unavailable(&reason),
+        None => PeerView::NoMigrationKey,
     };
-    let mut verdict = settle(here, peer, migration, reported);
+    let mut settlement = settle(here, peer, migration, reported);
     if let Some(advice) = error.and_then(|error| error.advice.clone())
-        && !(verdict.pending.is_empty() && verdict.commands.is_empty())
+        && !(settlement.pending.is_empty() && settlement.advice.is_empty())
     {
-        verdict.commands.insert(0, advice);
+        settlement.advice.insert(0, advice);
     }
     let fault = error.map(|error| error.fault);
-    if matches!(fault, Some(PeerFault::Unreachable(_))) && verdict.waits {
+    if matches!(fault, Some(PeerFault::Unreachable(_))) && settlement.needs_later_recover {
         // The plain advice to run `recover` is replaced by one that says when.
-        verdict.waits = false;
+        settlement.needs_later_recover = false;
         let when = msg!("{} is reachable again", migration.to);
-        verdict
-            .commands
+        settlement
+            .advice
             .push(Advice::recover(&here.domu).when(when));
     }
-    verdict
+    settlement
 }
 
 /// What still needs time, and how long to wait for it. `silent_peer` is the peer if it does not
 /// answer at the moment, and `stopped` says that this process was asked to stop.
-fn wait_for(
-    verdict: &Settlement,
+fn reason_to_wait(
+    settlement: &Settlement,
     here: &DomuSnapshot,
     silent_peer: Option<&HostName>,
     stopped: bool,
 ) -> Option<(Message, Duration)> {
-    match &verdict.ending {
-        Outcome::Moving(what) if verdict.steps.is_empty() => Some((what.clone(), WAIT_LIMIT)),
-        Outcome::Unwell(what) => Some((what.clone(), STARTUP_LIMIT)),
-        _ if verdict.is_over() => None,
+    match &settlement.outcome {
+        Outcome::InProgress(what) if settlement.steps.is_empty() => {
+            Some((what.clone(), WAIT_LIMIT))
+        }
+        Outcome::ArrivedWithProblems(what) => Some((what.clone(), STARTUP_LIMIT)),
+        _ if settlement.is_over() => None,
         _ => {
             let silent_peer = silent_peer?;
             let is_alive = here
@@ -675,14 +701,16 @@ fn no_progress(peer: &HostName) -> Message {
 /// Prints a problem in the form that `status` uses.
 pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     let what = msg!("{}: {}", domu, note.what);
-    context.console.advise(To::Err, &what, &note.advice, 2);
+    context
+        .console
+        .print_with_advice(To::Err, &what, &note.advice, 2);
 }
 
 /// Warns if no `xl` restarts the domU when the guest reboots.
 pub(crate) fn warn_if_unwatched(context: Context<'_>, here: &DomuSnapshot) {
-    if here.is_unwatched() {
+    if here.lacks_xl_monitor() {
         let domu = Domu::of(here);
-        let found = domu.seen_on(domu.here(), Problem::Unwatched);
+        let found = domu.problem_on(domu.here(), Problem::NoXlMonitor);
         print_note(context, &here.domu, &found.note(&here.host));
     }
 }
@@ -695,33 +723,33 @@ pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
 }
 
 /// The failure when another command holds the domU's lock.
-pub(crate) fn locked(domu: &DomuName, holder: &Holder) -> Failure {
+pub(crate) fn locked_failure(domu: &DomuName, holder: &LockHolder) -> Failure {
     let text = if holder.was_killed_while_migrating() {
         msg!("{} is still migrating, its xen-migrate was killed.", domu)
     } else {
         msg!("{} is locked by {}.\nNo changes made.", domu, holder)
     };
     let failure = Failure::new(Exit::Refused, text);
-    if holder.state != HolderState::Gone {
-        return failure.advise(Advice::Do(msg!("Try again later.")));
+    if holder.state != LockHolderState::Exited {
+        return failure.with_advice(Advice::Do(msg!("Try again later.")));
     }
     let recover = OwnCommand::Recover(domu).to_string();
     let lock = domu_lock::lock_name(domu);
     let fuser = format!("fuser -v /run/xen-migrate/{lock}.lock");
     let wait = msg!("Wait until it has finished, then: {}", recover);
-    let failure = failure.advise(Advice::Do(wait));
-    failure.advise(Advice::If(msg!("it hangs"), fuser))
+    let failure = failure.with_advice(Advice::Do(wait));
+    failure.with_advice(Advice::If(msg!("it hangs"), fuser))
 }
 
 /// The refusal for a domU whose last migration is unfinished.
-pub(crate) fn interrupted(entry: &StateEntry) -> Failure {
-    let text = msg!("{}: {}.", entry.domu, unfinished(entry));
-    Failure::new(Exit::Refused, text).advise(Advice::recover(&entry.domu))
+pub(crate) fn unfinished_migration_failure(entry: &StateEntry) -> Failure {
+    let text = msg!("{}: {}.", entry.domu, describe_unfinished(entry));
+    Failure::new(Exit::Refused, text).with_advice(Advice::recover(&entry.domu))
 }
 
 /// A step as it is printed: `  dom0-beta: promoting r0`.
-pub(crate) fn line(step: &Step, us: &HostName, peer: &HostName) -> Message {
-    let place = match step.place {
+pub(crate) fn step_line(step: &Step, us: &HostName, peer: &HostName) -> Message {
+    let place = match step.side {
         Side::Here => us,
         Side::There => peer,
     };
@@ -729,9 +757,9 @@ pub(crate) fn line(step: &Step, us: &HostName, peer: &HostName) -> Message {
 }
 
 /// The failure of a command while this host receives the domU.
-pub(crate) fn being_received(here: &DomuSnapshot) -> Option<Failure> {
-    here.receiving.as_ref()?;
+pub(crate) fn failure_if_being_received(here: &DomuSnapshot) -> Option<Failure> {
+    here.receive_lock_holder.as_ref()?;
     let (domu, us) = (&here.domu, &here.host);
     let text = msg!("{} is being migrated to {}.\nNo changes made.", domu, us);
-    Some(Failure::new(Exit::Refused, text).advise(recover_if_it_does_not_arrive(domu)))
+    Some(Failure::new(Exit::Refused, text).with_advice(recover_if_it_does_not_arrive(domu)))
 }

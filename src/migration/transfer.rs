@@ -3,14 +3,14 @@
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
-use crate::core::drbd::{Configured, DrbdVersion};
+use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::event::Event;
 use crate::core::message::Message;
-use crate::core::migrate_options::Checked;
+use crate::core::migrate_options::CheckedOptions;
 use crate::core::migration::{Migration, thirds};
 use crate::core::names::HostName;
 use crate::core::pause::MaxPause;
-use crate::core::protocol::{REFUSAL, STOPPED};
+use crate::core::protocol::{REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::{WireAbilities, WireTotals};
@@ -21,41 +21,41 @@ use crate::host::context::Context;
 use crate::host::store::{domu_lock, settings};
 use crate::migration::early_demotion::{self, EarlyDemotion};
 use crate::migration::handover;
-use crate::migration::pause::{self, PauseBound, PauseWatch};
+use crate::migration::pause::{self, PauseWatch, TransportPauseLimit};
 use crate::migration::progress::{self, Progress};
 use crate::migration::session::{self, Session};
 use crate::migration::wire::{self, XlTransport};
 use crate::msg;
-use crate::peer::retry::PAUSES;
+use crate::peer::retry::RETRY_DELAYS;
 use crate::system::{Call, CallError, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, To};
 use crate::xen;
 use std::time::Duration;
 
 /// How long a migration may go without progress. `xl migrate` hangs when the target dies, and the
 /// whole time cannot be limited, because a large guest takes long.
-const STALLED: Duration = Duration::from_secs(120);
+const STALL_LIMIT: Duration = Duration::from_secs(120);
 
 /// How long a migration may wait for its turn on the target. With autoballoon, `xl migrate-receive`
 /// holds a lock of its host for the whole transfer, so a target receives one domU after the other,
 /// and this one may wait that long. If the connection dies meanwhile, ssh notices it within 15
 /// seconds.
-const QUEUED: Duration = Duration::from_secs(4 * 3600);
+const QUEUE_LIMIT: Duration = Duration::from_secs(4 * 3600);
 
 /// How long the suspend may take. libxl waits 60 seconds for a guest to accept the request to
 /// suspend, and 60 more for it to do so. Only then does it withdraw the request, or resume the
 /// guest. Without `xl`, the guest would stay suspended.
-const SUSPENDING: Duration = Duration::from_secs(140);
+const SUSPEND_LIMIT: Duration = Duration::from_secs(140);
 
 /// One live migration, as it was planned and asked for.
-pub(crate) struct TransferOrder<'o> {
+pub(crate) struct LiveTransfer<'o> {
     pub migration: &'o Migration,
     pub plan: &'o [Step],
     /// The abilities of the target. `None`: it has an older version.
-    pub abilities: Option<WireAbilities>,
+    pub target_abilities: Option<WireAbilities>,
     /// The `--max-pause` of the domU's entry on the target, which holds in both directions.
     pub max_pause_there: Option<MaxPause>,
-    pub options: &'o Checked,
-    pub how: &'o MigrateFlags,
+    pub options: &'o CheckedOptions,
+    pub flags: &'o MigrateFlags,
 }
 
 /// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: that
@@ -64,46 +64,48 @@ pub(crate) struct TransferOrder<'o> {
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
-    order: &TransferOrder<'_>,
+    order: &LiveTransfer<'_>,
     progress: &mut Progress<'a>,
 ) -> Result<bool, TransferFailure> {
     let (context, domu, to) = (session.context, &here.domu, &order.migration.to);
-    let (options, how) = (order.options, order.how);
+    let (options, flags) = (order.options, order.flags);
     let [before @ .., last] = order.plan else {
         return Ok(false);
     };
-    let Action::Send(checks) = &last.action else {
+    let Action::SendDomu(checks) = &last.action else {
         return Ok(false);
     };
     session.execute(to, before)?;
-    if context.stopping() {
+    if context.should_stop() {
         return Err(TransferFailure {
             cancelled: true,
             ..TransferFailure::from(why_stopping(context))
         });
     }
-    context.step(session::line(last, &here.host, to));
+    context.step(session::step_line(last, &here.host, to));
 
     let is_xl = here.toolstack == Toolstack::Xl;
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = context.wire.or(settings.wire);
-    let domain = here.running().map(|copy| &copy.domain);
+    let domain = here.running_domain().map(|running| &running.domain);
     // The first limit that is set holds: that of the command line, of the options, of the entry
     // here, of the entry on the target, and of the settings. At a `reverse`, the options are those
     // of the host that has asked.
-    let max_pause_here = pause::limit_in_entry(context, here);
+    let max_pause_here = pause::max_pause_in_entry(context, here);
     let of_entry = options
         .max_pause
         .or(max_pause_here)
         .or(order.max_pause_there);
-    let max_pause = how.max_pause.or(of_entry).or(settings.max_pause);
+    let max_pause = flags.max_pause.or(of_entry).or(settings.max_pause);
     let max_pause = max_pause.filter(|limit| limit.limit().is_some());
-    let bound = max_pause.zip(domain).map(|(max_pause, domain)| PauseBound {
-        max_pause,
-        never_cancel: how.never_cancel,
-        domid: domain.id,
-        vcpus: domain.vcpus.unwrap_or(1),
-    });
+    let pause_limit = max_pause
+        .zip(domain)
+        .map(|(max_pause, domain)| TransportPauseLimit {
+            max_pause,
+            never_cancel: flags.never_cancel,
+            domid: domain.id,
+            vcpus: domain.vcpus.unwrap_or(1),
+        });
     let transport = if session.peer.is_some() && is_xl && !options.own_transport {
         let transport = XlTransport {
             from: &here.host,
@@ -111,11 +113,11 @@ pub(crate) fn run<'a>(
             domu,
             checks,
             shared: &here.shared_resources(),
-            abilities: order.abilities,
+            abilities: order.target_abilities,
         };
-        Some(transport.command_with(context, wire_options, bound))
+        Some(transport.command_with_pause_limit(context, wire_options, pause_limit))
     } else {
-        wire::warn_if_bypassed(context, wire_options, bound.is_some());
+        wire::warn_if_bypassed(context, wire_options, pause_limit.is_some());
         None
     };
     let mut call = xen::argv::migrate(
@@ -125,70 +127,82 @@ pub(crate) fn run<'a>(
         domu,
         to,
     );
-    call.quiet_limit = Some(STALLED);
-    call.turn_limit = transport.is_some().then_some(QUEUED);
-    call.quiet_after = Some(early_demotion::quiet_while_freeing(here, STALLED));
-    call.keeps_lock = Some(domu_lock::lock_name(domu));
-    call.log = Some(format!("/run/xen-migrate/{domu}.log"));
+    call.silence_limit = Some(STALL_LIMIT);
+    call.queue_limit = transport.is_some().then_some(QUEUE_LIMIT);
+    call.silence_limit_after = Some(early_demotion::silence_limit_while_freeing(
+        here,
+        STALL_LIMIT,
+    ));
+    call.inherited_lock = Some(domu_lock::lock_name(domu));
+    call.log_file = Some(format!("/run/xen-migrate/{domu}.log"));
     let watch_for_suspend = domain
         .map(|domain| domain.id)
         .filter(|_| is_xl)
         .map(xen::argv::watch_for_suspend);
-    call.beside = watch_for_suspend.map(Box::new);
-    call.spared_after_beside = SUSPENDING;
+    call.companion = watch_for_suspend.map(Box::new);
+    call.grace_after_companion = SUSPEND_LIMIT;
 
-    hotplug_tasks::watch_migration(context, here);
+    hotplug_tasks::spawn_demote_after_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
-    monitor.timeout = how.live_timeout();
+    monitor.timeout = flags.live_timeout();
     // A timeout cannot work with `xm`, because xend goes on without it.
     if !is_xl && monitor.timeout.take().is_some() {
         wire::warn_of_bypass(context, "timeout");
     }
     let output = watch(context, &call, &mut monitor);
-    monitor.progress.end();
+    monitor.progress.clear_bar();
     let output = output.map_err(Message::from)?;
     let successful = xen::is_success(&output.stderr);
-    if successful || output.ended == ExitStatus::Exit(0) {
+    if successful || output.status == ExitStatus::Exit(0) {
         if let Some(totals) = monitor.totals {
             monitor.progress.wire_mib = Some(totals.wire.div_ceil(1 << 20));
             wire::print_totals(context, &here.host, domu, totals);
         }
-        if let Some(time) = monitor.pause.pause.filter(|_| !options.leave_paused) {
+        if let Some(time) = monitor
+            .pause_watch
+            .measured_pause
+            .filter(|_| !options.leave_paused)
+        {
             monitor.progress.pause = Some(time);
             pause::report(context, here, time);
         }
         return Ok(successful);
     }
-    let is_stopped_there = |line: &str| line.contains(REFUSAL) && line.ends_with(STOPPED);
+    let is_stopped_there =
+        |line: &str| line.contains(REFUSAL_PREFIX) && line.ends_with(STOPPED_AS_ASKED);
     let was_stopped_there = output.stderr.lines().any(is_stopped_there);
     if was_stopped_there {
-        monitor.stopped.get_or_insert(msg!("stopped on request"));
+        monitor
+            .cancel_reason
+            .get_or_insert(msg!("stopped on request"));
     }
-    let is_wanted = monitor.pause.cancelled.is_some() || monitor.has_timed_out || was_stopped_there;
+    let is_deliberate =
+        monitor.pause_watch.cancel_reason.is_some() || monitor.has_timed_out || was_stopped_there;
     // After a cancellation xl only reports that its ssh has ended, which is not the reason.
-    let stopped = monitor.stopped.or(monitor.pause.cancelled);
-    let cancelled = stopped.is_some();
-    let why = stopped.unwrap_or_else(|| {
-        let why = xen::why(&output.stderr).map(Message::plain);
-        why.unwrap_or_else(|| msg!("{} migrate: {}", here.toolstack, output.ended))
+    let cancel_reason = monitor.cancel_reason.or(monitor.pause_watch.cancel_reason);
+    let cancelled = cancel_reason.is_some();
+    let why = cancel_reason.unwrap_or_else(|| {
+        let why = xen::migration_failure_reason(&output.stderr).map(Message::plain);
+        why.unwrap_or_else(|| msg!("{} migrate: {}", here.toolstack, output.status))
     });
     Err(TransferFailure {
         why,
         cancelled,
-        is_wanted,
+        is_deliberate,
         has_log: !cancelled,
     })
 }
 
+/// Why this command has to stop: a signal, or its deadline.
 fn why_stopping(context: Context<'_>) -> Message {
-    if context.system.stopping() {
+    if context.system.is_stop_requested() {
         msg!("stopped on request")
     } else {
         msg!("the deadline is over")
     }
 }
 
-pub(super) fn timed_out() -> Message {
+pub(super) fn timeout_message() -> Message {
     msg!("not finished within --timeout")
 }
 
@@ -199,15 +213,19 @@ fn watch(
     call: &Call,
     monitor: &mut TransferMonitor<'_, '_>,
 ) -> Result<Output, CallError> {
-    let mut pauses = PAUSES.iter();
+    let mut pauses = RETRY_DELAYS.iter();
     loop {
         let system = context.system;
         let output = system.watch(call, &mut |event| monitor.on_event(event));
-        let is_turned_away = |output: &Output| xen::was_turned_away(&output.stderr);
-        let pause = pauses.next();
-        match pause.filter(|_| output.as_ref().is_ok_and(is_turned_away)) {
-            Some(pause) if context.sleep(Duration::from_secs(*pause)) == SleepEnd::Over => {}
-            _ => return output,
+        let is_turned_away = |output: &Output| xen::was_rejected_by_sshd(&output.stderr);
+        if !output.as_ref().is_ok_and(is_turned_away) {
+            return output;
+        }
+        let Some(pause) = pauses.next() else {
+            return output;
+        };
+        if context.sleep(Duration::from_secs(*pause)) != SleepEnd::Elapsed {
+            return output;
         }
     }
 }
@@ -219,7 +237,7 @@ pub(crate) struct TransferFailure {
     pub cancelled: bool,
     /// The transfer was ended because of `--max-pause` or `--timeout`, or because the target has
     /// asked for it.
-    pub is_wanted: bool,
+    pub is_deliberate: bool,
     /// The log of `xl migrate` says more.
     pub has_log: bool,
 }
@@ -230,7 +248,7 @@ impl From<Message> for TransferFailure {
         TransferFailure {
             why,
             cancelled: false,
-            is_wanted: false,
+            is_deliberate: false,
             has_log: false,
         }
     }
@@ -238,7 +256,7 @@ impl From<Message> for TransferFailure {
 
 /// Seconds between two checks of DRBD 9, each of which has to start a program. DRBD itself takes up
 /// to ten seconds to notice a cut link.
-const CHECK_EVERY: u32 = 5;
+const DRBD9_CHECK_SECONDS: u32 = 5;
 
 /// Follows a running migration.
 struct TransferMonitor<'a, 'p> {
@@ -248,9 +266,9 @@ struct TransferMonitor<'a, 'p> {
     /// The domU's memory in bytes.
     memory: u64,
     /// Tenths of the memory that were printed.
-    tenths: u64,
+    printed_tenths: u64,
     /// All memory was sent once, and much of it again.
-    sends_again: bool,
+    has_announced_resending: bool,
     /// The domU is being handed over. From then on cancelling is less safe than going on.
     handed_over: bool,
     /// What the transport has reported at the end of the stream.
@@ -258,11 +276,11 @@ struct TransferMonitor<'a, 'p> {
     /// The seconds since the migration began.
     ticks: u32,
     /// Why the migration was cancelled.
-    stopped: Option<Message>,
+    cancel_reason: Option<Message>,
     timeout: Option<Duration>,
     has_timed_out: bool,
-    pause: PauseWatch<'a, 'p>,
-    resources: Vec<Configured>,
+    pause_watch: PauseWatch<'a, 'p>,
+    resources: Vec<ResourceConfig>,
     demotion: EarlyDemotion,
     progress: &'p mut Progress<'a>,
 }
@@ -274,22 +292,25 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         to: &'p HostName,
         progress: &'p mut Progress<'a>,
     ) -> Self {
-        let memory = here.running().map_or(0, |c| c.domain.memory) << 20;
+        let memory = here
+            .running_domain()
+            .map_or(0, |running| running.domain.memory)
+            << 20;
         progress.copying_since = context.system.clock();
         TransferMonitor {
             context,
             here,
             to,
             memory,
-            tenths: 0,
-            sends_again: false,
+            printed_tenths: 0,
+            has_announced_resending: false,
             handed_over: false,
             totals: None,
             ticks: 0,
-            stopped: None,
+            cancel_reason: None,
             timeout: None,
             has_timed_out: false,
-            pause: PauseWatch::new(context, here),
+            pause_watch: PauseWatch::new(context, here),
             resources: here.all_replicas().map(|r| r.configured.clone()).collect(),
             demotion: EarlyDemotion::new(here),
             progress,
@@ -299,33 +320,33 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
     /// Takes one event of `xl migrate`, and returns whether the migration goes on.
     fn on_event(&mut self, event: ProgramEvent<'_>) -> Flow {
         match event {
-            ProgramEvent::Line(line) if xen::hands_over(line) => {
+            ProgramEvent::Line(line) if xen::is_handover_line(line) => {
                 if let Some(events) = self.context.events.filter(|_| !self.handed_over) {
                     let domu = self.here.domu.clone();
-                    events(&Event::Handed { domu });
+                    events(&Event::HandedOver { domu });
                 }
                 self.handed_over = true;
             }
             ProgramEvent::Line(line) => {
-                self.totals = WireTotals::of_line(line).or(self.totals);
-                self.pause.on_line(line, self.progress);
-                self.stopped = self.stopped.take().or(handover::refusal_in(line));
+                self.totals = WireTotals::parse_log_line(line).or(self.totals);
+                self.pause_watch.on_line(line, self.progress);
+                self.cancel_reason = self.cancel_reason.take().or(handover::parse_refusal(line));
             }
             // The second line of `watch_for_suspend` means that xl has asked the guest to suspend.
-            ProgramEvent::LinesBeside(2) => self.pause.suspend_is_asked(),
-            ProgramEvent::Sent(bytes) => self.sent(bytes),
-            ProgramEvent::LinesBeside(_) | ProgramEvent::Tick => {}
+            ProgramEvent::CompanionLines(2) => self.pause_watch.on_suspend_request(),
+            ProgramEvent::BytesSent(bytes) => self.show_progress(bytes),
+            ProgramEvent::CompanionLines(_) | ProgramEvent::Tick => {}
         }
         if self.handed_over {
             self.demotion.on_event(self.context.system, event);
-            return Flow::On;
+            return Flow::Continue;
         }
-        if self.stopped.is_none() {
-            self.stopped = match event {
-                _ if self.context.stopping() => Some(why_stopping(self.context)),
-                ProgramEvent::Tick if self.is_late() => {
+        if self.cancel_reason.is_none() {
+            self.cancel_reason = match event {
+                _ if self.context.should_stop() => Some(why_stopping(self.context)),
+                ProgramEvent::Tick if self.is_past_timeout() => {
                     self.has_timed_out = true;
-                    Some(timed_out())
+                    Some(timeout_message())
                 }
                 ProgramEvent::Tick => {
                     self.ticks += 1;
@@ -333,8 +354,8 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 }
                 _ => None,
             };
-            if self.stopped.is_some() {
-                self.progress.end();
+            if self.cancel_reason.is_some() {
+                self.progress.clear_bar();
                 let domu = &self.here.domu;
                 self.context.warn(match self.here.toolstack {
                     Toolstack::Xl => msg!("Cancelling the migration of {} ...", domu),
@@ -343,13 +364,13 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 });
             }
         }
-        match self.stopped {
+        match self.cancel_reason {
             Some(_) => Flow::Stop,
-            None => Flow::On,
+            None => Flow::Continue,
         }
     }
 
-    fn is_late(&self) -> bool {
+    fn is_past_timeout(&self) -> bool {
         let now = self.context.system.clock();
         self.timeout
             .is_some_and(|timeout| now >= self.progress.copying_since + timeout)
@@ -360,7 +381,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
     /// still say "Migration successful".
     fn lost_replication(&self) -> Option<Message> {
         let (system, version) = (self.context.system, self.here.major_version?);
-        if version == DrbdVersion::V9 && !self.ticks.is_multiple_of(CHECK_EVERY) {
+        if version == DrbdVersion::V9 && !self.ticks.is_multiple_of(DRBD9_CHECK_SECONDS) {
             return None;
         }
         let observed = drbd::replicas(system, version, &self.resources).ok()?;
@@ -373,14 +394,14 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
 
     /// Draws the bar, or prints a line for each tenth of the memory. Pages that the guest changes
     /// meanwhile are sent again, which can take long.
-    fn sent(&mut self, bytes: u64) {
+    fn show_progress(&mut self, bytes: u64) {
         if self.memory == 0 {
             return;
         }
         self.progress.sent(bytes, self.memory);
         let tenths = (bytes * 10 / self.memory).min(10);
-        if tenths > self.tenths && self.progress.needs_lines() {
-            self.tenths = tenths;
+        if tenths > self.printed_tenths && self.progress.needs_lines() {
+            self.printed_tenths = tenths;
             let now = self.context.system.clock();
             let elapsed = now.saturating_sub(self.progress.copying_since);
             // An older version that runs `reverse` on the peer draws its bar from this line.
@@ -389,7 +410,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
                 self.here.domu,
                 tenths * 10,
                 self.memory >> 20,
-                progress::rate(bytes, elapsed.as_secs_f64())
+                progress::format_rate(bytes, elapsed.as_secs_f64())
             );
             let to = To::Progress {
                 sent_bytes: bytes,
@@ -398,8 +419,8 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             self.context.console.print_message(to, &text);
         }
         // More than 105 % of the memory has been sent.
-        if !self.sends_again && bytes > self.memory / 20 * 21 {
-            self.sends_again = true;
+        if !self.has_announced_resending && bytes > self.memory / 20 * 21 {
+            self.has_announced_resending = true;
             let (us, domu) = (&self.here.host, &self.here.domu);
             self.context.step(msg!(
                 "  {}: sending again what {} has changed meanwhile",

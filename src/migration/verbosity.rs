@@ -1,4 +1,4 @@
-//! `-v` and `-q`: which messages of a command are printed.
+//! Filters the messages of a command according to `-v` and `-q`.
 
 use crate::cli::common::Verbosity;
 use crate::core::exit::CommandResult;
@@ -9,13 +9,13 @@ use crate::system::{Console, To};
 use indicatif::ProgressDrawTarget;
 
 /// Runs a command that prints its steps only with `-v`, and only errors with `-q`.
-pub(crate) fn with(
+pub(crate) fn run_with(
     context: Context<'_>,
     verbosity: Verbosity,
     command: &dyn Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult {
     let ended = command(Context {
-        console: &Chosen {
+        console: &VerbosityFilter {
             console: context.console,
             verbosity,
         },
@@ -28,21 +28,21 @@ pub(crate) fn with(
 }
 
 /// A console that prints what `-v` and `-q` let through.
-pub(crate) struct Chosen<'a> {
+pub(crate) struct VerbosityFilter<'a> {
     pub console: &'a dyn Console,
     pub verbosity: Verbosity,
 }
 
-impl Console for Chosen<'_> {
+impl Console for VerbosityFilter<'_> {
     fn say(&self, to: To, text: &str) {
-        let chosen = match to {
+        let is_printed = match to {
             To::Err | To::Machine | To::Cancelled => true,
             To::Out | To::Warning | To::Notice => !self.verbosity.quiet,
-            To::Step | To::Progress { .. } | To::Copied { .. } | To::Paused { .. } => {
+            To::Step | To::Progress { .. } | To::CopyTotals { .. } | To::PauseTime { .. } => {
                 self.verbosity.verbose
             }
         };
-        if chosen {
+        if is_printed {
             self.console.say(to, text);
         }
     }
@@ -51,8 +51,8 @@ impl Console for Chosen<'_> {
         self.console.language()
     }
 
-    fn is_attended(&self) -> bool {
-        self.console.is_attended()
+    fn is_interactive(&self) -> bool {
+        self.console.is_interactive()
     }
 
     fn confirm(&self, question: &Message) -> Option<bool> {

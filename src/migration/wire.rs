@@ -10,7 +10,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::{WireAbilities, WireTotals};
 use crate::host::context::Context;
-use crate::migration::pause::PauseBound;
+use crate::migration::pause::TransportPauseLimit;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::To;
@@ -32,15 +32,15 @@ impl XlTransport<'_> {
     /// The argument of `xl migrate -s`. xl appends the host and its own command, which completes
     /// the request: `... receive DOMU` `HOST` `xl migrate-receive`.
     pub fn command(&self, context: Context<'_>, options: WireOptions) -> String {
-        self.command_with(context, options, None)
+        self.command_with_pause_limit(context, options, None)
     }
 
     /// Like `command`, with a limit on the pause that the transport keeps.
-    pub(super) fn command_with(
+    pub(super) fn command_with_pause_limit(
         &self,
         context: Context<'_>,
         mut options: WireOptions,
-        bound: Option<PauseBound>,
+        pause_limit: Option<TransportPauseLimit>,
     ) -> String {
         let system = context.system;
         if !self.abilities.is_some_and(|target| target.frames) {
@@ -54,13 +54,21 @@ impl XlTransport<'_> {
         let mut words = Vec::new();
         // The stream passes through this program only if there is something to do with it.
         // Otherwise xl writes straight to ssh.
-        if has_frames || options.limit().is_some() || bound.is_some() || !self.shared.is_empty() {
-            words.extend([system.own_program(), send_stream::VERB.to_string()]);
+        if has_frames
+            || options.limit().is_some()
+            || pause_limit.is_some()
+            || !self.shared.is_empty()
+        {
+            words.extend([system.own_executable(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
             if has_frames && self.abilities.is_some_and(|target| target.zstd) {
                 words.push("--zstd".to_string());
             }
-            words.extend(bound.iter().flat_map(|bound| bound.arguments(self.domu)));
+            words.extend(
+                pause_limit
+                    .iter()
+                    .flat_map(|pause_limit| pause_limit.arguments(self.domu)),
+            );
             words.extend(self.shared.iter().map(|name| format!("--shared={name}")));
             if !self.shared.is_empty() {
                 words.push(format!("--target={}", self.to));
@@ -72,7 +80,7 @@ impl XlTransport<'_> {
         if system.has_aes() && self.abilities.is_none_or(|target| target.aes) {
             words.extend(ssh::prefer_aes(system, self.to));
         }
-        words.extend(ssh::words(system, self.from, self.to, None));
+        words.extend(ssh::arguments(system, self.from, self.to, None));
         words.extend(protocol::receive_words_before_the_host(
             self.from,
             self.domu,
@@ -85,7 +93,7 @@ impl XlTransport<'_> {
 
 /// Warns of the options that cannot be kept, because the stream does not pass through this program.
 pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_max_pause: bool) {
-    for name in demands(options).chain(has_max_pause.then_some("max-pause")) {
+    for name in options_needing_transport(options).chain(has_max_pause.then_some("max-pause")) {
         warn_of_bypass(context, name);
     }
 }
@@ -99,18 +107,18 @@ pub(super) fn warn_of_bypass(context: Context<'_>, option: &str) {
 }
 
 /// The options of `reverse` for the host that sends the domU, if it understands them.
-pub(super) fn options_for(context: Context<'_>, source: &DomuSnapshot) -> WireOptions {
-    if source.contact().has(Ability::Frames) {
+pub(super) fn options_for_source(context: Context<'_>, source: &DomuSnapshot) -> WireOptions {
+    if source.capabilities().supports(Ability::FramedStream) {
         return context.wire;
     }
-    for name in demands(context.wire) {
+    for name in options_needing_transport(context.wire) {
         warn_of_older_version(context, &source.host, name);
     }
     WireOptions::default()
 }
 
 /// The names of the options that a plain stream does not fulfil.
-fn demands(options: WireOptions) -> impl Iterator<Item = &'static str> {
+fn options_needing_transport(options: WireOptions) -> impl Iterator<Item = &'static str> {
     let compress = (options.compress == Some(Compression::Always)).then_some("compress");
     let bwlimit = options.limit().map(|_| "bwlimit");
     compress.into_iter().chain(bwlimit)
@@ -138,7 +146,7 @@ pub(super) fn print_totals(
         sent,
         wire
     );
-    let to = To::Copied {
+    let to = To::CopyTotals {
         sent_mib: sent,
         wire_mib: wire,
     };
@@ -261,14 +269,14 @@ mod tests {
         assert!(prefers(FakeSystem::new(), CURRENT));
         assert!(!prefers(FakeSystem::new(), without_aes));
         assert!(prefers(
-            FakeSystem::new().file(ssh::CONFIG, "Port 2222\n"),
+            FakeSystem::new().file(ssh::SSH_CONFIG, "Port 2222\n"),
             None
         ));
         let with_config = |for_beta: &str| {
             let shown = |config: &str| format!("ssh -F {config} -l root -G -- beta");
             FakeSystem::new()
-                .file(ssh::CONFIG, "Host some\n  Ciphers aes256-ctr\n")
-                .answers(&shown(ssh::CONFIG), 0, for_beta, "")
+                .file(ssh::SSH_CONFIG, "Host some\n  Ciphers aes256-ctr\n")
+                .answers(&shown(ssh::SSH_CONFIG), 0, for_beta, "")
                 .answers(&shown("none"), 0, "ciphers a,b\n", "")
         };
         assert!(prefers(with_config("ciphers a,b\n"), CURRENT));

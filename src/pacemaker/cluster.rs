@@ -18,17 +18,17 @@ struct Cluster {
 pub(super) fn hosts_down(system: &dyn System) -> Vec<HostName> {
     let cluster = inspect(system).ok().flatten().unwrap_or_default();
     if cluster.has_quorum {
-        cluster.down()
+        cluster.down_hosts()
     } else {
         vec![]
     }
 }
 
 /// What the cluster says of a host. It only counts while this host has a quorum.
-pub(super) fn view(system: &dyn System, host: &HostName) -> ClusterView {
+pub(super) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView {
     match inspect(system) {
         Err(CallError::NotFound(_)) => ClusterView::NoCluster,
-        Ok(Some(cluster)) if cluster.has_quorum => ClusterView::Quorum(cluster.peer(host)),
+        Ok(Some(cluster)) if cluster.has_quorum => ClusterView::Quorum(cluster.state_of(host)),
         _ => ClusterView::Unknown,
     }
 }
@@ -48,17 +48,17 @@ pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName
 /// understood.
 fn inspect(system: &dyn System) -> Result<Option<Cluster>, CallError> {
     let output = crm_mon(system)?;
-    Ok(output.ok().then(|| parse(&output.stdout)).flatten())
+    Ok(output.is_success().then(|| parse(&output.stdout)).flatten())
 }
 
 impl Cluster {
-    fn down(&self) -> Vec<HostName> {
+    fn down_hosts(&self) -> Vec<HostName> {
         let down = self.hosts.iter();
         let down = down.filter(|(_, state)| *state == PeerInCluster::Down);
         down.map(|(host, _)| host.clone()).collect()
     }
 
-    fn peer(&self, host: &HostName) -> PeerInCluster {
+    fn state_of(&self, host: &HostName) -> PeerInCluster {
         let known = self.hosts.iter().find(|(name, _)| name.same_host(host));
         known.map_or(PeerInCluster::Unclear, |(_, state)| *state)
     }
@@ -151,7 +151,11 @@ mod tests {
             ("", "true", fenced, ClusterView::Quorum(Unclear)),
         ] {
             let system = shown(options, quorum, state);
-            assert_eq!(view(&system, &beta), expected, "{options} {quorum} {state}");
+            assert_eq!(
+                view_of_host(&system, &beta),
+                expected,
+                "{options} {quorum} {state}"
+            );
             let is_down = expected == ClusterView::Quorum(Down);
             assert_eq!(hosts_down(&system).contains(&beta), is_down);
         }
@@ -161,7 +165,7 @@ mod tests {
     fn a_cluster_that_does_not_answer_is_not_taken_for_none() {
         let beta: HostName = "dom0-beta".parse().unwrap();
         let call = "crm_mon --output-as=xml";
-        let view = |system: FakeSystem| view(&system, &beta);
+        let view = |system: FakeSystem| view_of_host(&system, &beta);
         let system = FakeSystem::new;
         assert_eq!(view(system().missing(call)), ClusterView::NoCluster);
         assert_eq!(view(system().hangs(call)), ClusterView::Unknown);

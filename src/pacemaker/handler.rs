@@ -57,11 +57,11 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
         };
-        if next_step(&lost) == FenceStep::Note {
-            match old_data::note(system, &us, &peer, resource) {
+        if next_step(&lost) == FenceStep::NotePeerOutdated {
+            match old_data::write_note(system, &us, &peer, resource) {
                 Ok(()) => {
                     noted = Some(system.clock());
-                    lost.noted = Some(Duration::ZERO);
+                    lost.outdated_note_age = Some(Duration::ZERO);
                 }
                 Err(why) => system.log(&format!("{resource}: {}", why.english())),
             }
@@ -73,7 +73,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
             system.log(&text);
             return Ok(exit);
         }
-        if context.sleep(Duration::from_secs(2)) == SleepEnd::Stopped {
+        if context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted {
             return Ok(FenceExit::Unknown);
         }
     }
@@ -92,7 +92,10 @@ fn inspect(
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
     let snapshot = drbd_state(system, us);
-    let (Some(file), Some(replica)) = (snapshot.file(resource), snapshot.shown(resource)) else {
+    let (Some(file), Some(replica)) = (
+        snapshot.configured_resource(resource),
+        snapshot.kernel_replica(resource),
+    ) else {
         let why = snapshot.read_errors.join("; ");
         return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
     };
@@ -118,21 +121,23 @@ fn inspect(
     }
     // Notes do not count for a Primary: its data has been chosen since they were written.
     let is_noted_old = || {
-        let notes = old_data::notes(system);
-        notes.map_or(true, |notes| {
-            old_data::about(&notes, us, resource).is_some()
-        })
+        let notes = old_data::read_notes(system);
+        match notes {
+            Ok(notes) => old_data::find_note(&notes, us, resource).is_some(),
+            // If the notes cannot be read, any data may be old.
+            Err(_) => true,
+        }
     };
     let now = system.clock();
     let lost = LostPeer {
         is_primary,
         is_up_to_date,
         is_suspended: file.options.fencing == Fencing::Stonith,
-        peer: state.ok(),
-        cluster: cluster::view(system, &peer),
-        is_noted_old: !is_primary && is_noted_old(),
+        peer_data: state.ok(),
+        cluster: cluster::view_of_host(system, &peer),
+        is_noted_outdated_here: !is_primary && is_noted_old(),
         waited: now.saturating_sub(began),
-        noted: noted.map(|at| now.saturating_sub(at)),
+        outdated_note_age: noted.map(|at| now.saturating_sub(at)),
     };
     Ok(Some((peer, lost)))
 }

@@ -13,49 +13,49 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_lock;
 use crate::migration::{recover, send, session};
 use crate::msg;
-use crate::pacemaker::{Resource, cluster, forget, monitor, saved};
+use crate::pacemaker::{AgentParameters, cluster, monitor, read_state_entry, remove_state_entry};
 use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// The action `migrate_to`: sends the domU to the host that Pacemaker has chosen.
-pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
-    let domu = &resource.domu;
-    let Some(target) = &resource.target else {
+pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
+    let domu = &parameters.domu;
+    let Some(target) = &parameters.target else {
         let why = msg!("the target of the migration is missing");
         return Err(Failure::new(Exit::Usage, why));
     };
-    let host_state = wait_until_ready(context, resource)?;
+    let host_state = wait_until_ready(context, parameters)?;
     let entry = host_state.table.entry(domu);
     let options = match entry {
         Some(entry) => entry.options.clone(),
-        None => migrate_options::live(host_state.toolstack),
+        None => migrate_options::default_options(host_state.toolstack),
     };
     let options = migrate_options::check(host_state.toolstack, &options)
         .map_err(|why| failed(why.to_string()))?;
     let attempt = || {
-        let how = MigrateFlags {
+        let flags = MigrateFlags {
             never_cancel: true,
             ..MigrateFlags::default()
         };
         send::send(
             context,
-            host_state.known_with_drbd(),
+            host_state.to_cache_with_drbd_conf(),
             domu,
             target,
             &options,
-            &how,
+            &flags,
         )
     };
     let mut ended = attempt();
     // The target refuses if it died while it migrated the domU here. `recover` ends that migration.
     let is_refused = ended.as_ref().is_err_and(|why| why.exit == Exit::Refused);
-    if is_refused && recover::interrupted(context, domu).is_ok() {
+    if is_refused && recover::end_interrupted_migration(context, domu).is_ok() {
         ended = attempt();
     }
     if matches!(ended, Ok(Exit::Done)) {
         return Ok(());
     }
-    let entry = saved(context, domu)?.filter(|entry| entry.host.same_host(target));
+    let entry = read_state_entry(context, domu)?.filter(|entry| entry.host.same_host(target));
     let state = entry.map(|entry| entry.state);
     match ended {
         // The domU is running on the target. `migrate_from` does the rest of the cleanup.
@@ -71,18 +71,21 @@ pub(super) fn migrate_to(context: Context<'_>, resource: &Resource) -> CommandRe
     }
 }
 
-/// Waits for a resync and for [`recover_soon`], for half of the timeout at most, and returns this
-/// host as it is then. Pacemaker migrates a domU back as soon as its host is up, and does not try
-/// again after a refusal until the operator cleans up the resource.
-fn wait_until_ready(context: Context<'_>, resource: &Resource) -> CommandResult<HostState> {
-    let until = context.system.clock() + resource.timeout / 2;
+/// Waits for a resync and for [`recover_in_background`], for half of the timeout at most, and
+/// returns this host as it is then. Pacemaker migrates a domU back as soon as its host is up, and
+/// does not try again after a refusal until the operator cleans up the resource.
+fn wait_until_ready(
+    context: Context<'_>,
+    parameters: &AgentParameters,
+) -> CommandResult<HostState> {
+    let until = context.system.clock() + parameters.timeout / 2;
     loop {
         let host_state = session::host_state(context)?;
-        let (_, disks) = host_state.config(context.system, &resource.domu);
+        let (_, disks) = host_state.find_config(context.system, &parameters.domu);
         let replicas = all_resources_of(&disks);
         let replicas = replicas
             .into_iter()
-            .filter_map(|n| host_state.drbd.shown(n));
+            .filter_map(|name| host_state.drbd.kernel_replica(name));
         let mut volumes = replicas.flat_map(|r| &r.peers).flat_map(|p| &p.volumes);
         let is_resyncing = volumes.any(|volume| {
             use Replication::{SyncSource, SyncTarget};
@@ -90,26 +93,29 @@ fn wait_until_ready(context: Context<'_>, resource: &Resource) -> CommandResult<
         });
         let pause = Duration::from_secs(5);
         let is_late = context.system.clock() + pause > until;
-        let lock = domu_lock::lock_name(&resource.domu);
+        let lock = domu_lock::lock_name(&parameters.domu);
         let is_busy = context.system.lock_holder(&lock).is_some();
-        if !(is_resyncing || is_busy) || is_late || context.sleep(pause) == SleepEnd::Stopped {
+        if !(is_resyncing || is_busy) || is_late || context.sleep(pause) == SleepEnd::Interrupted {
             return Ok(host_state);
         }
     }
 }
 
 /// The action `migrate_from`, on the target: checks that the domU runs here, and cleans up.
-pub(super) fn migrate_from(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
-    let domu = &resource.domu;
-    if !monitor::monitor(context, resource)? {
+pub(super) fn migrate_from(
+    context: Context<'_>,
+    parameters: &AgentParameters,
+) -> CommandResult<()> {
+    let domu = &parameters.domu;
+    if !monitor::monitor(context, parameters)? {
         return Err(failed(msg!("{} is not running here", domu)));
     }
-    if saved(context, domu)?.is_some_and(|entry| entry.is_unfinished()) {
-        recover::interrupted(context, domu)?;
+    if read_state_entry(context, domu)?.is_some_and(|entry| entry.is_unfinished()) {
+        recover::end_interrupted_migration(context, domu)?;
     }
-    // If the source is lost, the entry stays for [`recover_soon`].
-    if saved(context, domu)?.is_some_and(|entry| !entry.is_unfinished()) {
-        forget(context, domu)?;
+    // If the source is lost, the entry stays for [`recover_in_background`].
+    if read_state_entry(context, domu)?.is_some_and(|entry| !entry.is_unfinished()) {
+        remove_state_entry(context, domu)?;
     }
     Ok(())
 }
@@ -117,14 +123,14 @@ pub(super) fn migrate_from(context: Context<'_>, resource: &Resource) -> Command
 /// Runs `recover` in the background when the other host of an interrupted migration is back. Until
 /// then, DRBD may refuse to connect, because its options differ between the hosts. It may take
 /// longer than the timeout of `monitor`.
-pub(super) fn recover_soon(context: Context<'_>, domu: &DomuName) {
+pub(super) fn recover_in_background(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
-    let Ok(Some(entry)) = saved(context, domu) else {
+    let Ok(Some(entry)) = read_state_entry(context, domu) else {
         return;
     };
     let is_busy = || system.lock_holder(&domu_lock::lock_name(domu)).is_some();
     let is_back =
-        || cluster::view(system, &entry.host) == ClusterView::Quorum(PeerInCluster::Online);
+        || cluster::view_of_host(system, &entry.host) == ClusterView::Quorum(PeerInCluster::Online);
     if !entry.is_unfinished() || is_busy() || !is_back() {
         return;
     }

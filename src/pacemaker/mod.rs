@@ -20,7 +20,7 @@ use crate::core::status_file::StateEntry;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
 use crate::host::store::status_file;
-use crate::migration::verbosity::Chosen;
+use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
 use crate::system::To;
 use std::time::Duration;
@@ -42,7 +42,7 @@ pub(crate) enum OcfExit {
 }
 
 /// The parameters of an action, from the environment.
-struct Resource {
+struct AgentParameters {
     domu: DomuName,
     /// The time after which Pacemaker kills the agent and its child processes.
     timeout: Duration,
@@ -55,9 +55,9 @@ struct Resource {
     target: Option<HostName>,
 }
 
-impl Resource {
+impl AgentParameters {
     /// Reads the parameters. An error means that no host can run the domU.
-    fn of(environment: &Environment) -> Result<Resource, Message> {
+    fn of(environment: &Environment) -> Result<AgentParameters, Message> {
         let word = |name: &str| environment.ocf.get(name).filter(|value| !value.is_empty());
         let name = word("OCF_RESKEY_domu").or_else(|| word("OCF_RESOURCE_INSTANCE"));
         let name = name.ok_or_else(|| msg!("the parameter domu is missing"))?;
@@ -72,7 +72,7 @@ impl Resource {
         let shutdown_timeout = number("OCF_RESKEY_shutdown_timeout").map(Duration::from_secs);
         let interval = number("OCF_RESKEY_CRM_meta_interval").unwrap_or(0);
         let target = word("OCF_RESKEY_CRM_meta_migrate_target");
-        Ok(Resource {
+        Ok(AgentParameters {
             domu,
             timeout,
             shutdown_timeout: shutdown_timeout.unwrap_or(timeout * 2 / 3),
@@ -89,7 +89,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         context.console.say(To::Machine, META_DATA.trim_end());
         return OcfExit::Success as i32;
     }
-    let console = Chosen {
+    let console = VerbosityFilter {
         console: context.console,
         verbosity: Verbosity::default(),
     };
@@ -104,20 +104,20 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         context.console.say(To::Err, &text);
         exit as i32
     };
-    let resource = match Resource::of(context.environment) {
-        Ok(resource) => resource,
+    let parameters = match AgentParameters::of(context.environment) {
+        Ok(parameters) => parameters,
         Err(why) => return fail(OcfExit::Misconfigured, &why),
     };
     let ended = match action {
-        "start" => start::start(context, &resource),
-        "stop" => stop::stop(context, &resource),
+        "start" => start::start(context, &parameters),
+        "stop" => stop::stop(context, &parameters),
         "monitor" | "status" => {
-            let runs = monitor::monitor(context, &resource);
+            let runs = monitor::monitor(context, &parameters);
             // Removes obsolete notes of old data. DRBD's handler could not do that if the cluster
             // was down.
             let _ = old_data::remove_obsolete_notes(context.system);
-            if matches!(runs, Ok(true)) && resource.is_recurring {
-                migrate::recover_soon(context, &resource.domu);
+            if matches!(runs, Ok(true)) && parameters.is_recurring {
+                migrate::recover_in_background(context, &parameters.domu);
             }
             match runs {
                 // A probe that finds no domU is no failure.
@@ -125,9 +125,9 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
                 runs => runs.map(drop),
             }
         }
-        "migrate_to" => migrate::migrate_to(context, &resource),
-        "migrate_from" => migrate::migrate_from(context, &resource),
-        "validate-all" if resource.checks_host => start::validate(context, &resource),
+        "migrate_to" => migrate::migrate_to(context, &parameters),
+        "migrate_from" => migrate::migrate_from(context, &parameters),
+        "validate-all" if parameters.checks_host => start::validate(context, &parameters),
         "validate-all" => Ok(()),
         _ => return fail(OcfExit::NoSuchAction, &msg!("no such action: {}", action)),
     };
@@ -140,14 +140,14 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
 
 /// The entry of the domU in the state file. Under Pacemaker it is needed only during a migration,
 /// because the cluster knows where the domU runs.
-fn saved(context: Context<'_>, domu: &DomuName) -> CommandResult<Option<StateEntry>> {
+fn read_state_entry(context: Context<'_>, domu: &DomuName) -> CommandResult<Option<StateEntry>> {
     let us = hostname::host(context.system)?;
     let file = status_file::read(context.system, &us)?;
     Ok(file.state_entry(domu).cloned())
 }
 
-fn forget(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
+fn remove_state_entry(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     Ok(status_file::update(context.system, |file| {
-        file.forget(domu)
+        file.remove_entry(domu)
     })?)
 }

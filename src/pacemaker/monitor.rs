@@ -2,11 +2,11 @@
 
 use crate::core::exit::{CommandResult, failed};
 use crate::core::names::DomuName;
-use crate::core::snapshot::{CopyName, copy_name};
+use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
-use crate::pacemaker::Resource;
+use crate::pacemaker::AgentParameters;
 use crate::system::{SleepEnd, System};
 use crate::xen;
 use std::io::ErrorKind;
@@ -18,97 +18,102 @@ use std::time::Duration;
 pub(super) const REBOOT_CHECKS: u32 = 5;
 
 /// What one check has found of the domU on this host.
-enum Seen {
+enum MonitorFinding {
     Running,
     NotRunning,
     /// The domU may be booting or shutting down. It has failed if that lasts.
-    Changing(String),
+    InTransition(String),
     Broken(String),
 }
 
 /// Whether the domU runs here. While it seems to be rebooting, it is checked again, for up to two
 /// thirds of the timeout. An error means that it has failed.
-pub(super) fn monitor(context: Context<'_>, resource: &Resource) -> CommandResult<bool> {
+pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<bool> {
     let system = context.system;
-    let until = system.clock() + resource.timeout * 2 / 3;
-    let mut checks_left = if resource.is_recurring {
+    let until = system.clock() + parameters.timeout * 2 / 3;
+    let mut checks_left = if parameters.is_recurring {
         REBOOT_CHECKS
     } else {
         0
     };
     loop {
-        let result_if_time_is_up = match inspect(context, &resource.domu)? {
-            Seen::Running => return Ok(true),
-            Seen::Broken(why) => return Err(failed(why)),
-            Seen::NotRunning if checks_left == 0 => return Ok(false),
-            Seen::NotRunning => {
+        let result_if_time_is_up = match inspect(context, &parameters.domu)? {
+            MonitorFinding::Running => return Ok(true),
+            MonitorFinding::Broken(why) => return Err(failed(why)),
+            MonitorFinding::NotRunning if checks_left == 0 => return Ok(false),
+            MonitorFinding::NotRunning => {
                 checks_left -= 1;
                 Ok(false)
             }
-            Seen::Changing(why) => {
+            MonitorFinding::InTransition(why) => {
                 checks_left = REBOOT_CHECKS;
                 Err(failed(why))
             }
         };
         let pause = Duration::from_secs(1);
-        if system.clock() + pause > until || context.sleep(pause) == SleepEnd::Stopped {
+        if system.clock() + pause > until || context.sleep(pause) == SleepEnd::Interrupted {
             return result_if_time_is_up;
         }
     }
 }
 
 pub(super) fn runs_here(context: Context<'_>, domu: &DomuName) -> CommandResult<bool> {
-    Ok(matches!(inspect(context, domu)?, Seen::Running))
+    Ok(matches!(inspect(context, domu)?, MonitorFinding::Running))
 }
 
 /// Checks the domU on this host once.
-fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<Seen> {
+fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<MonitorFinding> {
     let system = context.system;
     let Some((toolstack, domains)) = domains(system, context.toolstack)? else {
-        return Ok(Seen::NotRunning);
+        return Ok(MonitorFinding::NotRunning);
     };
-    let copies: Vec<(CopyName, &Domain)> = domains
+    let own_domains: Vec<(DomainNameKind, &Domain)> = domains
         .iter()
-        .filter_map(|domain| Some((copy_name(domu, &domain.name)?, domain)))
+        .filter_map(|domain| Some((domain_name_kind(domu, &domain.name)?, domain)))
         .collect();
     let describe = |domain: &Domain| domain.describe().english();
-    let Some((_, domain)) = copies.iter().find(|(called, _)| *called == CopyName::Plain) else {
+    let Some((_, domain)) = own_domains
+        .iter()
+        .find(|(name_kind, _)| *name_kind == DomainNameKind::Plain)
+    else {
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
-        return Ok(match copies.first() {
-            Some((CopyName::Incoming, _)) if receiving.is_some() => Seen::NotRunning,
-            Some((_, left)) => Seen::Broken(describe(left)),
-            None if xen::is_restarting(system, domu.as_str()) => {
-                Seen::Changing(format!("{domu} is rebooting"))
+        return Ok(match own_domains.first() {
+            Some((DomainNameKind::Incoming, _)) if receiving.is_some() => {
+                MonitorFinding::NotRunning
             }
-            None => Seen::NotRunning,
+            Some((_, leftover)) => MonitorFinding::Broken(describe(leftover)),
+            None if xen::is_restarting(system, domu.as_str()) => {
+                MonitorFinding::InTransition(format!("{domu} is rebooting"))
+            }
+            None => MonitorFinding::NotRunning,
         });
     };
     if domain.state.dying {
-        return Ok(Seen::Changing(describe(domain)));
+        return Ok(MonitorFinding::InTransition(describe(domain)));
     }
     match domain.state.shutdown {
         Some(ShutdownReason::Poweroff | ShutdownReason::Reboot | ShutdownReason::SoftReset) => {
-            return Ok(Seen::Changing(describe(domain)));
+            return Ok(MonitorFinding::InTransition(describe(domain)));
         }
         // A domU is suspended in the last second of a migration.
         Some(ShutdownReason::Suspend)
             if system.lock_holder(&domu_lock::lock_name(domu)).is_some() =>
         {
-            return Ok(Seen::Running);
+            return Ok(MonitorFinding::Running);
         }
-        Some(_) => return Ok(Seen::Broken(describe(domain))),
+        Some(_) => return Ok(MonitorFinding::Broken(describe(domain))),
         None => {}
     }
     if domain.state.paused {
         // The operator has paused it.
         system.log(&format!("{domu} is paused"));
-        return Ok(Seen::Running);
+        return Ok(MonitorFinding::Running);
     }
     let disks = xen::vital_block_devices(system, toolstack, domain.id).unwrap_or_default();
     Ok(match disks.iter().find(|disk| disk.is_closed()) {
         // A boot loader closes the disks, too, until the kernel opens them.
-        Some(disk) => Seen::Changing(format!("disk {} is disconnected", disk.vdev)),
-        None => Seen::Running,
+        Some(disk) => MonitorFinding::InTransition(format!("disk {} is disconnected", disk.vdev)),
+        None => MonitorFinding::Running,
     })
 }
 
@@ -118,7 +123,7 @@ pub(super) fn domains(
     system: &dyn System,
     wanted: Option<Toolstack>,
 ) -> CommandResult<Option<(Toolstack, Vec<Domain>)>> {
-    match xen::first_answer(wanted, |toolstack| xen::domains(system, toolstack)) {
+    match xen::query_first_toolstack(wanted, |toolstack| xen::domains(system, toolstack)) {
         Ok(found) => Ok(Some(found)),
         Err(_) if has_no_xen(system) => Ok(None),
         Err(why) => Err(failed(why)),

@@ -1,4 +1,6 @@
-//! Notes in the cluster's configuration that a host has old data of a DRBD resource.
+//! Reads and writes the notes in the cluster's configuration which say that a host has old data of
+//! a DRBD resource. The handler `fence-peer` writes them, and they keep that host from starting a
+//! domU on this data.
 //!
 //! DRBD records this only on the Primary that continued alone. If that host dies, the old disk is
 //! still shown as UpToDate. A note is a node attribute of the host with the old data. It is removed
@@ -30,11 +32,11 @@ pub(super) struct OldDataNote {
     /// The XML id of the attribute.
     id: String,
     /// The host that wrote the note, and the time.
-    pub by: String,
+    pub author_and_time: String,
 }
 
 /// Reads all notes. After an error, the caller must assume that any data is old.
-pub(super) fn notes(system: &dyn System) -> Result<Vec<OldDataNote>, Message> {
+pub(super) fn read_notes(system: &dyn System) -> Result<Vec<OldDataNote>, Message> {
     let text = run(system, "cibadmin", &["--query", "--scope", "nodes"])?.stdout;
     parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
 }
@@ -50,14 +52,14 @@ fn parse(text: &str) -> Option<Vec<OldDataNote>> {
             host: host?.parse().ok()?,
             resource: resource.parse().ok()?,
             id: pair.attribute("id")?.to_string(),
-            by: pair.attribute("value")?.to_string(),
+            author_and_time: pair.attribute("value")?.to_string(),
         })
     });
     Some(notes.collect())
 }
 
 /// The note that `host` has old data of this resource, if there is one.
-pub(super) fn about<'a>(
+pub(super) fn find_note<'a>(
     notes: &'a [OldDataNote],
     host: &HostName,
     resource: &ResourceName,
@@ -67,7 +69,7 @@ pub(super) fn about<'a>(
 }
 
 /// Writes the note that `host` has old data, because this host continues without it.
-pub(super) fn note(
+pub(super) fn write_note(
     system: &dyn System,
     us: &HostName,
     host: &HostName,
@@ -94,7 +96,7 @@ fn remove_disproved(
     system: &dyn System,
     inspect: impl FnOnce() -> Vec<Replica>,
 ) -> Result<(), Message> {
-    let notes = notes(system)?;
+    let notes = read_notes(system)?;
     if notes.is_empty() {
         return Ok(());
     }
@@ -107,7 +109,7 @@ fn remove_disproved(
         // `cibadmin` deletes the note only if its value matches, so a newer note stays.
         let OldDataNote {
             id,
-            by,
+            author_and_time: by,
             resource,
             host,
         } = note;
@@ -132,9 +134,9 @@ fn has_caught_up(replica: &Replica) -> bool {
 }
 
 fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<Output, Message> {
-    let call = Call::new(program, words.iter().copied()).within(LIMIT);
+    let call = Call::new(program, words.iter().copied()).with_time_limit(LIMIT);
     let output = system.run(&call)?;
-    if output.ok() {
+    if output.is_success() {
         Ok(output)
     } else {
         Err(msg!("{}: {}", program, output.stderr.trim()))
@@ -145,7 +147,7 @@ fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<Output, Mes
 mod tests {
     use super::*;
     use crate::core::drbd::{
-        Connection, Disk, Peer, PeerVolume, Replication, Role, UNNAMED, Volume,
+        Connection, Disk, Peer, PeerVolume, Replication, Role, UNNAMED_PEER, Volume,
     };
     use crate::system::fake::FakeSystem;
 
@@ -158,7 +160,7 @@ mod tests {
 
     #[test]
     fn notes_are_found_with_their_host() {
-        let notes = notes(&FakeSystem::new().answers(QUERY, 0, NODES, "")).unwrap();
+        let notes = read_notes(&FakeSystem::new().answers(QUERY, 0, NODES, "")).unwrap();
         let [note] = &notes[..] else {
             panic!("{notes:?}")
         };
@@ -166,7 +168,7 @@ mod tests {
             (note.host.as_str(), note.resource.as_str()),
             ("dom0-beta", "web")
         );
-        assert_eq!(note.by, "dom0-alpha 2026-12-23T16:08:31Z");
+        assert_eq!(note.author_and_time, "dom0-alpha 2026-12-23T16:08:31Z");
     }
 
     #[test]
@@ -176,7 +178,7 @@ mod tests {
             FakeSystem::new().answers(QUERY, 0, "<nodes>", ""),
             FakeSystem::new().hangs(QUERY),
         ] {
-            assert!(notes(&system).is_err());
+            assert!(read_notes(&system).is_err());
         }
     }
 
@@ -191,7 +193,7 @@ mod tests {
                 quorum: None,
             }],
             peers: vec![Peer {
-                name: UNNAMED.to_string(),
+                name: UNNAMED_PEER.to_string(),
                 connection,
                 role: Role::Secondary,
                 volumes: vec![PeerVolume {
@@ -199,13 +201,13 @@ mod tests {
                     disk: peer_disk,
                     replication,
                     client: false,
-                    unsent: None,
-                    done: None,
+                    out_of_sync_kib: None,
+                    sync_progress: None,
                 }],
             }],
             may_promote: None,
             suspended: vec![],
-            strange: None,
+            unrecognized_line: None,
             data_generation: None,
         }
     }
@@ -231,7 +233,7 @@ mod tests {
             );
             let shown = replica(connection, disk, replication);
             remove_disproved(&system, || vec![shown]).unwrap();
-            let deleted = system.asked().contains(&delete.to_string());
+            let deleted = system.command_lines().contains(&delete.to_string());
             assert_eq!(deleted, goes);
         }
     }

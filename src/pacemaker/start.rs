@@ -13,45 +13,48 @@ use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
 use crate::migration::recover;
 use crate::msg;
-use crate::pacemaker::{Resource, cluster, forget, old_data, saved};
+use crate::pacemaker::{AgentParameters, cluster, old_data, read_state_entry, remove_state_entry};
 use crate::peer::RemoteHost;
 use crate::start::single;
 use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// The time between two attempts. DRBD may connect, or a host be fenced, within seconds.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) fn start(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
+pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let system = context.system;
-    let until = system.clock() + resource.timeout * 5 / 6;
+    let until = system.clock() + parameters.timeout * 5 / 6;
     loop {
-        let why = match attempt(context, &resource.domu) {
+        let why = match try_start(context, &parameters.domu) {
             Ok(()) => {
-                local_disks::warn(context, &resource.domu);
+                local_disks::warn(context, &parameters.domu);
                 return Ok(());
             }
             Err(why) => why,
         };
         // Waiting does not help if the config is missing or wrong.
         let is_final = why.exit == Exit::Usage;
-        if is_final || system.clock() + PAUSE > until || context.sleep(PAUSE) == SleepEnd::Stopped {
+        if is_final
+            || system.clock() + RETRY_INTERVAL > until
+            || context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted
+        {
             return Err(why);
         }
     }
 }
 
 /// Tries once to start the domU: as usual, or as a failover if its missing hosts were fenced.
-fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
-    match saved(context, domu)? {
+fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
+    match read_state_entry(context, domu)? {
         // A migration was interrupted.
         Some(entry) if entry.is_unfinished() => {
-            recover::interrupted(context, domu)
-                .map_err(|why| context.system.log(&why.text().english()))
-                .ok();
+            if let Err(why) = recover::end_interrupted_migration(context, domu) {
+                context.system.log(&why.text().english());
+            }
         }
         // The domU was migrated away, and now the cluster has chosen this host again.
-        Some(_) => forget(context, domu)?,
+        Some(_) => remove_state_entry(context, domu)?,
         None => {}
     }
     // The usual start comes first. After a refusal, the domU may still start if the hosts that DRBD
@@ -60,28 +63,28 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         return Ok(());
     };
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
-    let (_, disks) = host_state.config(context.system, domu);
+    let (_, disks) = host_state.find_config(context.system, domu);
     let resources = all_resources_of(&disks);
     let missing = missing_peers(&host_state.drbd, &resources)?;
     let down = cluster::hosts_down(context.system);
-    let is_down = |(host, _): &Lost| down.iter().any(|down| down.same_host(host));
+    let is_down = |(host, _): &MissingPeer| down.iter().any(|down| down.same_host(host));
     let are_down = missing.iter().all(is_down);
-    let is_outdated = |(host, name): &Lost| {
+    let is_outdated = |(host, name): &MissingPeer| {
         let peer = RemoteHost::new(context.system, &host_state.host, host);
         let state = peer.data_state(name);
         matches!(state, Ok(DataState::Outdated | DataState::Inconsistent))
     };
-    if missing.is_empty() || !are_down && !missing.iter().all(is_outdated) {
+    if missing.is_empty() || (!are_down && !missing.iter().all(is_outdated)) {
         return Err(refused);
     }
     // DRBD may show old data as UpToDate, so the notes in the cluster are checked too.
-    let notes = old_data::notes(context.system).map_err(failed)?;
-    let about = |name: &&ResourceName| old_data::about(&notes, &host_state.host, name);
-    if let Some(note) = resources.iter().find_map(about) {
+    let notes = old_data::read_notes(context.system).map_err(failed)?;
+    let note_about = |name: &&ResourceName| old_data::find_note(&notes, &host_state.host, name);
+    if let Some(note) = resources.iter().find_map(note_about) {
         let why = msg!(
             "the data of DRBD {} here is old ({})",
             note.resource,
-            note.by
+            note.author_and_time
         );
         return Err(failed(why));
     }
@@ -91,18 +94,21 @@ fn attempt(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     let mut hosts: Vec<HostName> = missing.into_iter().map(|(host, _)| host).collect();
     hosts.sort();
     hosts.dedup();
-    failover::after_fencing(context, domu, hosts).map(drop)
+    failover::start_after_fencing(context, domu, hosts).map(drop)
 }
 
 /// A host to which DRBD is not connected, for this resource.
-type Lost = (HostName, ResourceName);
+type MissingPeer = (HostName, ResourceName);
 
 /// The hosts to which DRBD is not connected: the domU may run there. An error if the data here may
 /// be old, because then the domU must not start even if all of them are fenced.
-fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult<Vec<Lost>> {
+fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult<Vec<MissingPeer>> {
     let mut missing = Vec::new();
     for &resource in resources {
-        let (Some(replica), Some(file)) = (drbd.shown(resource), drbd.file(resource)) else {
+        let (Some(replica), Some(file)) = (
+            drbd.kernel_replica(resource),
+            drbd.configured_resource(resource),
+        ) else {
             return Err(failed(msg!("DRBD {} is down", resource)));
         };
         if !replica.is_up_to_date() {
@@ -114,7 +120,10 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
                 continue;
             }
             let Some(host) = link.host() else {
-                return Err(failed(msg!("{} is not the name of a host", link.called())));
+                return Err(failed(msg!(
+                    "{} is not the name of a host",
+                    link.display_name()
+                )));
             };
             missing.push((host.clone(), resource.clone()));
         }
@@ -123,12 +132,12 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
 }
 
 /// The action `validate-all` at level 10: the domU must have a usable config here.
-pub(super) fn validate(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
+pub(super) fn validate(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
     let unusable = |why| Err(Failure::new(Exit::Usage, why));
-    match host_state.config(context.system, &resource.domu).0 {
-        None => unusable(msg!("no config for {} on this host", resource.domu)),
-        Some(config) => match config.trouble {
+    match host_state.find_config(context.system, &parameters.domu).0 {
+        None => unusable(msg!("no config for {} on this host", parameters.domu)),
+        Some(config) => match config.read_error {
             Some(why) => unusable(msg!("{}: {}", config.path, why)),
             None => Ok(()),
         },

@@ -4,17 +4,17 @@
 use crate::core::drbd::Role;
 use crate::core::exit::{CommandResult, failed};
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::snapshot::{CopyName, copy_name};
+use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
-use crate::host::observe::inspect::Purpose;
+use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::domu_lock;
 use crate::host::store::{autostart_files, status_file};
 use crate::msg;
-use crate::pacemaker::{Resource, monitor};
-use crate::system::{HolderState, LockGuard, LockSignal, SleepEnd, System};
+use crate::pacemaker::{AgentParameters, monitor};
+use crate::system::{LockGuard, LockHolderState, LockSignal, SleepEnd, System};
 use crate::xen;
 use std::time::Duration;
 
@@ -27,20 +27,20 @@ const GRACE_TIME: Duration = Duration::from_secs(20);
 /// How often `xl list` is tried. One failure is no reason to have the host fenced.
 const LIST_ATTEMPTS: u32 = 3;
 
-pub(super) fn stop(context: Context<'_>, resource: &Resource) -> CommandResult<()> {
+pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let system = context.system;
-    let domu = &resource.domu;
-    let until = system.clock() + resource.timeout * 5 / 6;
-    let _receive_lock = end_and_lock(context, &domu_lock::receive_lock_name(domu))?;
-    let _domu_lock = end_and_lock(context, &domu_lock::lock_name(domu))?;
+    let domu = &parameters.domu;
+    let until = system.clock() + parameters.timeout * 5 / 6;
+    let _receive_lock = end_holder_and_lock(context, &domu_lock::receive_lock_name(domu))?;
+    let _domu_lock = end_holder_and_lock(context, &domu_lock::lock_name(domu))?;
     let resources = drbd_resources_of(context, domu);
-    shut_down(context, resource, until)?;
+    shut_down(context, parameters, until)?;
     destroy(context, domu, until)?;
     for name in resources {
-        release(system, &name)?;
+        demote_and_restore_options(system, &name)?;
     }
     // The domU is stopped even if the state file cannot be written.
-    if let Err(why) = status_file::update(system, |file| file.forget(domu)) {
+    if let Err(why) = status_file::update(system, |file| file.remove_entry(domu)) {
         system.log(&msg!("{}: {}", domu, why).english());
     }
     Ok(())
@@ -56,8 +56,8 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
         // is not missed, because its domain is then in the list.
         let is_restarting = xen::is_restarting(system, domu.as_str());
         let is_late = system.clock() > until;
-        if let Some((_, domain)) = copies(context, domu)?.first() {
-            let toolstack = xen::find(system, context.toolstack).map_err(failed)?;
+        if let Some((_, domain)) = domains_of_domu(context, domu)?.first() {
+            let toolstack = xen::detect_toolstack(system, context.toolstack).map_err(failed)?;
             let destroyed = xen::destroy(system, toolstack, domain.id, &domain.name);
             // While there is time, the next pass tries again, whatever came of this one. Only
             // afterwards does the result count.
@@ -80,14 +80,17 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
 }
 
 /// Demotes a resource and restores its options. One that is down needs neither.
-fn release(system: &dyn System, resource: &ResourceName) -> CommandResult<()> {
+fn demote_and_restore_options(system: &dyn System, resource: &ResourceName) -> CommandResult<()> {
     let drbd = inspect::drbd_state(system, &hostname::host(system)?);
-    match drbd.shown(resource).filter(|replica| replica.is_up()) {
+    match drbd
+        .kernel_replica(resource)
+        .filter(|replica| replica.is_up())
+    {
         None if drbd.read_errors.is_empty() => return Ok(()),
         Some(replica) if replica.role == Role::Secondary => {}
         _ => actions::demote(system, resource).map_err(failed)?,
     }
-    if let Err(why) = actions::put_options_back(system, resource) {
+    if let Err(why) = actions::restore_configured_options(system, resource) {
         system.log(&format!("{resource}: {}", why.english()));
     }
     Ok(())
@@ -95,7 +98,7 @@ fn release(system: &dyn System, resource: &ResourceName) -> CommandResult<()> {
 
 /// Ends the process that holds the lock, and takes the lock. A sender resumes the domU here, unless
 /// the target has received all of it.
-fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockGuard>> {
+fn end_holder_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockGuard>> {
     let system = context.system;
     let began = system.clock();
     loop {
@@ -104,17 +107,18 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
             Err(why) => why.to_string(),
         };
         let waited = system.clock() - began;
-        let is_gone = |state| state == HolderState::Gone;
-        let is_gone = system.lock_holder(lock).is_some_and(|h| is_gone(h.state));
+        let is_gone = system
+            .lock_holder(lock)
+            .is_some_and(|holder| holder.state == LockHolderState::Exited);
         if waited > GRACE_TIME * 2 {
             return Err(failed(holder));
         }
-        let what = if is_gone || waited > GRACE_TIME {
+        let signal = if is_gone || waited > GRACE_TIME {
             LockSignal::StopPrograms
         } else {
             LockSignal::Stop
         };
-        let _ = system.signal_lock_holder(lock, what);
+        let _ = system.signal_lock_holder(lock, signal);
         system.sleep_uninterrupted(SECOND);
     }
 }
@@ -122,12 +126,12 @@ fn end_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockG
 /// The domU's DRBD resources, as far as the host's state or the boot state shows them.
 fn drbd_resources_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
-    let known =
-        autostart_files::try_boot_state(system).map(|boot_state| boot_state.guarded_for(domu));
+    let known = autostart_files::try_boot_state(system)
+        .map(|boot_state| boot_state.resources_to_restore_for(domu));
     let known = known.unwrap_or_default();
     let host_state = inspect::host_state(system, context.toolstack);
     let snapshot = host_state
-        .and_then(|host_state| host_state.snapshot(system, domu, &known, Purpose::Sending));
+        .and_then(|host_state| host_state.snapshot(system, domu, &known, SnapshotPurpose::Sending));
     match snapshot {
         Ok(snapshot) => snapshot.resources().cloned().collect(),
         Err(why) => {
@@ -138,7 +142,10 @@ fn drbd_resources_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName>
 }
 
 /// The domains of the domU on this host.
-fn copies(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<(CopyName, Domain)>> {
+fn domains_of_domu(
+    context: Context<'_>,
+    domu: &DomuName,
+) -> CommandResult<Vec<(DomainNameKind, Domain)>> {
     let mut answer = monitor::domains(context.system, context.toolstack);
     for _ in 1..LIST_ATTEMPTS {
         if answer.is_err() {
@@ -149,31 +156,36 @@ fn copies(context: Context<'_>, domu: &DomuName) -> CommandResult<Vec<(CopyName,
     let Some((_, domains)) = answer? else {
         return Ok(vec![]);
     };
-    let copy = |domain: Domain| Some((copy_name(domu, &domain.name)?, domain));
-    Ok(domains.into_iter().filter_map(copy).collect())
+    let with_name_kind = |domain: Domain| Some((domain_name_kind(domu, &domain.name)?, domain));
+    Ok(domains.into_iter().filter_map(with_name_kind).collect())
 }
 
 /// Asks the guest to shut down, and waits until it has or the time is over.
-fn shut_down(context: Context<'_>, resource: &Resource, latest: Duration) -> CommandResult<()> {
+fn shut_down(
+    context: Context<'_>,
+    parameters: &AgentParameters,
+    latest: Duration,
+) -> CommandResult<()> {
     let system = context.system;
-    let until = latest.min(system.clock() + resource.shutdown_timeout);
+    let until = latest.min(system.clock() + parameters.shutdown_timeout);
     let mut asked = false;
     loop {
-        let copies = copies(context, &resource.domu)?;
-        let running = copies
-            .iter()
-            .find(|(called, domain)| *called == CopyName::Plain && domain.state.executes());
+        let domains = domains_of_domu(context, &parameters.domu)?;
+        let running = domains.iter().find(|(name_kind, domain)| {
+            *name_kind == DomainNameKind::Plain && domain.state.is_executing()
+        });
         let Some((_, domain)) = running else {
             return Ok(());
         };
-        if !std::mem::replace(&mut asked, true) {
-            let toolstack = xen::find(system, context.toolstack).map_err(failed)?;
+        if !asked {
+            asked = true;
+            let toolstack = xen::detect_toolstack(system, context.toolstack).map_err(failed)?;
             if let Err(why) = xen::shut_down(system, toolstack, domain.id, &domain.name) {
-                system.log(&format!("{}: {why}", resource.domu));
+                system.log(&format!("{}: {why}", parameters.domu));
             }
         }
-        if system.clock() > until || context.sleep(SECOND) == SleepEnd::Stopped {
-            let text = msg!("{} does not shut down, destroying it", resource.domu);
+        if system.clock() > until || context.sleep(SECOND) == SleepEnd::Interrupted {
+            let text = msg!("{} does not shut down, destroying it", parameters.domu);
             system.log(&text.english());
             return Ok(());
         }

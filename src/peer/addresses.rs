@@ -1,36 +1,40 @@
-//! The addresses from which this host connects to a peer.
+//! Finds the addresses from which this host connects to a peer. They matter because a peer may
+//! accept the migration key only from certain addresses.
 
 use crate::core::names::{HostName, unique};
 use crate::peer::ssh;
 use crate::system::{Call, System};
 use std::net::IpAddr;
 
-/// Why those addresses are not known.
+/// Why the addresses from which this host connects are not known.
 #[derive(Debug)]
-pub(crate) enum NoSource {
+pub(crate) enum SourceAddressError {
     /// This name of the peer does not resolve.
-    NoAddress(String),
+    UnresolvedName(String),
     Other(String),
 }
 
 /// The address that the ssh config binds to, or else the source of the route to each address of the
 /// peer. ssh tries them all, and takes the first at which an sshd listens.
-pub(crate) fn sources(system: &dyn System, peer: &HostName) -> Result<Vec<IpAddr>, NoSource> {
+pub(crate) fn source_addresses(
+    system: &dyn System,
+    peer: &HostName,
+) -> Result<Vec<IpAddr>, SourceAddressError> {
     let route = ssh::route(system, peer).unwrap_or_default();
-    if route.relayed {
-        let why = format!("{} has us go through another host", ssh::CONFIG);
-        return Err(NoSource::Other(why));
+    if route.is_proxied {
+        let why = format!("{} has us go through another host", ssh::SSH_CONFIG);
+        return Err(SourceAddressError::Other(why));
     }
     if let Some(bound) = route.bind.and_then(|bind| bind.parse().ok()) {
         return Ok(vec![bound]);
     }
     let name = route.host.unwrap_or_else(|| peer.to_string());
     let mut sources = Vec::new();
-    let mut failure = NoSource::NoAddress(name.clone());
+    let mut failure = SourceAddressError::UnresolvedName(name.clone());
     for address in resolve(system, &name)? {
         match source_towards(system, address) {
             Ok(source) => sources.push(source),
-            Err(why) => failure = NoSource::Other(why),
+            Err(why) => failure = SourceAddressError::Other(why),
         }
     }
     if sources.is_empty() {
@@ -39,12 +43,12 @@ pub(crate) fn sources(system: &dyn System, peer: &HostName) -> Result<Vec<IpAddr
     Ok(unique(sources))
 }
 
-fn resolve(system: &dyn System, name: &str) -> Result<Vec<IpAddr>, NoSource> {
+fn resolve(system: &dyn System, name: &str) -> Result<Vec<IpAddr>, SourceAddressError> {
     if let Ok(address) = name.parse() {
         return Ok(vec![address]);
     }
     let found = system.run(&Call::new("getent", ["ahosts", name]));
-    let found = found.map_err(|error| NoSource::Other(error.to_string()))?;
+    let found = found.map_err(|error| SourceAddressError::Other(error.to_string()))?;
     let lines = found.stdout.lines();
     let addresses = lines.filter_map(|line| line.split_whitespace().next()?.parse().ok());
     Ok(unique(addresses))

@@ -8,7 +8,7 @@ use crate::core::login::trace::{KeyVerdict, connected_address};
 use crate::core::login::{self, KnownPorts, LoginFacts, USUAL_PORT};
 use crate::core::names::HostName;
 use crate::peer::other_addresses::ROOT_CONFIGS;
-use crate::peer::ssh::{self, Trouble};
+use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{PeerError, PeerFault, RemoteHost, addresses};
 use crate::system::{Call, System};
 use std::net::IpAddr;
@@ -20,24 +20,24 @@ const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
 pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
     let trace = trace_of_ping(remote, &[]);
     let mut facts = LoginFacts {
-        verdict: KeyVerdict::of(&trace),
+        verdict: KeyVerdict::from_trace(&trace),
         sshd_here: sshd_here(remote.system),
         ..LoginFacts::default()
     };
     let Some(address) = connected_address(&trace) else {
         return facts;
     };
-    let sources = addresses::sources(remote.system, &remote.host).unwrap_or_default();
+    let sources = addresses::source_addresses(remote.system, &remote.host).unwrap_or_default();
     let (same_family, other_family): (Vec<IpAddr>, Vec<IpAddr>) = sources
         .into_iter()
         .partition(|source| source.is_ipv4() == address.is_ipv4());
     if let [only] = same_family[..] {
-        facts.source = Some(only);
+        facts.source_address = Some(only);
     }
     // The peer may accept the key only from this host's address in the other family, IPv4 or IPv6.
     if facts.verdict == KeyVerdict::Unknown && !other_family.is_empty() {
         let family = if address.is_ipv4() { "-6" } else { "-4" };
-        let verdict = KeyVerdict::of(&trace_of_ping(remote, &[family]));
+        let verdict = KeyVerdict::from_trace(&trace_of_ping(remote, &[family]));
         facts.is_known_over_other_family = verdict != KeyVerdict::Unknown;
     }
     facts
@@ -57,8 +57,11 @@ pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
     system.read(Path::new(SSHD_CONFIG)).ok()?;
     let config = system.real_path(SSHD_CONFIG);
     let call = Call::new("sshd", ["-T", "-f", &config, "-C", "user=root,host=,addr="]);
-    let output = system.run(&call).ok().filter(|output| output.ok())?;
-    Some(SshdSettings::read(
+    let output = system
+        .run(&call)
+        .ok()
+        .filter(|output| output.is_success())?;
+    Some(SshdSettings::parse(
         &output.stdout,
         &system.real_path("/root"),
     ))
@@ -67,20 +70,21 @@ pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
 /// A note that ssh has probably tried the wrong port, if the error and the ssh configs suggest
 /// that.
 pub(crate) fn wrong_port(system: &dyn System, peer: &HostName, error: &PeerError) -> Option<Note> {
-    let PeerFault::Unreachable(trouble @ (Trouble::NoSession | Trouble::Unreachable)) = error.fault
+    let PeerFault::Unreachable(trouble @ (SshFailure::NoSession | SshFailure::Unreachable)) =
+        error.fault
     else {
         return None;
     };
     let mut routes_of_root = ROOT_CONFIGS
         .into_iter()
         .filter_map(|config| ssh::route_in(system, config, peer))
-        .filter(|route| !route.relayed);
+        .filter(|route| !route.is_proxied);
     let ports = KnownPorts {
         tried: ssh::route(system, peer).unwrap_or_default().port(),
-        of_root: routes_of_root
+        in_root_ssh_config: routes_of_root
             .find(|route| route.port() != USUAL_PORT)
             .map(|route| route.port()),
-        here: sshd_here(system).unwrap_or_default().ports,
+        of_local_sshd: sshd_here(system).unwrap_or_default().ports,
     };
-    login::wrong_port(peer, &ports, trouble == Trouble::NoSession)
+    login::note_for_wrong_port(peer, &ports, trouble == SshFailure::NoSession)
 }

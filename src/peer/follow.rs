@@ -3,7 +3,7 @@
 use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
 use crate::core::contact::Ability;
 use crate::core::names::DomuName;
-use crate::core::protocol::{REFUSAL, Request, RequestKind, without_source_location};
+use crate::core::protocol::{REFUSAL_PREFIX, Request, RequestKind, without_source_location};
 use crate::peer::printable;
 use crate::system::{Console, Flow, ProgramEvent, To};
 use std::time::Duration;
@@ -12,7 +12,7 @@ impl RemoteHost<'_> {
     /// Runs the command on the peer, and returns its exit code. It asks for tagged lines, and
     /// repeats the request without that if the peer is too old. `meanwhile` is called while the
     /// command runs.
-    pub(super) fn follow(
+    pub(super) fn run_long_command(
         &self,
         console: &dyn Console,
         domu: &DomuName,
@@ -21,10 +21,10 @@ impl RemoteHost<'_> {
     ) -> Result<i32, PeerError> {
         let mut request = self.request(kind);
         request.wants_tags = self.may_have(Ability::TaggedLines);
-        match self.follow_request(console, domu, &request, meanwhile) {
+        match self.run_long_request(console, domu, &request, meanwhile) {
             Err(error) if request.wants_tags && error.is_unknown_request() => {
                 request.wants_tags = false;
-                self.follow_request(console, domu, &request, meanwhile)
+                self.run_long_request(console, domu, &request, meanwhile)
             }
             ended => ended,
         }
@@ -32,7 +32,7 @@ impl RemoteHost<'_> {
 
     /// Sends a request without a time limit, prints the peer's lines as they come, and returns its
     /// exit code.
-    fn follow_request(
+    fn run_long_request(
         &self,
         console: &dyn Console,
         domu: &DomuName,
@@ -53,14 +53,14 @@ impl RemoteHost<'_> {
                 let is_answer = protocol_of(line).is_some();
                 // A refusal and ssh's own messages are not printed here. The answer repeats the
                 // refusal, and the error of the call has ssh's messages.
-                is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL));
+                is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL_PREFIX));
                 if !is_answer && !is_refusal && without_source_location(line) == line {
                     let line = printable(line);
                     let (to, text) = if request.wants_tags {
-                        lines::untagged(&line)
+                        lines::split_tag(&line)
                     } else {
                         (
-                            lines::of_older_peer(&line, domu, &[&self.host, &self.us]),
+                            lines::classify_untagged(&line, domu, &[&self.host, &self.us]),
                             line.as_str(),
                         )
                     };
@@ -69,9 +69,9 @@ impl RemoteHost<'_> {
             }
             meanwhile();
             // A signal does not end ssh: the migration would go on there, unseen.
-            Flow::On
+            Flow::Continue
         };
-        let mut pauses = retry::PAUSES.iter();
+        let mut pauses = retry::RETRY_DELAYS.iter();
         let output = loop {
             let output = self.system.watch(&call, &mut on_event);
             match pauses.next().filter(|_| retry::is_turned_away(&output)) {
@@ -79,10 +79,10 @@ impl RemoteHost<'_> {
                 None => break output,
             }
         };
-        let answer = self.read(output);
+        let answer = self.read_answer(output);
         let is_refused = matches!(&answer, Err(error) if error.fault == PeerFault::Refused);
         if let Some(failure) = failure.filter(|_| !is_refused) {
-            for line in console.language().lines(&failure, 2).lines() {
+            for line in console.language().wrapped_text(&failure, 2).lines() {
                 console.say(To::Err, line);
             }
         }

@@ -7,15 +7,15 @@ use crate::core::names::{DomuName, HostName};
 use crate::system::To;
 
 /// The text as it is sent to a peer that has asked for tags.
-pub(crate) fn tagged(to: To, text: &str) -> String {
+pub(crate) fn add_tags(to: To, text: &str) -> String {
     let tag = match to {
         To::Step => "@step".to_string(),
         To::Progress {
             sent_bytes,
             memory_bytes,
         } => format!("@progress,{sent_bytes},{memory_bytes}"),
-        To::Copied { sent_mib, wire_mib } => format!("@copied,{sent_mib},{wire_mib}"),
-        To::Paused { pause_ms } => format!("@paused,{pause_ms}"),
+        To::CopyTotals { sent_mib, wire_mib } => format!("@copied,{sent_mib},{wire_mib}"),
+        To::PauseTime { pause_ms } => format!("@paused,{pause_ms}"),
         To::Notice => "@notice".to_string(),
         To::Cancelled => "@cancelled".to_string(),
         To::Out | To::Machine | To::Err | To::Warning => return text.to_string(),
@@ -24,7 +24,7 @@ pub(crate) fn tagged(to: To, text: &str) -> String {
 }
 
 /// What a line of a peer with tags is, and its text.
-pub(super) fn untagged(line: &str) -> (To, &str) {
+pub(super) fn split_tag(line: &str) -> (To, &str) {
     let read = line
         .split_once(' ')
         .and_then(|(tag, text)| Some((of_tag(tag)?, text)));
@@ -40,11 +40,11 @@ fn of_tag(tag: &str) -> Option<To> {
             sent_bytes: number(sent)?,
             memory_bytes: number(memory)?,
         },
-        ["@copied", sent, wire] => To::Copied {
+        ["@copied", sent, wire] => To::CopyTotals {
             sent_mib: number(sent)?,
             wire_mib: number(wire)?,
         },
-        ["@paused", time] => To::Paused {
+        ["@paused", time] => To::PauseTime {
             pause_ms: time.parse().ok()?,
         },
         ["@notice"] => To::Notice,
@@ -54,9 +54,9 @@ fn of_tag(tag: &str) -> Option<To> {
 }
 
 /// What a line of an older peer is. `hosts`: source and target.
-pub(super) fn of_older_peer(line: &str, domu: &DomuName, hosts: &[&HostName]) -> To {
+pub(super) fn classify_untagged(line: &str, domu: &DomuName, hosts: &[&HostName]) -> To {
     if let Some((sent_mib, wire_mib)) = totals(line) {
-        return To::Copied { sent_mib, wire_mib };
+        return To::CopyTotals { sent_mib, wire_mib };
     }
     if let Some((sent_bytes, memory_bytes)) = progress(line, domu) {
         return To::Progress {
@@ -125,7 +125,7 @@ mod tests {
             ("beta: no route", false),
         ] {
             assert_eq!(
-                of_older_peer(line, &web, &[&alpha, &beta]) == To::Step,
+                classify_untagged(line, &web, &[&alpha, &beta]) == To::Step,
                 step,
                 "{line}"
             );
@@ -157,20 +157,20 @@ mod tests {
             To::Err,
             To::Notice,
             To::Cancelled,
-            To::Paused { pause_ms: 800 },
+            To::PauseTime { pause_ms: 800 },
             To::Progress {
                 sent_bytes: 3,
                 memory_bytes: 7,
             },
-            To::Copied {
+            To::CopyTotals {
                 sent_mib: 5,
                 wire_mib: 2,
             },
         ];
         for to in kinds {
             let text = "  web: 30 % of 512 MiB";
-            assert_eq!(untagged(&tagged(to, text)), (to, text));
+            assert_eq!(split_tag(&add_tags(to, text)), (to, text));
         }
-        assert_eq!(untagged("@progress,x,1 text").0, To::Err);
+        assert_eq!(split_tag("@progress,x,1 text").0, To::Err);
     }
 }

@@ -2,7 +2,7 @@
 //! them.
 
 use super::{Answer, PeerError, RemoteHost};
-use crate::core::contact::{Ability, Contact};
+use crate::core::contact::{Ability, PeerCapabilities};
 use crate::core::names::DomuName;
 use crate::core::protocol::RequestKind;
 use crate::core::standby::list::{ListReceipt, ListTransfer};
@@ -22,7 +22,7 @@ impl RemoteHost<'_> {
         &self,
         output: Result<Output, CallError>,
     ) -> Result<Option<ListReceipt>, PeerError> {
-        match self.read(output) {
+        match self.read_answer(output) {
             Ok(Answer::ListReceipt(receipt)) => Ok(receipt),
             Ok(other) => Err(self.unexpected(&other)),
             Err(error) if error.is_unknown_request() => Ok(None),
@@ -39,22 +39,22 @@ impl RemoteHost<'_> {
     }
 
     /// Stores a copy of a domU's config on the peer. An older one takes it only in the request.
-    pub(crate) fn keep_config(
+    pub(crate) fn store_config(
         &self,
-        contact: Contact,
+        contact: PeerCapabilities,
         domu: &DomuName,
         text: Vec<u8>,
     ) -> Result<(), PeerError> {
         let domu = domu.clone();
-        let answer = if contact.has(Ability::Lists) {
+        let answer = if contact.supports(Ability::Lists) {
             let length = text.len();
             let call = Call {
                 stdin: Input::Bytes(text),
                 ..self.call(RequestKind::TakeConfig { domu, length }, 30)
             };
-            self.ask_by(&call, &mut || ())?
+            self.ask_with_call(&call, &mut || ())?
         } else {
-            self.ask(RequestKind::Keep { domu, text }, 30)?
+            self.ask(RequestKind::KeepConfig { domu, text }, 30)?
         };
         match answer {
             Answer::Ended(0) => Ok(()),

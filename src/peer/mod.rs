@@ -24,19 +24,19 @@ use crate::core::command::OwnCommand;
 use crate::core::contact::{Ability, Release};
 use crate::core::exit::{Exit, Failure};
 use crate::core::fencing::{DataState, data_state};
-use crate::core::inventory::{Inventory, Reachability, Scope};
+use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::precheck::Objection;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
-use crate::core::protocol::{LONGEST, Request, RequestKind};
+use crate::core::protocol::{MAX_REQUEST_BYTES, Request, RequestKind};
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
 use crate::core::standby::list::{ListReceipt, ListTransfer};
 use crate::core::stored_note::StoredMessage;
 use crate::msg;
-use crate::peer::ssh::Trouble;
+use crate::peer::ssh::SshFailure;
 use crate::peer::text::{connection_error, last_lines, make_printable};
 use crate::system::{Call, CallError, Console, ExitStatus, Output, SleepEnd, System, shortened};
 use serde::{Deserialize, Serialize};
@@ -108,7 +108,7 @@ impl Answer {
     pub fn line(&self) -> String {
         let json = if let Answer::Survey(_) = self {
             let mut answer = serde_json::to_value(self).unwrap_or_default();
-            release::move_aside(&mut answer);
+            release::hide_version(&mut answer);
             answer.to_string()
         } else {
             serde_json::to_string(self).unwrap_or_default()
@@ -131,7 +131,7 @@ pub struct PeerError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerFault {
     /// ssh could not connect or log in. Nothing was changed on the peer.
-    Unreachable(Trouble),
+    Unreachable(SshFailure),
     /// The peer has refused the request, and changed nothing.
     Refused,
     /// An action failed, but it or others before may have changed something.
@@ -143,7 +143,7 @@ pub enum PeerFault {
     Lost,
 }
 
-/// With its advice.
+/// The message includes the advice.
 impl ToMessage for PeerError {
     fn to_message(&self) -> Message {
         Note::new(self.message(), self.advice.clone()).to_message()
@@ -181,7 +181,7 @@ impl PeerError {
 
     /// The error as a reason not to migrate to this host.
     pub(crate) fn objection(&self) -> Objection {
-        let ping = OwnCommand::Ping(self.host.as_str()).see();
+        let ping = OwnCommand::Ping(self.host.as_str()).as_see();
         Objection::unreachable(self.message(), self.advice.clone().unwrap_or(ping))
     }
 
@@ -192,27 +192,27 @@ impl PeerError {
     }
 
     /// Whether the peer's sshd does not let the key in.
-    pub(crate) fn is_denial(&self) -> bool {
-        self.fault == PeerFault::Unreachable(Trouble::NotAuthorised)
+    pub(crate) fn is_key_denied(&self) -> bool {
+        self.fault == PeerFault::Unreachable(SshFailure::NotAuthorised)
     }
 
     /// Whether the same request may succeed a moment later.
-    pub(crate) fn may_pass(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         match self.fault {
             PeerFault::Lost => true,
             PeerFault::Unreachable(trouble) => matches!(
                 trouble,
-                Trouble::Unreachable
-                    | Trouble::NoNetwork
-                    | Trouble::NoSession
-                    | Trouble::TurnedAway
+                SshFailure::Unreachable
+                    | SshFailure::NoNetwork
+                    | SshFailure::NoSession
+                    | SshFailure::DroppedBySshd
             ),
             _ => false,
         }
     }
 
     /// Whether the request has certainly changed nothing on the peer.
-    pub(crate) fn untouched(&self) -> bool {
+    pub(crate) fn has_changed_nothing(&self) -> bool {
         matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
     }
 
@@ -228,7 +228,7 @@ pub type DomuAndResources = (DomuName, Vec<ResourceName>);
 /// Another Dom0.
 ///
 /// Several peers can be asked at the same time: a method such as [`RemoteHost::ping_call`] returns
-/// the call, and [`RemoteHost::pinged`] reads its output.
+/// the call, and [`RemoteHost::parse_pong`] reads its output.
 pub struct RemoteHost<'a> {
     system: &'a dyn System,
     us: HostName,
@@ -264,7 +264,11 @@ impl<'a> RemoteHost<'a> {
 
     /// A peer for several requests, for which ssh logs in once. This process must hold a lock,
     /// which has created the folder of the control socket.
-    pub fn connected(system: &'a dyn System, us: &HostName, host: &HostName) -> RemoteHost<'a> {
+    pub fn with_shared_connection(
+        system: &'a dyn System,
+        us: &HostName,
+        host: &HostName,
+    ) -> RemoteHost<'a> {
         let mut peer = RemoteHost::new(system, us, host);
         peer.socket = ssh::new_socket(system);
         peer
@@ -280,11 +284,11 @@ impl<'a> RemoteHost<'a> {
 
     fn call(&self, kind: RequestKind, seconds: u64) -> Call {
         self.ssh_call(&self.request(kind))
-            .within(Duration::from_secs(seconds))
+            .with_time_limit(Duration::from_secs(seconds))
     }
 
     fn ssh_call(&self, request: &Request) -> Call {
-        let mut args = ssh::words(self.system, &self.us, &self.host, self.socket.as_deref());
+        let mut args = ssh::arguments(self.system, &self.us, &self.host, self.socket.as_deref());
         args.push(request.to_string());
         Call::new("ssh", args)
     }
@@ -293,11 +297,11 @@ impl<'a> RemoteHost<'a> {
     fn may_have(&self, ability: Ability) -> bool {
         self.release
             .get()
-            .is_none_or(|release| release.has(ability))
+            .is_none_or(|release| release.supports(ability))
     }
 
     pub fn ping(&self) -> Result<Pong, PeerError> {
-        self.pinged(retry::run(self.system, &self.ping_call()))
+        self.parse_pong(retry::run(self.system, &self.ping_call()))
     }
 
     pub(crate) fn ping_call(&self) -> Call {
@@ -305,8 +309,8 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Reads the output of [`RemoteHost::ping_call`].
-    pub(crate) fn pinged(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
-        match self.read(output)? {
+    pub(crate) fn parse_pong(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
+        match self.read_answer(output)? {
             Answer::Pong(pong) => Ok(pong),
             other => Err(self.unexpected(&other)),
         }
@@ -322,7 +326,7 @@ impl<'a> RemoteHost<'a> {
         &self,
         output: Result<Output, CallError>,
     ) -> Result<Vec<(HostName, Reachability)>, PeerError> {
-        match self.read(output)? {
+        match self.read_answer(output)? {
             Answer::Probed(probed) => Ok(probed),
             other => Err(self.unexpected(&other)),
         }
@@ -353,12 +357,12 @@ impl<'a> RemoteHost<'a> {
 
     /// A short snapshot, with only what it takes to ask for the domU. `work` goes on here
     /// meanwhile.
-    pub(crate) fn glance(
+    pub(crate) fn inspect_briefly(
         &self,
         domu: &DomuName,
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::Glance { domu: domu.clone() };
+        let kind = RequestKind::ShortSnapshot { domu: domu.clone() };
         match self.snapshot(domu, kind, work) {
             Err(error) if error.is_unknown_request() => self.inspect(domu, &[]),
             result => result,
@@ -367,13 +371,13 @@ impl<'a> RemoteHost<'a> {
 
     /// Asks the peer to clean up after a migration that `xl` calls successful, while `work` goes on
     /// here. Returns the state afterwards. An older version only returns the state.
-    pub fn finish(
+    pub fn finish_migration(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::Finish {
+        let kind = RequestKind::FinishMigration {
             domu: domu.clone(),
             resources: resources.to_vec(),
         };
@@ -389,10 +393,10 @@ impl<'a> RemoteHost<'a> {
         kind: RequestKind,
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        match self.ask_by(&self.call(kind, 90), work)? {
+        match self.ask_with_call(&self.call(kind, 90), work)? {
             Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
-                self.release.set(Some(snapshot.contact().release));
-                Ok(snapshot.received())
+                self.release.set(Some(snapshot.capabilities().release));
+                Ok(snapshot.with_omitted_fields_marked())
             }
             other => Err(self.unexpected(&other)),
         }
@@ -417,7 +421,8 @@ impl<'a> RemoteHost<'a> {
         let mut rest = items;
         while !rest.is_empty() {
             let part = |count: usize| kind(rest[..count].to_vec());
-            let fits = |count: &usize| self.request(part(*count)).to_string().len() <= LONGEST;
+            let fits =
+                |count: &usize| self.request(part(*count)).to_string().len() <= MAX_REQUEST_BYTES;
             let count = (1..=rest.len()).rev().find(fits).unwrap_or(1);
             let (now, later) = rest.split_at(count);
             calls.push((self.call(part(count), 90), now));
@@ -427,15 +432,18 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Tells the peer since when other hosts have been absent here, and returns its own view.
-    pub(crate) fn absences(&self, ours: &[PeerAbsence]) -> Result<Vec<PeerAbsence>, PeerError> {
-        let mut theirs = Vec::new();
-        for (call, _) in self.calls_for(ours, RequestKind::Absences) {
-            match self.read(self.system.run(&call))? {
-                Answer::Absences(more) => theirs.extend(more),
+    pub(crate) fn exchange_absences(
+        &self,
+        absences_here: &[PeerAbsence],
+    ) -> Result<Vec<PeerAbsence>, PeerError> {
+        let mut absences_there = Vec::new();
+        for (call, _) in self.calls_for(absences_here, RequestKind::Absences) {
+            match self.read_answer(self.system.run(&call))? {
+                Answer::Absences(more) => absences_there.extend(more),
                 other => return Err(self.unexpected(&other)),
             }
         }
-        Ok(theirs)
+        Ok(absences_there)
     }
 
     pub fn parse_snapshots(
@@ -444,7 +452,7 @@ impl<'a> RemoteHost<'a> {
         output: Result<Output, CallError>,
     ) -> Result<Vec<DomuSnapshot>, PeerError> {
         let names = domus.iter().map(|(domu, _)| domu);
-        match self.read(output) {
+        match self.read_answer(output) {
             Ok(Answer::Snapshots(snapshots)) if snapshots.iter().map(|s| &s.domu).eq(names) => {
                 Ok(snapshots)
             }
@@ -465,19 +473,19 @@ impl<'a> RemoteHost<'a> {
         details
     }
 
-    /// The call that asks for an [`Inventory`]. [`RemoteHost::surveyed`] reads its output.
-    pub(crate) fn survey_call(&self, scope: &Scope) -> Call {
+    /// The call that asks for an [`Inventory`]. [`RemoteHost::parse_inventory`] reads its output.
+    pub(crate) fn survey_call(&self, scope: &InventoryScope) -> Call {
         // A Dom0 with a thousand domUs answers within half a minute. With the health of the domUs
         // it runs programs for each of them.
         let seconds = if scope.health { 120 } else { 30 };
-        self.call(RequestKind::Survey(scope.clone()), seconds)
+        self.call(RequestKind::Inventory(scope.clone()), seconds)
     }
 
-    pub(crate) fn surveyed(
+    pub(crate) fn parse_inventory(
         &self,
         output: Result<Output, CallError>,
     ) -> Result<Inventory, PeerError> {
-        match self.read(output)? {
+        match self.read_answer(output)? {
             Answer::Survey(inventory) => Ok(*inventory),
             other => Err(self.unexpected(&other)),
         }
@@ -485,7 +493,7 @@ impl<'a> RemoteHost<'a> {
 
     /// Ends the peer's declaration that a host is dead. Only a version that knows this request has
     /// one.
-    pub(crate) fn end_declaration(&self, host: &HostName) -> Result<(), PeerError> {
+    pub(crate) fn end_dead_declaration(&self, host: &HostName) -> Result<(), PeerError> {
         match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
             Answer::Ended(0) => Ok(()),
             other => Err(self.unexpected(&other)),
@@ -525,15 +533,15 @@ impl<'a> RemoteHost<'a> {
 
     /// Does these actions on the peer, in this order, up to the first that fails.
     pub fn act(&self, domu: &DomuName, actions: &[Action]) -> Result<(), PeerError> {
-        let kind = RequestKind::Do {
+        let kind = RequestKind::RunActions {
             domu: domu.clone(),
             actions: actions.to_vec(),
         };
-        self.done(self.ask(kind, 600)?)
+        self.read_done_answer(self.ask(kind, 600)?)
     }
 
     /// Reads the answer to a request that changes something.
-    fn done(&self, answer: Answer) -> Result<(), PeerError> {
+    fn read_done_answer(&self, answer: Answer) -> Result<(), PeerError> {
         let Answer::Done {
             done,
             failed,
@@ -545,21 +553,22 @@ impl<'a> RemoteHost<'a> {
         let Some(text) = failed else {
             return Ok(());
         };
-        let mut why = reason.map_or_else(|| of_older_peer(&text), |reason| reason.message());
+        let mut why =
+            reason.map_or_else(|| reason_of_older_peer(&text), |reason| reason.to_message());
         if !done.is_empty() {
-            let action = |word: String| match Action::from_word(&word) {
+            let action = |word: String| match Action::from_request_word(&word) {
                 Some(action) => action.message(),
                 None => Message::plain(word),
             };
             let done = Message::join(done.into_iter().map(action), ", ");
             why += msg!("\n  done there before: {}", done);
         }
-        Err(self.reported(PeerFault::Failed, why))
+        Err(self.error_with_message(PeerFault::Failed, why))
     }
 
     /// Migrates the domU from the peer to this host. Returns the exit code. `meanwhile` is called
     /// at least once a second.
-    pub fn send(
+    pub fn send_domu_here(
         &self,
         console: &dyn Console,
         domu: &DomuName,
@@ -570,37 +579,46 @@ impl<'a> RemoteHost<'a> {
             domu: domu.clone(),
             options: options.to_vec(),
         };
-        self.follow(console, domu, kind, meanwhile)
+        self.run_long_command(console, domu, kind, meanwhile)
     }
 
     /// Recovers an interrupted migration that began on the peer. Returns the exit code.
-    pub fn settle(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
-        let kind = RequestKind::Settle { domu: domu.clone() };
-        self.follow(console, domu, kind, &mut || ())
+    pub fn settle_migration(
+        &self,
+        console: &dyn Console,
+        domu: &DomuName,
+    ) -> Result<i32, PeerError> {
+        let kind = RequestKind::RecoverMigration { domu: domu.clone() };
+        self.run_long_command(console, domu, kind, &mut || ())
     }
 
-    pub fn lifecycle(&self, domu: &DomuName, request: &LifecycleRequest) -> Result<(), PeerError> {
+    /// Has the peer do its part of a command such as `stop`.
+    pub fn request_lifecycle(
+        &self,
+        domu: &DomuName,
+        request: &LifecycleRequest,
+    ) -> Result<(), PeerError> {
         let kind = RequestKind::Lifecycle {
             domu: domu.clone(),
             request: request.clone(),
         };
-        self.done(self.ask(kind, request.limit())?)
+        self.read_done_answer(self.ask(kind, request.timeout_seconds())?)
     }
 
     /// Migrates a domU back to the peer, its home. Returns the exit code.
     pub fn reverse(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
         let kind = RequestKind::Reverse { domu: domu.clone() };
-        self.follow(console, domu, kind, &mut || ())
+        self.run_long_command(console, domu, kind, &mut || ())
     }
 
     /// Runs `recover` on the peer, whichever host the domU's migration was with.
     pub(crate) fn recover(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
         let kind = RequestKind::Recover { domu: domu.clone() };
-        self.follow(console, domu, kind, &mut || ())
+        self.run_long_command(console, domu, kind, &mut || ())
     }
 
     fn ask(&self, kind: RequestKind, seconds: u64) -> Result<Answer, PeerError> {
-        self.ask_by(&self.call(kind, seconds), &mut || ())
+        self.ask_with_call(&self.call(kind, seconds), &mut || ())
     }
 
     /// Runs the call and reads its answer, while `work` goes on here.
@@ -608,16 +626,16 @@ impl<'a> RemoteHost<'a> {
     /// If the connection is lost, the request is repeated for 20 seconds, which is safe for
     /// snapshots and actions. If the peer then refuses it, it may have been done the first time, so
     /// the error of the lost connection is returned.
-    fn ask_by(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Answer, PeerError> {
+    fn ask_with_call(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Answer, PeerError> {
         let until = self.system.clock() + Duration::from_secs(20);
         let mut answer = retry::run_beside(self.system, call, work);
         let mut lost = None;
         loop {
-            match (self.read(answer), lost) {
+            match (self.read_answer(answer), lost) {
                 (Err(error), _)
                     if error.fault == PeerFault::Lost
                         && self.system.clock() < until
-                        && self.system.sleep(Duration::from_secs(1)) != SleepEnd::Stopped =>
+                        && self.system.sleep(Duration::from_secs(1)) != SleepEnd::Interrupted =>
                 {
                     lost = Some(error);
                 }
@@ -629,21 +647,21 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Reads the answer from the output of ssh.
-    fn read(&self, output: Result<Output, CallError>) -> Result<Answer, PeerError> {
-        let output = output.map_err(|error| self.no_output(error))?;
+    fn read_answer(&self, output: Result<Output, CallError>) -> Result<Answer, PeerError> {
+        let output = output.map_err(|error| self.call_error(error))?;
         let prefix = format!("xen-migrate/{PROTOCOL} ");
         let lines = output.stdout.lines().filter(|line| !line.trim().is_empty());
         let (answers, others): (Vec<&str>, Vec<&str>) =
             lines.partition(|line| line.starts_with(&prefix));
         let answer = match answers[..] {
-            [line] => answer_in(&line[prefix.len()..]),
+            [line] => parse_answer(&line[prefix.len()..]),
             _ => None,
         };
         match (answer, others.first()) {
             (Some(Answer::Refused(text)), _) => {
                 let reason = output.stderr.lines().rev().find_map(reason::of_line);
-                let why = reason.unwrap_or_else(|| of_older_peer(&text));
-                Err(self.reported(PeerFault::Refused, why))
+                let why = reason.unwrap_or_else(|| reason_of_older_peer(&text));
+                Err(self.error_with_message(PeerFault::Refused, why))
             }
             (Some(_), Some(other)) => Err(self.invalid(&format!(
                 "its login shell prints {:?} on standard output, which would break the memory \
@@ -653,7 +671,7 @@ impl<'a> RemoteHost<'a> {
             ))),
             (Some(answer), None) => Ok(answer),
             // 255 is ssh's own exit code, or the program on the peer was killed.
-            (None, _) if matches!(output.ended, ExitStatus::Exit(255) | ExitStatus::Signal(_)) => {
+            (None, _) if matches!(output.status, ExitStatus::Exit(255) | ExitStatus::Signal(_)) => {
                 Err(self.ssh_error(&output))
             }
             (None, _) => Err(self.not_an_answer(&output, &others)),
@@ -662,19 +680,19 @@ impl<'a> RemoteHost<'a> {
 
     /// The error for an ssh that has failed.
     fn ssh_error(&self, output: &Output) -> PeerError {
-        let trouble = match Trouble::of(&output.stderr).filter(|_| output.stdout.is_empty()) {
+        let trouble = match SshFailure::of(&output.stderr).filter(|_| output.stdout.is_empty()) {
             None => return self.error(PeerFault::Lost, connection_error(output)),
-            Some(Trouble::NotAuthorised) if ssh::has_passphrase(self.system, &self.us) => {
-                Trouble::Passphrase
+            Some(SshFailure::NotAuthorised) if ssh::has_passphrase(self.system, &self.us) => {
+                SshFailure::Passphrase
             }
             Some(trouble) => trouble,
         };
         let text = last_lines(&output.stderr);
         let text = match trouble {
-            Trouble::TurnedAway => {
+            SshFailure::DroppedBySshd => {
                 format!("its sshd refuses connections for the moment ({text})")
             }
-            _ => ssh::why(&text).to_string(),
+            _ => ssh::without_host_and_port(&text).to_string(),
         };
         self.unreachable(trouble, text, &output.stderr)
     }
@@ -689,7 +707,7 @@ impl<'a> RemoteHost<'a> {
         }
         // It is not installed there, or another program is in the line of the migration key.
         let text = format!("{} {}", output.stdout.trim(), output.stderr.trim());
-        let text = format!("{} ({})", shortened(text.trim(), 160), output.ended);
+        let text = format!("{} ({})", shortened(text.trim(), 160), output.status);
         let install = msg!(
             "Install xen-drbd on {}, then run: {}",
             self.host,
@@ -701,10 +719,10 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    fn no_output(&self, error: CallError) -> PeerError {
+    fn call_error(&self, error: CallError) -> PeerError {
         let text = match error {
             CallError::NotFound(_) | CallError::NotStarted { .. } => {
-                return self.unreachable(Trouble::NoClient, error.to_string(), "");
+                return self.unreachable(SshFailure::NoClient, error.to_string(), "");
             }
             CallError::TimedOut { limit, .. } => format!("no answer within {} s", limit.as_secs()),
             _ => error.to_string(),
@@ -713,7 +731,7 @@ impl<'a> RemoteHost<'a> {
         self.error(PeerFault::Lost, text)
     }
 
-    fn unreachable(&self, trouble: Trouble, text: String, stderr: &str) -> PeerError {
+    fn unreachable(&self, trouble: SshFailure, text: String, stderr: &str) -> PeerError {
         PeerError {
             advice: Some(trouble.advice(self.system, &self.us, &self.host, stderr)),
             ..self.error(PeerFault::Unreachable(trouble), text)
@@ -730,10 +748,10 @@ impl<'a> RemoteHost<'a> {
 
     fn error(&self, fault: PeerFault, text: String) -> PeerError {
         // ssh's command line quotes the request.
-        self.reported(fault, Message::plain(protocol::without_config(&text)))
+        self.error_with_message(fault, Message::plain(protocol::without_config(&text)))
     }
 
-    fn reported(&self, fault: PeerFault, text: Message) -> PeerError {
+    fn error_with_message(&self, fault: PeerFault, text: Message) -> PeerError {
         PeerError {
             host: self.host.clone(),
             fault,
@@ -744,7 +762,7 @@ impl<'a> RemoteHost<'a> {
 }
 
 /// A reason that has come without its parts. It may quote the request.
-fn of_older_peer(text: &str) -> Message {
+fn reason_of_older_peer(text: &str) -> Message {
     Message::of_older_release(protocol::without_config(text))
 }
 
@@ -762,15 +780,16 @@ pub(crate) fn printable(text: &str) -> String {
     text.replace(|c: char| c.is_control() && c != '\n', "?")
 }
 
+/// Joins the lines of a text with semicolons.
 pub fn one_line(text: &str) -> String {
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     lines.join("; ")
 }
 
-fn answer_in(json: &str) -> Option<Answer> {
+fn parse_answer(json: &str) -> Option<Answer> {
     let mut answer = serde_json::from_str(json).ok()?;
     make_printable(&mut answer);
-    release::put_back(&mut answer);
+    release::restore_version(&mut answer);
     serde_json::from_value(answer).ok()
 }
 
@@ -794,6 +813,6 @@ mod tests {
         let text = "\u{1b}]0;x\u{7}\u{9b}2J\r\u{8}\\u001b\\ é\n\"";
         let answer = serde_json::json!({ "refused": text }).to_string();
         let shown = "?]0;x??2J??\\u001b\\ é\n\"".to_string();
-        assert_eq!(answer_in(&answer), Some(Answer::Refused(shown)));
+        assert_eq!(parse_answer(&answer), Some(Answer::Refused(shown)));
     }
 }

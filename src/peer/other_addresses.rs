@@ -1,8 +1,8 @@
 //! Tries a host at the addresses that requests to it do not use.
 //!
 //! Requests take one route, often the cable that DRBD uses. When that fails, the host looks dead
-//! although it runs its domUs. So ssh also knocks at every other address that is known of it. It
-//! never logs in there: any response shows that the host is up.
+//! although it runs its domUs. So ssh also probes every other address that is known of it. It never
+//! logs in there: any response shows that the host is up.
 
 use crate::core::names::{HostName, unique};
 use crate::peer::ssh::{self, SshRoute};
@@ -17,15 +17,15 @@ pub(super) const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_c
 /// that takes longer is left to ssh.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
 
-/// The options of a knock, which is a connection without a login. No host key is known, so ssh ends
+/// The options of a probe, which is a connection without a login. No host key is known, so ssh ends
 /// before it would log in.
-const KNOCK: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
+const PROBE_OPTIONS: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
     -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null";
 
-/// The knocks at a host's other addresses. They run in the background while a request to the host
+/// The probes of a host's other addresses. They run in the background while a request to the host
 /// is under way. Dropping this value ends them.
 #[derive(Default)]
-pub(crate) struct Knocks<'a> {
+pub(crate) struct OtherAddressProbes<'a> {
     running: Vec<(Endpoint, Box<dyn Background + 'a>)>,
 }
 
@@ -37,29 +37,29 @@ struct Endpoint {
     port: u16,
 }
 
-impl<'a> Knocks<'a> {
-    /// Begins to knock at the other addresses of a host. `in_drbd_conf` has the names and addresses
+impl<'a> OtherAddressProbes<'a> {
+    /// Begins to probe the other addresses of a host. `in_drbd_conf` has the names and addresses
     /// of all hosts.
     pub(crate) fn start(
         system: &'a dyn System,
         host: &HostName,
         in_drbd_conf: &[(HostName, IpAddr)],
-    ) -> Knocks<'a> {
+    ) -> OtherAddressProbes<'a> {
         let mut running = Vec::new();
         for endpoint in other_endpoints(system, host, in_drbd_conf) {
-            let knock = system.start(&endpoint.knock());
-            running.push((endpoint, knock));
+            let probe = system.start_in_background(&endpoint.probe_call());
+            running.push((endpoint, probe));
         }
-        Knocks { running }
+        OtherAddressProbes { running }
     }
 
     /// Waits for the first address that responds. `None`: all are silent.
     pub(crate) fn responding_address(mut self, system: &dyn System) -> Option<String> {
         while !self.running.is_empty() {
             system.sleep_uninterrupted(Duration::from_millis(10));
-            for (endpoint, mut knock) in std::mem::take(&mut self.running) {
-                match knock.answer() {
-                    None => self.running.push((endpoint, knock)),
+            for (endpoint, mut probe) in std::mem::take(&mut self.running) {
+                match probe.try_result() {
+                    None => self.running.push((endpoint, probe)),
                     Some(result) if endpoint.is_silent(&result) => {}
                     Some(_) => return Some(endpoint.target),
                 }
@@ -70,16 +70,18 @@ impl<'a> Knocks<'a> {
 }
 
 impl Endpoint {
-    fn knock(&self) -> Call {
+    fn probe_call(&self) -> Call {
         let port = self.port.to_string();
-        let words = KNOCK.split(' ').chain(["-p", &port, "--", &self.target]);
+        let words = PROBE_OPTIONS
+            .split(' ')
+            .chain(["-p", &port, "--", &self.target]);
         // `ConnectTimeout` does not cover resolving a name, so a name gets that limit from here.
         // For an address, this limit only ends an ssh that hangs.
         let seconds = if is_address(&self.target) { 30 } else { 10 };
-        Call::new("ssh", words).within(Duration::from_secs(seconds))
+        Call::new("ssh", words).with_time_limit(Duration::from_secs(seconds))
     }
 
-    /// Whether a knock has shown that nothing comes back from here. A result that is not understood
+    /// Whether a probe has shown that nothing comes back from here. A result that is not understood
     /// does not count as silence. A timeout counts only for a name, which may just not have
     /// resolved.
     fn is_silent(&self, result: &Result<Output, CallError>) -> bool {
@@ -104,7 +106,7 @@ fn other_endpoints(
         routes.extend(ssh::route_in(system, config, host));
     }
     // Behind a jump host, an address may mean another machine than it does here.
-    routes.retain(|route| !route.relayed);
+    routes.retain(|route| !route.is_proxied);
     let ports = unique(routes.iter().map(SshRoute::port));
 
     let mut names = vec![host.to_string()];
@@ -119,10 +121,10 @@ fn other_endpoints(
     let mut tried_by_request = None;
     for name in unique(names) {
         let addresses = addresses_of(system, &name);
-        // The request stands in for a knock only if its name has a single address. Of several
+        // The request stands in for a probe only if its name has a single address. Of several
         // addresses, ssh reports only how the last one has failed.
         if name == usual_name
-            && usual.is_plain()
+            && usual.is_direct()
             && let [only] = &addresses[..]
         {
             tried_by_request = Some(Endpoint {
@@ -156,8 +158,8 @@ fn addresses_of(system: &dyn System, name: &str) -> Vec<String> {
     if is_address(name) {
         return vec![name.to_string()];
     }
-    match system.run(&Call::new("getent", ["ahosts", name]).within(LOOKUP_TIME)) {
-        Ok(output) if output.ok() || output.ended == NO_SUCH_NAME => {
+    match system.run(&Call::new("getent", ["ahosts", name]).with_time_limit(LOOKUP_TIME)) {
+        Ok(output) if output.is_success() || output.status == NO_SUCH_NAME => {
             let lines = output.stdout.lines();
             let addresses = lines.filter_map(|line| line.split_whitespace().next());
             unique(addresses.map(String::from))
@@ -225,12 +227,12 @@ mod tests {
 
     #[test]
     fn a_name_server_that_hangs_is_no_sign_of_life() {
-        let knock = endpoint("alpha").knock().to_string();
+        let knock = endpoint("alpha").probe_call().to_string();
         let system = FakeSystem::new().hangs(LOOKUP).hangs(&knock);
-        let system = with_config(system, ssh::CONFIG, "hostname 192.0.2.1\nport 22\n");
-        let knocks = Knocks::start(&system, &"alpha".parse().unwrap(), &[]);
+        let system = with_config(system, ssh::SSH_CONFIG, "hostname 192.0.2.1\nport 22\n");
+        let knocks = OtherAddressProbes::start(&system, &"alpha".parse().unwrap(), &[]);
         assert!(
-            system.asked().contains(&knock),
+            system.command_lines().contains(&knock),
             "before anybody waits for it"
         );
         assert_eq!(knocks.responding_address(&system), None);

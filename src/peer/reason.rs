@@ -22,7 +22,7 @@ pub(super) fn of_line(line: &str) -> Option<Message> {
     let mut value: Value = serde_json::from_str(json).ok()?;
     make_printable(&mut value);
     let stored = StoredMessage::deserialize(value.get("reason")?).ok()?;
-    Some(stored.message())
+    Some(stored.to_message())
 }
 
 #[cfg(test)]

@@ -10,14 +10,14 @@ use serde_json::Value;
 const FIRST_VERSION: &str = "0.1.0";
 
 /// Moves the true version to `release`, before an answer is sent.
-pub(crate) fn move_aside(answer: &mut Value) {
+pub(crate) fn hide_version(answer: &mut Value) {
     if let Some(inventory) = answer.get_mut("survey") {
         inventory["release"] = std::mem::replace(&mut inventory["version"], FIRST_VERSION.into());
     }
 }
 
 /// Moves the true version back to `version`, after an answer was received.
-pub(crate) fn put_back(answer: &mut Value) {
+pub(crate) fn restore_version(answer: &mut Value) {
     if let Some(inventory) = answer.get_mut("survey").and_then(Value::as_object_mut)
         && let Some(release) = inventory.remove("release")
     {
@@ -34,9 +34,9 @@ mod tests {
     fn only_a_newer_host_sees_the_true_version() {
         let answer = json!({ "survey": { "version": "0.2.0" } });
         let mut sent = answer.clone();
-        move_aside(&mut sent);
+        hide_version(&mut sent);
         assert_eq!(sent["survey"]["version"], "0.1.0");
-        put_back(&mut sent);
+        restore_version(&mut sent);
         assert_eq!(sent, answer);
     }
 }

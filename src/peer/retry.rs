@@ -1,21 +1,21 @@
 //! Repeats requests to peers whose sshd refuses connections for the moment.
 
-use crate::peer::ssh::Trouble;
+use crate::peer::ssh::SshFailure;
 use crate::system::{Call, CallError, ExitStatus, Output, SleepEnd, System};
 use std::time::Duration;
 
 /// The seconds before each new attempt, after sshd has closed the connection at once or was too
 /// slow. Together they are longer than the shortest penalty of sshd (15 s, sshd_config(5)).
-pub(crate) const PAUSES: [u64; 4] = [1, 2, 4, 9];
+pub(crate) const RETRY_DELAYS: [u64; 4] = [1, 2, 4, 9];
 
 /// Whether the peer's sshd has dropped the connection before the login, or was too slow.
 pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
     let turned_away = |output: &Output| {
-        output.ended == ExitStatus::Exit(255)
+        output.status == ExitStatus::Exit(255)
             && output.stdout.is_empty()
             && matches!(
-                Trouble::of(&output.stderr),
-                Some(Trouble::TurnedAway | Trouble::Slow)
+                SshFailure::of(&output.stderr),
+                Some(SshFailure::DroppedBySshd | SshFailure::SlowSshd)
             )
     };
     answer.as_ref().is_ok_and(turned_away)
@@ -56,11 +56,11 @@ fn repeat(
     mut answers: Vec<Result<Output, CallError>>,
     at_once: usize,
 ) -> Vec<Result<Output, CallError>> {
-    for pause in PAUSES {
+    for pause in RETRY_DELAYS {
         let refused: Vec<usize> = (0..answers.len())
             .filter(|n| is_turned_away(&answers[*n]))
             .collect();
-        if refused.is_empty() || system.sleep(Duration::from_secs(pause)) != SleepEnd::Over {
+        if refused.is_empty() || system.sleep(Duration::from_secs(pause)) != SleepEnd::Elapsed {
             break;
         }
         let again: Vec<Call> = refused.iter().map(|n| calls[*n].clone()).collect();

@@ -3,7 +3,7 @@
 use crate::core::login::sshd::SshdSettings;
 use crate::core::names::HostName;
 use crate::peer::printable;
-use crate::peer::ssh::{self, Trouble};
+use crate::peer::ssh::{self, SshFailure};
 use crate::system::{Call, Output, System};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(crate) struct RootLogin<'a> {
 impl<'a> RootLogin<'a> {
     /// Finds the way to the peer, by trying to log in. If root's own config leads nowhere, it takes
     /// the address and port from [`ssh::CONFIG`], so that they need not be in two files.
-    pub(crate) fn to(system: &'a dyn System, peer: &'a HostName) -> RootLogin<'a> {
+    pub(crate) fn find_route(system: &'a dyn System, peer: &'a HostName) -> RootLogin<'a> {
         let mut login = RootLogin {
             system,
             peer,
@@ -37,9 +37,9 @@ impl<'a> RootLogin<'a> {
     }
 
     fn leads_nowhere(&self) -> bool {
-        let stderr = self.ask("true").map(|output| output.stderr);
-        let trouble = Trouble::of(&stderr.unwrap_or_default());
-        trouble.is_some_and(|trouble| trouble.is_silence() || trouble == Trouble::NoSession)
+        let stderr = self.run_without_prompt("true").map(|output| output.stderr);
+        let trouble = SshFailure::of(&stderr.unwrap_or_default());
+        trouble.is_some_and(|trouble| trouble.is_silence() || trouble == SshFailure::NoSession)
     }
 
     /// The call for a shell command. ssh may ask for a password.
@@ -48,9 +48,11 @@ impl<'a> RootLogin<'a> {
     }
 
     /// Runs a shell command, if root can log in without being asked anything.
-    pub(crate) fn ask(&self, command: &str) -> Option<Output> {
+    pub(crate) fn run_without_prompt(&self, command: &str) -> Option<Output> {
         let call = self.call_with(&["-o", "BatchMode=yes"], command);
-        self.system.run(&call.within(Duration::from_secs(60))).ok()
+        self.system
+            .run(&call.with_time_limit(Duration::from_secs(60)))
+            .ok()
     }
 
     fn call_with(&self, options: &[&str], command: &str) -> Call {
@@ -65,9 +67,11 @@ impl<'a> RootLogin<'a> {
     }
 
     pub(crate) fn sshd_settings(&self) -> Option<SshdSettings> {
-        let output = self.ask(SHOW_SETTINGS).filter(Output::ok)?;
+        let output = self
+            .run_without_prompt(SHOW_SETTINGS)
+            .filter(Output::is_success)?;
         let shown = printable(&output.stdout);
         let home = shown.lines().find_map(|line| line.strip_prefix("home "))?;
-        Some(SshdSettings::read(&shown, home))
+        Some(SshdSettings::parse(&shown, home))
     }
 }

@@ -12,28 +12,28 @@ use crate::msg;
 use crate::system::{Call, System};
 use std::path::Path;
 
-pub(crate) use crate::core::login::CONFIG;
+pub(crate) use crate::core::login::SSH_CONFIG;
 
 const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
 
 fn has_config(system: &dyn System) -> bool {
-    system.read(Path::new(CONFIG)).is_ok()
+    system.read(Path::new(SSH_CONFIG)).is_ok()
 }
 
 /// The path of the migration key with which a host logs in.
-pub(crate) fn key(host: &HostName) -> String {
+pub(crate) fn key_path(host: &HostName) -> String {
     format!("/root/.ssh/xen-migrate-{host}")
 }
 
 pub(crate) fn has_key(system: &dyn System, host: &HostName) -> bool {
-    system.read(Path::new(&key(host))).is_ok()
+    system.read(Path::new(&key_path(host))).is_ok()
 }
 
 /// Whether the migration key has a passphrase. Nobody could type it, and ssh would only say
 /// "Permission denied".
 pub(crate) fn has_passphrase(system: &dyn System, host: &HostName) -> bool {
     system
-        .read(Path::new(&key(host)))
+        .read(Path::new(&key_path(host)))
         .is_ok_and(|bytes| is_encrypted(&String::from_utf8_lossy(&bytes)))
 }
 
@@ -69,14 +69,14 @@ pub(crate) fn close(system: &dyn System, socket: &str, peer: &HostName) {
 
 /// The arguments of ssh up to the peer's name; the request follows. `us` is this Dom0. With a
 /// control socket, the first call logs in, and later ones use its connection.
-pub(crate) fn words(
+pub(crate) fn arguments(
     system: &dyn System,
     us: &HostName,
     peer: &HostName,
     socket: Option<&str>,
 ) -> Vec<String> {
     let config = if has_config(system) {
-        system.real_path(CONFIG)
+        system.real_path(SSH_CONFIG)
     } else {
         "none".to_string()
     };
@@ -95,7 +95,7 @@ pub(crate) fn words(
     );
     let mut words = vec!["-F".to_string(), config];
     words.extend(["-T", "-x", "-a", "-l", "root", "-i"].map(String::from));
-    words.push(system.real_path(&key(us)));
+    words.push(system.real_path(&key_path(us)));
     let options = options.split(' ').map(String::from);
     let paths = [
         format!("ControlPath={path}"),
@@ -141,7 +141,7 @@ fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
 
 /// Whether [`CONFIG`] sets the ciphers for this peer, or may.
 fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
-    let config = system.read(Path::new(CONFIG)).unwrap_or_default();
+    let config = system.read(Path::new(SSH_CONFIG)).unwrap_or_default();
     let config = String::from_utf8_lossy(&config).to_ascii_lowercase();
     if !config.contains("ciphers") && !config.contains("include") {
         return false;
@@ -153,7 +153,7 @@ fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
         let line = shown.lines().find(|line| line.starts_with("ciphers "));
         line.map(str::to_string)
     };
-    let chosen = ciphers(&system.real_path(CONFIG));
+    let chosen = ciphers(&system.real_path(SSH_CONFIG));
     chosen.is_none() || chosen != ciphers("none")
 }
 
@@ -182,13 +182,13 @@ pub(crate) struct SshRoute {
     /// `BindAddress`: the address that ssh connects from.
     pub bind: Option<String>,
     /// Through another host or a program, whose address the peer sees.
-    pub relayed: bool,
+    pub is_proxied: bool,
 }
 
 /// How ssh reaches a peer by [`CONFIG`]. `None`: there is no such file, or ssh has no option `-G`
 /// (OpenSSH before 6.8).
 pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<SshRoute> {
-    route_in(system, CONFIG, peer)
+    route_in(system, SSH_CONFIG, peer)
 }
 
 /// How ssh reaches a peer with this config file, if there is one.
@@ -200,7 +200,7 @@ pub(super) fn route_in(system: &dyn System, config: &str, peer: &HostName) -> Op
             ["-F", &system.real_path(config), "-G", "--", peer.as_str()],
         ))
         .ok()?;
-    output.ok().then(|| SshRoute::of(&output.stdout))
+    output.is_success().then(|| SshRoute::of(&output.stdout))
 }
 
 impl SshRoute {
@@ -221,8 +221,8 @@ impl SshRoute {
     }
 
     /// Whether ssh connects straight to the address, from the one that the kernel chooses.
-    pub(super) fn is_plain(&self) -> bool {
-        !self.relayed && self.bind.is_none()
+    pub(super) fn is_direct(&self) -> bool {
+        !self.is_proxied && self.bind.is_none()
     }
 
     fn of(shown: &str) -> SshRoute {
@@ -240,22 +240,22 @@ impl SshRoute {
             port: value("port").and_then(|port| port.parse().ok()),
             alias: value("hostkeyalias"),
             bind: value("bindaddress"),
-            relayed,
+            is_proxied: relayed,
         }
     }
 }
 
 /// Why ssh could not log in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trouble {
+pub enum SshFailure {
     /// The peer does not accept the key, or not from this address.
     NotAuthorised,
     /// The peer's host key is not known here.
-    HostKey,
+    UnknownHostKey,
     /// The peer's host key is not the known one.
     HostKeyChanged,
     /// Other users can read the key file.
-    KeyMode,
+    KeyReadableByOthers,
     /// The key has a passphrase. ssh does not say so, see [`has_passphrase`].
     Passphrase,
     /// The name has no address.
@@ -267,20 +267,21 @@ pub enum Trouble {
     /// The peer is up, but refused the connection, or closed it before the login.
     NoSession,
     /// sshd has closed the connection at once: `MaxStartups`, `PerSourcePenalties`, or a restart.
-    TurnedAway,
+    DroppedBySshd,
     /// The peer is up, but its sshd was too slow: the host is busy.
-    Slow,
-    NoAlgorithm,
+    SlowSshd,
+    /// The two hosts have no algorithm in common.
+    NoCommonAlgorithm,
     /// ssh is not installed here, so nothing was sent.
     NoClient,
 }
 
-impl Trouble {
+impl SshFailure {
     /// Whether the peer did not react, so it may be dead.
     pub(crate) fn is_silence(self) -> bool {
         matches!(
             self,
-            Trouble::Unreachable | Trouble::NoNetwork | Trouble::NoSuchHost
+            SshFailure::Unreachable | SshFailure::NoNetwork | SshFailure::NoSuchHost
         )
     }
 
@@ -290,7 +291,7 @@ impl Trouble {
     /// `None`: ssh does not say that it could not log in, so the request may have been done. The
     /// peer's own messages are there, too, and may quote another ssh; but after a failed login the
     /// last line is always from this ssh.
-    pub fn of(stderr: &str) -> Option<Trouble> {
+    pub fn of(stderr: &str) -> Option<SshFailure> {
         // If a shared connection is lost, ssh reports that first (`mux.c`), and makes a new one.
         let lines = stderr.split_inclusive('\n');
         let mux_bytes: usize = lines
@@ -313,32 +314,36 @@ impl Trouble {
             |why: &str| why.starts_with("Connection closed") || why.contains("reset by");
         let is_banner_error = last.ends_with(" during banner exchange");
         Some(match last.rsplit_once(": ").map_or("", |(_, why)| why) {
-            _ if is_denied && is_key_exposed => Trouble::KeyMode,
-            _ if is_denied => Trouble::NotAuthorised,
+            _ if is_denied && is_key_exposed => SshFailure::KeyReadableByOthers,
+            _ if is_denied => SshFailure::NotAuthorised,
             _ if is_host_key_rejected && has("REMOTE HOST IDENTIFICATION HAS CHANGED") => {
-                Trouble::HostKeyChanged
+                SshFailure::HostKeyChanged
             }
-            _ if is_host_key_rejected => Trouble::HostKey,
+            _ if is_host_key_rejected => SshFailure::UnknownHostKey,
             _ if begins("Disconnected from ") && has("Too many authentication failures") => {
-                Trouble::NotAuthorised
+                SshFailure::NotAuthorised
             }
-            _ if begins("ssh: Could not resolve hostname ") => Trouble::NoSuchHost,
-            "Network is unreachable" | "Network is down" if is_connect_error => Trouble::NoNetwork,
+            _ if begins("ssh: Could not resolve hostname ") => SshFailure::NoSuchHost,
+            "Network is unreachable" | "Network is down" if is_connect_error => {
+                SshFailure::NoNetwork
+            }
             // The texts of strerror(3) that mean no reply. `Connection refused` is not among them:
             // it is a reply from the peer's kernel.
             "Connection timed out" | "Operation timed out" if is_connect_error => {
-                Trouble::Unreachable
+                SshFailure::Unreachable
             }
-            "No route to host" | "Host is down" if is_connect_error => Trouble::Unreachable,
-            _ if is_connect_error => Trouble::NoSession,
-            _ if begins("Unable to negotiate with ") => Trouble::NoAlgorithm,
-            _ if before_banner.is_some_and(is_closed) => Trouble::TurnedAway,
-            _ if before_banner.is_some() => Trouble::NoSession,
+            "No route to host" | "Host is down" if is_connect_error => SshFailure::Unreachable,
+            _ if is_connect_error => SshFailure::NoSession,
+            _ if begins("Unable to negotiate with ") => SshFailure::NoCommonAlgorithm,
+            _ if before_banner.is_some_and(is_closed) => SshFailure::DroppedBySshd,
+            _ if before_banner.is_some() => SshFailure::NoSession,
             // ssh uses these words only before a session has begun. At the end of a session it says
             // `Connection to HOST closed` (`packet.c`, `clientloop.c`).
-            _ if begins("Connection closed by ") && last.contains(" port ") => Trouble::TurnedAway,
-            _ if is_banner_error && last.contains("timed out") => Trouble::Slow,
-            _ if is_banner_error => Trouble::NoSession,
+            _ if begins("Connection closed by ") && last.contains(" port ") => {
+                SshFailure::DroppedBySshd
+            }
+            _ if is_banner_error && last.contains("timed out") => SshFailure::SlowSshd,
+            _ if is_banner_error => SshFailure::NoSession,
             _ => return None,
         })
     }
@@ -353,17 +358,17 @@ impl Trouble {
     ) -> Advice {
         // With the same config a person's ssh reaches the same host.
         let by_hand = if has_config(system) {
-            format!("ssh -F {CONFIG} root@{peer}")
+            format!("ssh -F {SSH_CONFIG} root@{peer}")
         } else {
             format!("ssh root@{peer}")
         };
         match self {
-            Trouble::NotAuthorised => OwnCommand::Setup(peer.as_str()).fix(),
-            Trouble::HostKey => Advice::Do(msg!(
+            SshFailure::NotAuthorised => OwnCommand::Setup(peer.as_str()).as_fix(),
+            SshFailure::UnknownHostKey => Advice::Do(msg!(
                 "Log in once, and compare the fingerprint before you say yes: {}",
                 by_hand
             )),
-            Trouble::HostKeyChanged => {
+            SshFailure::HostKeyChanged => {
                 // The file that has the old host key, and the peer's name in it (`[host]:2222`, an
                 // alias).
                 let file = between(stderr, " key in ", ":").unwrap_or(KNOWN_HOSTS);
@@ -374,55 +379,55 @@ impl Trouble {
                     format!("ssh-keygen -f {file} -R '{name}'; {by_hand}"),
                 )
             }
-            Trouble::Slow => Advice::Do(msg!("{} is up, but busy. Try again in a minute.", peer)),
-            Trouble::TurnedAway => Advice::Do(msg!(
+            SshFailure::SlowSshd => {
+                Advice::Do(msg!("{} is up, but busy. Try again in a minute.", peer))
+            }
+            SshFailure::DroppedBySshd => Advice::Do(msg!(
                 "Try again in a minute (MaxStartups, PerSourcePenalties in its sshd_config)."
             )),
-            Trouble::NoAlgorithm => {
+            SshFailure::NoCommonAlgorithm => {
                 let offer = stderr.rsplit_once("Their offer: ");
                 let offered = offer.and_then(|(_, offer)| offer.split([',', '\r', '\n']).next());
                 let permit = format!("{} +{}", algorithm_option(stderr), offered.unwrap_or("…"));
                 Advice::If(
                     msg!("{} cannot get a newer OpenSSH", peer),
-                    format!("printf 'Host {peer}\\n  {permit}\\n' >> {CONFIG}"),
+                    format!("printf 'Host {peer}\\n  {permit}\\n' >> {SSH_CONFIG}"),
                 )
             }
-            Trouble::KeyMode => Advice::Fix(format!("chmod 600 {}", key(us))),
-            Trouble::Passphrase => Advice::Do(msg!(
+            SshFailure::KeyReadableByOthers => Advice::Fix(format!("chmod 600 {}", key_path(us))),
+            SshFailure::Passphrase => Advice::Do(msg!(
                 "The migration key must have no passphrase: ssh-keygen -p -f {}",
-                key(us)
+                key_path(us)
             )),
-            Trouble::NoSuchHost => no_such_host(peer),
-            Trouble::Unreachable | Trouble::NoNetwork | Trouble::NoSession => Advice::Do(msg!(
-                "Check the link to {}, and its sshd: {}",
-                peer,
-                by_hand
-            )),
-            Trouble::NoClient => Advice::Fix("apt-get install openssh-client".to_string()),
+            SshFailure::NoSuchHost => no_such_host(peer),
+            SshFailure::Unreachable | SshFailure::NoNetwork | SshFailure::NoSession => Advice::Do(
+                msg!("Check the link to {}, and its sshd: {}", peer, by_hand),
+            ),
+            SshFailure::NoClient => Advice::Fix("apt-get install openssh-client".to_string()),
         }
     }
 }
 
 /// Whether ssh says that nothing came back, or that this host could send nothing.
 pub(super) fn has_reached_nobody(stderr: &str) -> bool {
-    match Trouble::of(stderr) {
+    match SshFailure::of(stderr) {
         // A failure to connect counts too, unless the peer has replied. An address that no request
         // uses may be of a family or a network that is off here.
-        Some(Trouble::NoSession) => {
+        Some(SshFailure::NoSession) => {
             let is_reply = stderr.contains("Connection refused") || stderr.contains("reset by");
             stderr.contains("ssh: connect to host ") && !is_reply
         }
-        trouble => trouble.is_some_and(Trouble::is_silence),
+        trouble => trouble.is_some_and(SshFailure::is_silence),
     }
 }
 
 /// Whether a login may have failed only because one of the hosts was busy.
 pub(crate) fn may_be_overload(stderr: &str) -> bool {
-    Trouble::of(stderr) == Some(Trouble::TurnedAway) || stderr.contains(" timed out")
+    SshFailure::of(stderr) == Some(SshFailure::DroppedBySshd) || stderr.contains(" timed out")
 }
 
 /// An error message of ssh without the host and port, which are shown anyway.
-pub(crate) fn why(text: &str) -> &str {
+pub(crate) fn without_host_and_port(text: &str) -> &str {
     ["ssh: connect to host ", "ssh: Could not resolve hostname "]
         .iter()
         .find_map(|start| text.strip_prefix(start))
@@ -447,7 +452,11 @@ fn algorithm_option(stderr: &str) -> &'static str {
 }
 
 pub(crate) fn no_such_host(peer: &HostName) -> Advice {
-    Advice::Do(msg!("Add {} to DNS or /etc/hosts, or to {}.", peer, CONFIG))
+    Advice::Do(msg!(
+        "Add {} to DNS or /etc/hosts, or to {}.",
+        peer,
+        SSH_CONFIG
+    ))
 }
 
 #[cfg(test)]
@@ -463,10 +472,10 @@ mod tests {
             port: Some(2222),
             alias: None,
             bind: Some("192.0.2.1".into()),
-            relayed: false,
+            is_proxied: false,
         };
         assert_eq!(SshRoute::of(shown), route);
-        assert!(SshRoute::of("hostname b\nproxyjump gate\n").relayed);
+        assert!(SshRoute::of("hostname b\nproxyjump gate\n").is_proxied);
         assert_eq!(SshRoute::of(""), SshRoute::default());
     }
 
@@ -481,47 +490,47 @@ mod tests {
             "ssh: Could not resolve hostname nosuch.invalid: ",
         );
         for (stderr, trouble) in [
-            (denied.to_string(), Trouble::NotAuthorised),
-            (format!("{resolve}Name or service not known\n"), Trouble::NoSuchHost),
+            (denied.to_string(), SshFailure::NotAuthorised),
+            (format!("{resolve}Name or service not known\n"), SshFailure::NoSuchHost),
             (
                 "No ED25519 host key is known for h and you have requested strict checking.\nHost key verification failed.\n".into(),
-                Trouble::HostKey,
+                SshFailure::UnknownHostKey,
             ),
             (
                 "@    WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED!     @\nHost key for h has changed and you have requested strict \
                  checking.\nHost key verification failed.\n"
                     .into(),
-                Trouble::HostKeyChanged,
+                SshFailure::HostKeyChanged,
             ),
-            (format!("{warning}{denied}"), Trouble::KeyMode),
-            ("ssh: connect to host h port 22: Connection refused\n".into(), Trouble::NoSession),
-            ("ssh: connect to host h port 22: Some word of tomorrow\n".into(), Trouble::NoSession),
-            ("ssh: connect to host h port 22: No route to host\r\n".into(), Trouble::Unreachable),
-            ("ssh: connect to host h port 22: Connection timed out\n".into(), Trouble::Unreachable),
-            ("Warning: Identity file k not accessible: x.\nssh: connect to host h port 22: Network is unreachable\n".into(), Trouble::NoNetwork),
-            ("Connection timed out during banner exchange\n".into(), Trouble::Slow),
-            (format!("{PLACE}Connection closed by 192.0.2.2 port 22\r\n"), Trouble::TurnedAway),
+            (format!("{warning}{denied}"), SshFailure::KeyReadableByOthers),
+            ("ssh: connect to host h port 22: Connection refused\n".into(), SshFailure::NoSession),
+            ("ssh: connect to host h port 22: Some word of tomorrow\n".into(), SshFailure::NoSession),
+            ("ssh: connect to host h port 22: No route to host\r\n".into(), SshFailure::Unreachable),
+            ("ssh: connect to host h port 22: Connection timed out\n".into(), SshFailure::Unreachable),
+            ("Warning: Identity file k not accessible: x.\nssh: connect to host h port 22: Network is unreachable\n".into(), SshFailure::NoNetwork),
+            ("Connection timed out during banner exchange\n".into(), SshFailure::SlowSshd),
+            (format!("{PLACE}Connection closed by 192.0.2.2 port 22\r\n"), SshFailure::DroppedBySshd),
             (
                 format!("{PLACE}Unable to negotiate with 192.0.2.2 port 22: no matching host key type found. Their offer: ssh-rsa\r\n"),
-                Trouble::NoAlgorithm,
+                SshFailure::NoCommonAlgorithm,
             ),
             (
                 "kex_exchange_identification: read: Connection reset by peer\r\n".into(),
-                Trouble::TurnedAway,
+                SshFailure::DroppedBySshd,
             ),
             (
                 "mux_client_request_session: read from master failed: Broken pipe\r\nkex_exchange_identification: Connection closed by remote host\r\n"
                     .into(),
-                Trouble::TurnedAway,
+                SshFailure::DroppedBySshd,
             ),
         ] {
-            assert_eq!(Trouble::of(&stderr), Some(trouble), "{stderr}");
+            assert_eq!(SshFailure::of(&stderr), Some(trouble), "{stderr}");
         }
     }
 
     #[test]
     fn advice_names_the_key_where_it_stands_and_the_algorithm_that_is_offered() {
-        let advice = |trouble: Trouble, stderr: &str| {
+        let advice = |trouble: SshFailure, stderr: &str| {
             let host = |name: &str| name.parse::<HostName>().unwrap();
             let system = crate::system::fake::FakeSystem::new();
             let advice = trouble.advice(&system, &host("a"), &host("b"), stderr);
@@ -530,28 +539,28 @@ mod tests {
         let changed = "Offending ED25519 key in /etc/ssh/ssh_known_hosts:12\n\
             Host key for [b]:2222 has changed and you have requested strict checking.\nHost key verification failed.\n";
         let removed = "ssh-keygen -f /etc/ssh/ssh_known_hosts -R '[b]:2222'";
-        assert!(advice(Trouble::HostKeyChanged, changed).contains(removed));
+        assert!(advice(SshFailure::HostKeyChanged, changed).contains(removed));
         let offer = "Unable to negotiate with 192.0.2.2 port 22: no matching host key type found. Their offer: ssh-rsa\n";
         let permitted = "printf 'Host b\\n  HostKeyAlgorithms +ssh-rsa\\n' >> ";
-        assert!(advice(Trouble::NoAlgorithm, offer).contains(permitted));
+        assert!(advice(SshFailure::NoCommonAlgorithm, offer).contains(permitted));
     }
 
     #[test]
     fn only_a_host_that_does_not_reply_is_silent() {
         for (trouble, silence) in [
-            (Trouble::Unreachable, true),
-            (Trouble::NoNetwork, true),
-            (Trouble::NoSuchHost, true),
-            (Trouble::NoSession, false),
-            (Trouble::Slow, false),
-            (Trouble::TurnedAway, false),
-            (Trouble::NoAlgorithm, false),
-            (Trouble::NoClient, false),
-            (Trouble::NotAuthorised, false),
-            (Trouble::HostKey, false),
-            (Trouble::HostKeyChanged, false),
-            (Trouble::KeyMode, false),
-            (Trouble::Passphrase, false),
+            (SshFailure::Unreachable, true),
+            (SshFailure::NoNetwork, true),
+            (SshFailure::NoSuchHost, true),
+            (SshFailure::NoSession, false),
+            (SshFailure::SlowSshd, false),
+            (SshFailure::DroppedBySshd, false),
+            (SshFailure::NoCommonAlgorithm, false),
+            (SshFailure::NoClient, false),
+            (SshFailure::NotAuthorised, false),
+            (SshFailure::UnknownHostKey, false),
+            (SshFailure::HostKeyChanged, false),
+            (SshFailure::KeyReadableByOthers, false),
+            (SshFailure::Passphrase, false),
         ] {
             assert_eq!(trouble.is_silence(), silence, "{trouble:?}");
         }
@@ -569,7 +578,7 @@ mod tests {
             "xen-migrate: us could not be asked: root@us: Permission denied (publickey).\n  try: xen-migrate setup us\n",
             "ssh: connect to host us port 22: Connection refused\nweb runs on h.\n",
         ] {
-            assert_eq!(Trouble::of(stderr), None, "{stderr}");
+            assert_eq!(SshFailure::of(stderr), None, "{stderr}");
         }
     }
 

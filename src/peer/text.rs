@@ -31,7 +31,10 @@ pub(super) fn connection_error(output: &Output) -> String {
         Some(last) if signs_of_loss.iter().any(|words| last.contains(words)) => {
             printable(last.trim_end())
         }
-        _ => format!("connection lost, or program killed (ssh: {})", output.ended),
+        _ => format!(
+            "connection lost, or program killed (ssh: {})",
+            output.status
+        ),
     }
 }
 

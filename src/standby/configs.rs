@@ -1,6 +1,6 @@
 //! Sends and takes the config of a single domU: before a migration, and for a peer without lists.
 
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::contact::Ability;
 use crate::core::lifecycle::configs::{self, ConfigUpdate};
 use crate::core::lifecycle::notes::ReceivedConfig;
@@ -10,7 +10,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
-use crate::core::standby::list::LONGEST_LIST;
+use crate::core::standby::list::MAX_LIST_BYTES;
 use crate::core::status_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
@@ -23,34 +23,34 @@ use std::path::Path;
 
 /// Stores the config that a peer sends on standard input. A broken connection can cut it short, so
 /// it must have the `length` that the peer has announced.
-pub(crate) fn keep_from_input(
+pub(crate) fn store_from_stdin(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
     length: usize,
 ) -> Result<(), Message> {
-    let bytes = context.system.read_input(LONGEST_LIST)?;
+    let bytes = context.system.read_input(MAX_LIST_BYTES)?;
     if bytes.len() != length {
         return Err(msg!("the config has arrived incomplete"));
     }
-    keep(context, peer, domu, bytes)
+    store_config(context, peer, domu, bytes)
 }
 
 /// Stores the config that an older release has sent, and discards that peer's list. The peer can
 /// only have sent a list before a downgrade, so it is out of date.
-pub(crate) fn keep_from_older_peer(
+pub(crate) fn store_from_older_peer(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
     bytes: Vec<u8>,
 ) -> Result<(), Message> {
-    keep(context, peer, domu, bytes)?;
+    store_config(context, peer, domu, bytes)?;
     domu_lists::discard_received(context.system, peer)
 }
 
 /// Stores a peer's config as a copy, if the peer may send it. If the operator has a file for the
 /// domU here, the config is only offered beside that.
-fn keep(
+fn store_config(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
@@ -58,8 +58,11 @@ fn keep(
 ) -> Result<(), Message> {
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
-    let (config_here, disks) = host_state.config(system, domu);
-    permit_config(&host_state.snapshot_with_disks(system, domu, &disks), peer)?;
+    let (config_here, disks) = host_state.find_config(system, domu);
+    permit_config(
+        &host_state.minimal_snapshot_for_disks(system, domu, &disks),
+        peer,
+    )?;
     if config_here.is_some_and(|config| !config.is_copy()) {
         config_copies::save_offer(system, peer, domu, bytes)
     } else {
@@ -84,10 +87,10 @@ pub(crate) fn send_to(
     there: &mut DomuSnapshot,
     host: &HostName,
 ) -> Result<(), PeerError> {
-    if here.copies_config_to(there)
+    if here.should_send_config_to(there)
         && let Some(config_here) = transmit(system, here, there, host)?
     {
-        there.config = Asked::Yes(Some(ConfigSnapshot {
+        there.config = IfRequested::Known(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
             ..config_here.clone()
         }));
@@ -108,7 +111,11 @@ fn transmit<'a>(
     let Ok(text) = system.read(Path::new(&config_here.path)) else {
         return Ok(None);
     };
-    RemoteHost::new(system, &here.host, host).keep_config(there.contact(), &here.domu, text)?;
+    RemoteHost::new(system, &here.host, host).store_config(
+        there.capabilities(),
+        &here.domu,
+        text,
+    )?;
     Ok(Some(config_here))
 }
 
@@ -122,7 +129,7 @@ pub(crate) fn sync(
 ) -> Result<(), Message> {
     let (peer, domu) = (RemoteHost::new(system, &here.host, host), here.domu.clone());
     let to_message = |error: PeerError| error.message();
-    match configs::update(here, there) {
+    match configs::needed_update(here, there) {
         Some(ConfigUpdate::Copy) => send_to(system, here, there, host).map_err(to_message)?,
         Some(ConfigUpdate::Offer) => {
             let sent = transmit(system, here, there, host).map_err(to_message)?;
@@ -133,20 +140,20 @@ pub(crate) fn sync(
             });
         }
         Some(ConfigUpdate::Hide) => {
-            peer.lifecycle(&domu, &LifecycleRequest::HideConfig)
+            peer.request_lifecycle(&domu, &LifecycleRequest::HideConfig)
                 .map_err(to_message)?;
-            there.config = Asked::Yes(None);
+            there.config = IfRequested::Known(None);
         }
         None => {}
     }
 
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
-        placement::record_here(system, here, PlacementEvent::Notified(mark))?;
+        placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
         here.notes.get_or_insert_default().mark = Some(mark.clone());
     } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
-        && there.contact().has(Ability::Lifecycle)
+        && there.capabilities().supports(Ability::Lifecycle)
     {
-        peer.lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
+        peer.request_lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
             .map_err(to_message)?;
         there.notes.get_or_insert_default().mark = Some(mark.clone());
     }

@@ -17,7 +17,7 @@ pub(crate) fn make_missing(system: &dyn System, host_state: &HostState) -> bool 
     for list in host_state.received_lists(system).values() {
         // Reads all configs in one go, instead of one for each domU below.
         host_state.all_configs(system);
-        for (domu, _) in list.all_kept() {
+        for (domu, _) in list.current_records() {
             has_copied |= make_if_missing(system, host_state, domu);
         }
     }
@@ -32,7 +32,9 @@ pub(crate) fn make_if_missing(
 ) -> bool {
     let mut sources = Vec::new();
     for (host, list) in host_state.received_lists(system) {
-        let config = list.kept(domu).and_then(|listed| listed.config.as_ref());
+        let config = list
+            .current_record(domu)
+            .and_then(|listed| listed.config.as_ref());
         sources.extend(config.map(|config| (list.has_entry(domu), host, &config.digest)));
     }
     // If several lists have the config, prefer one with the domU's entry, which is its home's.
@@ -40,11 +42,14 @@ pub(crate) fn make_if_missing(
         return false;
     };
     // The home makes no copy, because there the operator removes the config to remove the domU.
-    if host_state.config(system, domu).0.is_some() || is_home(host_state, domu) {
+    if host_state.find_config(system, domu).0.is_some() || is_home(host_state, domu) {
         return false;
     }
     let texts = domu_lists::received_configs(system, host);
-    let Some(bytes) = texts.get(digest).and_then(|text| protocol::bytes(text)) else {
+    let Some(bytes) = texts
+        .get(digest)
+        .and_then(|text| protocol::decode_hex(text))
+    else {
         return false;
     };
     let saved = config_copies::save_copy(system, host, domu, bytes);
@@ -56,14 +61,14 @@ pub(crate) fn make_if_missing(
 pub(super) fn hide_replaced(
     system: &dyn System,
     host_state: &HostState,
-    own: &DomuList,
+    own_list: &DomuList,
 ) -> Result<(), Message> {
-    for (domu, listed) in own.all_kept() {
+    for (domu, listed) in own_list.current_records() {
         if listed.entry.is_some()
             && config_copies::has_copy(system, domu)
             && !host_state.has_other_home(system, domu)
             && host_state
-                .config(system, domu)
+                .find_config(system, domu)
                 .0
                 .is_some_and(|config| !config.is_copy())
         {
@@ -75,5 +80,5 @@ pub(super) fn hide_replaced(
 
 fn is_home(host_state: &HostState, domu: &DomuName) -> bool {
     let entry = host_state.table.entry(domu);
-    entry.is_some_and(|entry| entry.is_own(&host_state.host))
+    entry.is_some_and(|entry| entry.makes_home(&host_state.host))
 }

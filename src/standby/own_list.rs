@@ -1,14 +1,14 @@
 //! Builds this host's list of domUs from its files, its domains and DRBD.
 
-use crate::core::domu_config::COPIES;
-use crate::core::inventory::{Config, domu_of};
+use crate::core::domu_config::CONFIG_COPIES_FOLDER;
+use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
-use crate::core::placement::{Home, Placement, Stay};
+use crate::core::placement::{Home, Placement, Whereabouts};
 use crate::core::protocol::hex;
 use crate::core::snapshot::DiskSnapshot;
 use crate::core::standby::describe::{
-    FileLookup, FoundFile, InOtherLists, ListFacts, Presence, describe,
+    FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
 use crate::core::standby::list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::core::standby::volumes;
@@ -32,9 +32,9 @@ pub(super) fn build(
     }
     // Fail if the folder of configs cannot be read. The search below would take it for empty, and
     // its domUs for removed.
-    autostart_files::names(system)?;
+    autostart_files::config_file_names(system)?;
     let configs = host_state.all_configs(system);
-    let configs: BTreeMap<&DomuName, &Config> = configs
+    let configs: BTreeMap<&DomuName, &ConfigSummary> = configs
         .iter()
         .map(|config| (&config.domu, config))
         .collect();
@@ -59,13 +59,14 @@ pub(super) fn build(
         let path = config.map(|config| config.path.as_str());
         let facts = ListFacts {
             placement: host_state.placement(system, &domu, path),
-            entry: entry(host_state, &domu),
+            entry: own_table_entry(host_state, &domu),
             config: config_file(system, host_state, &domu, config, before, &mut texts),
             presence: presence(system, host_state, &domu),
-            volumes: disks_of_domain(system, host_state, &domu).map(volumes::of_disks),
+            volumes: disks_of_domain(system, host_state, &domu)
+                .map(volumes::written_shared_volumes),
             other_lists: InOtherLists::of(received_lists, &domu),
         };
-        if let Some(mut listed) = describe(before, &facts) {
+        if let Some(mut listed) = derive_record(before, &facts) {
             listed.home = other_home(system, host_state, &domu, &facts.placement);
             list.domus.insert(domu, listed);
         }
@@ -80,21 +81,23 @@ fn other_home(
     domu: &DomuName,
     placement: &Placement,
 ) -> Option<HostName> {
-    match (&placement.home, placement.stay) {
-        (Home::On(home), Stay::Visitor) => Some(home.clone()),
+    match (&placement.home, placement.whereabouts) {
+        (Home::On(home), Whereabouts::Visitor) => Some(home.clone()),
         _ => host_state.taken_over(system).get(domu)?.home.clone(),
     }
 }
 
-fn entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
+fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
     let table = &host_state.table;
     match table.entry(domu) {
-        Some(entry) if !entry.is_own(&host_state.host) => FileLookup::Missing,
+        Some(entry) if !entry.makes_home(&host_state.host) => FileLookup::Missing,
         Some(entry) => FileLookup::Found(ListedEntry {
             hosts: entry.hosts.clone(),
             options: entry.options.clone(),
         }),
-        None if table.is_lost() || table.faulty_line(domu).is_some() => FileLookup::Unreadable,
+        None if table.is_missing_or_empty() || table.faulty_line(domu).is_some() => {
+            FileLookup::Unreadable
+        }
         None => FileLookup::Missing,
     }
 }
@@ -106,14 +109,14 @@ fn config_file(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
-    config: Option<&Config>,
+    config: Option<&ConfigSummary>,
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
-) -> FileLookup<FoundFile> {
-    let observed = host_state.config(system, domu).0;
+) -> FileLookup<FoundConfigFile> {
+    let observed = host_state.find_config(system, domu).0;
     let has_error = observed
         .as_ref()
-        .is_some_and(|observed| observed.trouble.is_some());
+        .is_some_and(|observed| observed.read_error.is_some());
     if has_error
         || before.is_some_and(|listed| has_broken_boot_file(system, host_state, listed, config))
     {
@@ -128,10 +131,10 @@ fn config_file(
         return FileLookup::Unreadable;
     };
     texts.insert(observed.digest.clone(), hex(&text.bytes));
-    FileLookup::Found(FoundFile {
+    FileLookup::Found(FoundConfigFile {
         digest: observed.digest,
         resources: config.all_resources().cloned().collect(),
-        is_copy: config.path.starts_with(COPIES),
+        is_copy: config.path.starts_with(CONFIG_COPIES_FOLDER),
         is_in_boot_folder: config.is_for_boot(),
     })
 }
@@ -141,23 +144,23 @@ fn has_broken_boot_file(
     system: &dyn System,
     host_state: &HostState,
     before: &ListedDomu,
-    config: Option<&Config>,
+    config: Option<&ConfigSummary>,
 ) -> bool {
-    let path = format!("{}/{}", autostart_files::FOLDER, before.file);
+    let path = format!("{}/{}", autostart_files::FOLDER, before.config_file_name);
     if before.is_removed || config.is_some_and(|config| config.path == path) {
         return false;
     }
     let mut parsed = host_state
         .all_configs(system)
         .iter()
-        .flat_map(Config::files);
+        .flat_map(ConfigSummary::files);
     system.read(Path::new(&path)).is_ok() && !parsed.any(|file| *file == path)
 }
 
 fn presence(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Presence {
     if host_state.has_domain(domu) {
         let resources = disks_of_domain(system, host_state, domu).map(all_resources_of);
-        Presence::Here(resources.map(|names| names.into_iter().cloned().collect()))
+        Presence::DomainHere(resources.map(|names| names.into_iter().cloned().collect()))
     } else if host_state.is_written_elsewhere(system, domu) {
         Presence::UsedElsewhere
     } else {

@@ -11,11 +11,11 @@ use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::placement::events::PlacementEvent;
 use crate::core::placement::{Home, Keeper};
 use crate::core::protocol;
-use crate::core::standby::accept::{Accepted, accept};
+use crate::core::standby::accept::{AcceptedList, accept};
 use crate::core::standby::list::{
-    ConfigTexts, DomuList, LONGEST_LIST, ListReceipt, ListTransfer, ListedDomu,
+    ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu, MAX_LIST_BYTES,
 };
-use crate::core::storage::{all_resources_of, only_in};
+use crate::core::storage::{all_resources_of, writable_disks_only_in};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Where the toolstack reads a config before it is accepted.
-const INCOMING: &str = "/run/xen-migrate/incoming";
+const INCOMING_FOLDER: &str = "/run/xen-migrate/incoming";
 
 /// A config that has arrived, and that the toolstack accepts.
 struct NewConfig {
@@ -39,12 +39,12 @@ struct NewConfig {
 
 /// Reads the peer's list from standard input, and stores it with its configs. `None`: this host
 /// takes no lists, because it uses `xm`.
-pub(crate) fn answer(
+pub(crate) fn receive_list(
     context: Context<'_>,
     peer: &HostName,
 ) -> Result<Option<ListReceipt>, Message> {
     let system = context.system;
-    let input = system.read_input(LONGEST_LIST)?;
+    let input = system.read_input(MAX_LIST_BYTES)?;
     // The parser's error is dropped, because it could quote a config with its passwords.
     let transfer: ListTransfer = serde_json::from_str(&String::from_utf8_lossy(&input))
         .map_err(|_| msg!("the list of domUs is incomplete or damaged"))?;
@@ -53,22 +53,26 @@ pub(crate) fn answer(
     if host_state.toolstack == Toolstack::Xm {
         return Ok(None);
     }
-    if let Some(why) = host_state.drbd.files_read_error() {
+    if let Some(why) = host_state.drbd.conf_read_error() {
         return Err(Message::plain(why));
     }
     host_state
-        .configs
-        .adopt(parsed_configs::read(system, ConfigCache::Lists));
+        .config_reader
+        .import_cache(parsed_configs::read(system, ConfigCache::Lists));
     // Reads all configs in one go, instead of one for each domU of the list.
     host_state.all_configs(system);
     let standby = Standby {
         system,
         host_state: &host_state,
         peer,
-        stored: domu_lists::received(system, peer).unwrap_or_default(),
+        previous_list: domu_lists::read_received(system, peer).unwrap_or_default(),
     };
-    let receipt = standby.take(&transfer)?;
-    parsed_configs::save(system, ConfigCache::Lists, &host_state.configs.parsed());
+    let receipt = standby.take_list(&transfer)?;
+    parsed_configs::save(
+        system,
+        ConfigCache::Lists,
+        &host_state.config_reader.export_cache(),
+    );
     Ok(Some(receipt))
 }
 
@@ -78,20 +82,20 @@ struct Standby<'a> {
     host_state: &'a HostState,
     peer: &'a HostName,
     /// The list that the peer had sent before.
-    stored: DomuList,
+    previous_list: DomuList,
 }
 
 impl Standby<'_> {
     /// Takes a list: checks each domU, stores the list and the new configs, and returns what was
     /// not taken.
-    fn take(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
+    fn take_list(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
         let mut refused = Vec::new();
-        let mut wanted = Vec::new();
-        for (domu, listed) in transfer.list.all_kept() {
+        let mut texts_to_parse = Vec::new();
+        for (domu, listed) in transfer.list.current_records() {
             match self.check_permission(domu, listed) {
                 Ok(()) => {
                     self.end_takeover_if_home(domu, listed);
-                    wanted.extend(self.wanted_text(domu, listed, &transfer.configs));
+                    texts_to_parse.extend(self.wanted_text(domu, listed, &transfer.configs));
                 }
                 Err(why) => refused.push((domu.clone(), why.english())),
             }
@@ -100,9 +104,11 @@ impl Standby<'_> {
         // config are added below.
         let denied: Vec<DomuName> = refused.iter().map(|(domu, _)| domu.clone()).collect();
         let mut configs = BTreeMap::new();
-        for (domu, config) in self.parse(wanted)? {
+        for (domu, config) in self.parse(texts_to_parse)? {
             match config {
-                Ok(config) => drop(configs.insert(domu, config)),
+                Ok(config) => {
+                    configs.insert(domu, config);
+                }
                 Err(why) => refused.push((domu, why.english())),
             }
         }
@@ -112,26 +118,36 @@ impl Standby<'_> {
                 && placement.keeper == Keeper::Home
                 && !self.host_state.is_written_elsewhere(self.system, domu)
         };
-        let Accepted { mut list, receipt } =
-            accept(&self.stored, transfer, &denied, refused, is_back_home_here);
+        let AcceptedList { mut list, receipt } = accept(
+            &self.previous_list,
+            transfer,
+            &denied,
+            refused,
+            is_back_home_here,
+        );
         // The list is saved last, so that the next sync repeats whatever a crash has left out.
         for (domu, config) in configs {
-            if !receipt.newer.contains(&domu) {
+            if !receipt.domus_with_newer_config.contains(&domu) {
                 self.install(&domu, config)?;
             }
         }
-        for (domu, _) in self.stored.all_kept() {
-            if let Some(gone) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
-                gone.is_handed_over = self.host_state.has_domain(domu);
+        for (domu, _) in self.previous_list.current_records() {
+            if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
+                removed.is_handed_over = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;
             }
         }
-        for (domu, listed) in list.all_kept() {
+        for (domu, listed) in list.current_records() {
             self.save_mark(domu, listed)?;
         }
-        domu_lists::save_received(self.system, self.peer, &list, &self.texts(&list, transfer))?;
-        if list != self.stored {
-            let count = list.all_kept().count();
+        domu_lists::save_received(
+            self.system,
+            self.peer,
+            &list,
+            &self.config_texts_to_store(&list, transfer),
+        )?;
+        if list != self.previous_list {
+            let count = list.current_records().count();
             let line = format!(
                 "migrate2: {} has sent a new list ({count} domUs)",
                 self.peer
@@ -147,20 +163,20 @@ impl Standby<'_> {
         if listed.resources.is_empty() {
             return Err(msg!("it has no DRBD disk"));
         }
-        self.check_shared(listed.resources.iter())?;
-        let (_, disks) = self.host_state.config(self.system, domu);
+        self.check_shared_with_peer(listed.resources.iter())?;
+        let (_, disks) = self.host_state.find_config(self.system, domu);
         let here = self
             .host_state
-            .snapshot_with_disks(self.system, domu, &disks);
+            .minimal_snapshot_for_disks(self.system, domu, &disks);
         permit_config(&here, self.peer)
     }
 
-    fn check_shared<'n>(
+    fn check_shared_with_peer<'n>(
         &self,
         resources: impl Iterator<Item = &'n ResourceName>,
     ) -> Result<(), Message> {
         for name in resources {
-            let file = self.host_state.drbd.file(name);
+            let file = self.host_state.drbd.configured_resource(name);
             if !file.is_some_and(|file| file.may_have_host(self.peer)) {
                 return Err(msg!(
                     "its drbd.conf has no resource {} with {}",
@@ -189,9 +205,9 @@ impl Standby<'_> {
             && placement::has_takeover(system, domu)
             && !host_state.has_domain(domu)
             && !host_state.is_moving(system, domu)
-            && listed.in_use.iter().any(is_used_by_peer)
+            && listed.resources_in_use.iter().any(is_used_by_peer)
         {
-            let here = host_state.snapshot_with_disks(system, domu, &[]);
+            let here = host_state.minimal_snapshot_for_disks(system, domu, &[]);
             let event = PlacementEvent::RunsOnUnasked {
                 host: self.peer,
                 has_entry: true,
@@ -211,24 +227,24 @@ impl Standby<'_> {
     ) -> Option<(DomuName, Vec<u8>)> {
         let digest = &listed.config.as_ref()?.digest;
         let known = self
-            .stored
-            .kept(domu)
+            .previous_list
+            .current_record(domu)
             .and_then(|listed| listed.config.as_ref());
         let is_known = known.is_some_and(|known| known.digest == *digest);
-        if is_known && self.host_state.config(self.system, domu).0.is_some() {
+        if is_known && self.host_state.find_config(self.system, domu).0.is_some() {
             return None;
         }
-        Some((domu.clone(), protocol::bytes(texts.get(digest)?)?))
+        Some((domu.clone(), protocol::decode_hex(texts.get(digest)?)?))
     }
 
-    /// Has the toolstack read these configs, side by side.
+    /// Has the toolstack read these configs in parallel.
     fn parse(
         &self,
         texts: Vec<(DomuName, Vec<u8>)>,
     ) -> Result<BTreeMap<DomuName, Result<NewConfig, Message>>, Message> {
         let (mut domus, mut files) = (Vec::new(), Vec::new());
         for (domu, bytes) in texts {
-            let path = format!("{INCOMING}/{domu}.cfg");
+            let path = format!("{INCOMING_FOLDER}/{domu}.cfg");
             let written = self.system.replace(Path::new(&path), &bytes);
             written.map_err(|why| msg!("{}: {}", path, why))?;
             domus.push(domu);
@@ -236,7 +252,7 @@ impl Standby<'_> {
         }
         let read = self
             .host_state
-            .configs
+            .config_reader
             .read(self.system, Toolstack::Xl, files);
         let mut configs = BTreeMap::new();
         for (domu, (file, parsed)) in domus.into_iter().zip(read) {
@@ -260,25 +276,25 @@ impl Standby<'_> {
             return Err(msg!("the config is that of another domU"));
         }
         let disks = self.host_state.present_disks(self.system, &config.disks);
-        self.check_shared(all_resources_of(&disks).into_iter())
+        self.check_shared_with_peer(all_resources_of(&disks).into_iter())
     }
 
     /// Stores a new config as a copy, or offers it beside the operator's file.
     fn install(&self, domu: &DomuName, new: NewConfig) -> Result<(), Message> {
         let system = self.system;
-        let (ours, disks) = self.host_state.config(system, domu);
-        let Some(ours) = ours else {
+        let (config_here, disks) = self.host_state.find_config(system, domu);
+        let Some(config_here) = config_here else {
             return config_copies::save_copy(system, self.peer, domu, new.bytes);
         };
-        if !ours.is_copy() {
-            return self.offer(domu, ours.settings.as_ref(), new);
+        if !config_here.is_copy() {
+            return self.save_as_offer(domu, config_here.settings.as_ref(), new);
         }
         // After a takeover, the copy may be all that tells where the newest data is. So it is not
         // replaced by a config that lacks one of its disks.
         let new_disks = self.host_state.disks_of_config(system, &new.parsed.disks);
-        let would_lose_a_disk = only_in(&disks, &new_disks).next().is_some();
+        let would_lose_a_disk = writable_disks_only_in(&disks, &new_disks).next().is_some();
         let is_same = system
-            .read(Path::new(&ours.path))
+            .read(Path::new(&config_here.path))
             .is_ok_and(|bytes| bytes == new.bytes);
         if is_same || would_lose_a_disk && self.host_state.taken_over(system).contains_key(domu) {
             return Ok(());
@@ -288,13 +304,13 @@ impl Standby<'_> {
 
     /// Saves a config beside the operator's file, if it differs from that. It waits there for
     /// `check --replace-config`.
-    fn offer(
+    fn save_as_offer(
         &self,
         domu: &DomuName,
-        ours: Option<&Settings>,
+        settings_here: Option<&Settings>,
         new: NewConfig,
     ) -> Result<(), Message> {
-        if ours == Some(&new.parsed.settings) {
+        if settings_here == Some(&new.parsed.settings) {
             return config_copies::remove_offer(self.system, domu);
         }
         config_copies::save_offer(self.system, self.peer, domu, new.bytes)
@@ -306,13 +322,13 @@ impl Standby<'_> {
         let (system, host_state) = (self.system, self.host_state);
         let placement = host_state.placement(system, domu, None);
         let mut lists = host_state.received_lists(system).iter();
-        let is_needed = host_state.own_list(system).kept(domu).is_some()
+        let is_needed = host_state.own_list(system).current_record(domu).is_some()
             || placement.is_taken_over()
             || host_state.has_domain(domu)
             || host_state.status_file.state_entry(domu).is_some()
-            || lists.any(|(host, list)| host != self.peer && list.kept(domu).is_some());
-        let sent = domu_notes::received_config(system, domu);
-        if is_needed || !sent.is_some_and(|sent| sent.from.same_host(self.peer)) {
+            || lists.any(|(host, list)| host != self.peer && list.current_record(domu).is_some());
+        let received = domu_notes::received_config(system, domu);
+        if is_needed || !received.is_some_and(|received| received.from.same_host(self.peer)) {
             return Ok(());
         }
         config_copies::hide(system, domu)
@@ -325,21 +341,26 @@ impl Standby<'_> {
         let Some(mark) = listed.mark.as_ref().filter(|mark| mark.is_well_formed()) else {
             return Ok(());
         };
-        let (_, disks) = self.host_state.config(system, domu);
-        let here = self.host_state.snapshot_with_disks(system, domu, &disks);
+        let (_, disks) = self.host_state.find_config(system, domu);
+        let here = self
+            .host_state
+            .minimal_snapshot_for_disks(system, domu, &disks);
         let request = LifecycleRequest::Mark(mark.clone());
         if mark.replaces(here.mark()) && permit(&request, &here, self.peer).is_ok() {
-            placement::record_here(system, &here, PlacementEvent::Notified(mark))?;
+            placement::record_here(system, &here, PlacementEvent::MarkReceived(mark))?;
         }
         Ok(())
     }
 
     /// The texts of the configs in the list. They are stored with it, so that a host that has lost
     /// a config can get it back.
-    fn texts(&self, list: &DomuList, transfer: &ListTransfer) -> ConfigTexts {
+    fn config_texts_to_store(&self, list: &DomuList, transfer: &ListTransfer) -> ConfigTexts {
         let stored = domu_lists::received_configs(self.system, self.peer);
         let mut texts = ConfigTexts::new();
-        for config in list.all_kept().flat_map(|(_, listed)| &listed.config) {
+        for config in list
+            .current_records()
+            .flat_map(|(_, listed)| &listed.config)
+        {
             let digest = &config.digest;
             if let Some(text) = transfer.configs.get(digest).or(stored.get(digest)) {
                 texts.insert(digest.clone(), text.clone());
@@ -352,7 +373,7 @@ impl Standby<'_> {
 /// The list that the peer has sent, with its configs.
 pub(crate) fn stored_list(system: &dyn System, peer: &HostName) -> ListTransfer {
     ListTransfer {
-        list: domu_lists::received(system, peer).unwrap_or_default(),
+        list: domu_lists::read_received(system, peer).unwrap_or_default(),
         configs: domu_lists::received_configs(system, peer),
         ..ListTransfer::default()
     }

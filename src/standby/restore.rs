@@ -25,7 +25,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 /// Where the newer config of a standby is put, for the operator to compare.
-const FROM_STANDBYS: &str = "/var/lib/xen-migrate/from-standbys";
+const FROM_STANDBYS_FOLDER: &str = "/var/lib/xen-migrate/from-standbys";
 
 /// What this host lacks of its own domUs.
 #[derive(Debug, Default)]
@@ -33,15 +33,15 @@ pub(crate) struct Restoration {
     pub entries: BTreeMap<DomuName, ListedEntry>,
     pub configs: BTreeMap<DomuName, RestoredConfig>,
     /// The former domUs of this host, each with its new home.
-    pub given_up: BTreeMap<DomuName, HostName>,
+    pub new_homes: BTreeMap<DomuName, HostName>,
     /// The domUs that started at boot, each with the operator's file outside the boot folder.
     pub outside_boot_folder: BTreeMap<DomuName, String>,
     /// The domUs in `entries` of which no standby has a list, and so no config.
-    pub without_list: Vec<DomuName>,
+    pub entries_without_list: Vec<DomuName>,
     /// The domUs whose entry could not be taken from the list of that standby.
-    pub not_fetched: BTreeMap<DomuName, HostName>,
+    pub unfetched_entries: BTreeMap<DomuName, HostName>,
     /// What this host's own list has lost about each domU, as a standby still has it.
-    records: BTreeMap<DomuName, ListedDomu>,
+    lost_records: BTreeMap<DomuName, ListedDomu>,
 }
 
 /// A config file that is to be created.
@@ -50,83 +50,98 @@ pub(crate) struct RestoredConfig {
     path: String,
     bytes: Vec<u8>,
     /// The path of the operator's older file, if there is one. Then the config is only put into
-    /// [`FROM_STANDBYS`], for comparison.
-    older: Option<String>,
+    /// [`FROM_STANDBYS_FOLDER`], for comparison.
+    older_file: Option<String>,
 }
 
 /// Asks the hosts that have answered for the lists that this one had sent them.
-pub(crate) fn find(system: &dyn System, host_state: &HostState, fleet: &Fleet) -> Restoration {
-    let mut found = Restoration::default();
+pub(crate) fn plan_restoration(
+    system: &dyn System,
+    host_state: &HostState,
+    fleet: &Fleet,
+) -> Restoration {
+    let mut restoration = Restoration::default();
     if host_state.toolstack == Toolstack::Xm {
-        return found;
+        return restoration;
     }
-    let own = domu_lists::own(system);
+    let own = domu_lists::read_own(system);
     // The first inventory is this host's.
     let mut standbys = fleet.inventories().split_off(1);
-    standbys.retain(|standby| standby.release().has(Ability::Lists));
+    standbys.retain(|standby| standby.release().supports(Ability::Lists));
     for host in standbys
         .iter()
         .map(|standby| fleet.address_of(&standby.host))
     {
         let peer = RemoteHost::new(system, &host_state.host, host);
         let transfer = peer.stored_list().unwrap_or_default();
-        for (domu, listed) in transfer.list.all_kept() {
-            let ours = own.list.domus.get(domu);
+        for (domu, standby_record) in transfer.list.current_records() {
+            let own_record = own.list.domus.get(domu);
             // The standby's config is newer only if this host's own list does not know that
             // version. A config that the list knows, and whose file is gone, was removed on
             // purpose.
-            let is_newer = match (ours.and_then(|it| it.config.as_ref()), &listed.config) {
+            let is_newer = match (
+                own_record.and_then(|record| record.config.as_ref()),
+                &standby_record.config,
+            ) {
                 (_, None) => false,
                 (None, Some(_)) => true,
-                (Some(ours), Some(theirs)) => !ours.follows(theirs),
+                (Some(own_version), Some(standby_version)) => {
+                    !own_version.is_same_or_newer_than(standby_version)
+                }
             };
-            if !is_shared(host_state, host, listed) {
+            if !shares_all_resources_with(host_state, host, standby_record) {
                 continue;
             }
             // The domU has another home by now, so nothing of it is restored.
             if host_state.table.entry(domu).is_none()
                 && let Some(home) = other_home(fleet, domu)
             {
-                if ours.is_none() && listed.config.is_some() {
-                    found.give_up(domu, listed, home);
+                if own_record.is_none() && standby_record.config.is_some() {
+                    restoration.mark_as_rehomed(domu, standby_record, home);
                 }
                 continue;
             }
-            if ours.is_none() && listed.config.is_some() {
-                found.records.entry(domu.clone()).or_insert(listed.clone());
+            if own_record.is_none() && standby_record.config.is_some() {
+                restoration
+                    .lost_records
+                    .entry(domu.clone())
+                    .or_insert(standby_record.clone());
             }
             let runs_without_config =
-                host_state.has_domain(domu) && host_state.config(system, domu).0.is_none();
-            let lacks_start = ours.filter(|it| it.has_lost_start_at_boot(listed));
-            if let Some(ours) = lacks_start {
-                let reminded = ListedDomu {
+                host_state.has_domain(domu) && host_state.find_config(system, domu).0.is_none();
+            let record_without_boot_start =
+                own_record.filter(|record| record.has_lost_start_at_boot(standby_record));
+            if let Some(own_record) = record_without_boot_start {
+                let repaired = ListedDomu {
                     was_in_boot_folder: true,
-                    ..ours.clone()
+                    ..own_record.clone()
                 };
-                found.records.insert(domu.clone(), reminded);
+                restoration.lost_records.insert(domu.clone(), repaired);
             }
-            if lacks_start.is_some() || ours.is_none() && listed.starts_from_boot_folder() {
-                found.note_if_outside_boot_folder(system, host_state, domu);
+            if record_without_boot_start.is_some()
+                || own_record.is_none() && standby_record.starts_from_boot_folder()
+            {
+                restoration.note_if_outside_boot_folder(system, host_state, domu);
             }
-            if is_newer || runs_without_config || lacks_start.is_some() {
-                found.add_config(system, host_state, domu, listed, &transfer);
+            if is_newer || runs_without_config || record_without_boot_start.is_some() {
+                restoration.add_config(system, host_state, domu, standby_record, &transfer);
             }
-            if ours.is_none() || host_state.table.is_lost() {
-                found.add_entry(host_state, domu, listed);
+            if own_record.is_none() || host_state.table.is_missing_or_empty() {
+                restoration.add_entry(host_state, domu, standby_record);
             }
         }
     }
-    found.add_entries_without_list(host_state, fleet, &own.list);
-    found.add_copies_of_own_domus(system, host_state);
-    found
+    restoration.add_entries_without_list(host_state, fleet, &own.list);
+    restoration.add_copies_of_own_domus(system, host_state);
+    restoration
 }
 
 /// Whether the domU has DRBD resources, and drbd.conf here shares all of them with `host`.
-fn is_shared(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
+fn shares_all_resources_with(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
     let mut files = listed
         .resources
         .iter()
-        .map(|resource| host_state.drbd.file(resource));
+        .map(|resource| host_state.drbd.configured_resource(resource));
     !listed.resources.is_empty()
         && files.all(|file| file.is_some_and(|file| file.may_have_host(host)))
 }
@@ -134,7 +149,7 @@ fn is_shared(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bo
 /// Another host whose table has the domU as its own.
 fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
     let is_home = |host: &&Inventory| {
-        let mut entries = host.listed.iter();
+        let mut entries = host.table_entries.iter();
         entries.any(|entry| entry.domu == *domu && !has_host(&entry.hosts, &host.host))
     };
     let home = fleet.inventories().into_iter().skip(1).find(is_home)?;
@@ -146,11 +161,11 @@ impl Restoration {
     /// knows the domUs as its own although they run elsewhere, and its next edits replace what the
     /// standbys have. Returns a message for each config that could not be created.
     pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<Vec<Message>, Message> {
-        let mut records = self.records.clone();
+        let mut records = self.lost_records.clone();
         let mut failures = Vec::new();
         for (domu, config) in &self.configs {
             let written = config.write(context, domu);
-            if written.is_err() || config.older.is_some() {
+            if written.is_err() || config.older_file.is_some() {
                 records.remove(domu);
             }
             if let Err(why) = written {
@@ -165,13 +180,13 @@ impl Restoration {
 
     /// Marks a domU as removed, so that the next list tells the standbys that it is no longer this
     /// host's.
-    fn give_up(&mut self, domu: &DomuName, listed: &ListedDomu, home: &HostName) {
+    fn mark_as_rehomed(&mut self, domu: &DomuName, listed: &ListedDomu, home: &HostName) {
         let removed = ListedDomu {
             is_removed: true,
             ..listed.clone()
         };
-        self.records.insert(domu.clone(), removed);
-        self.given_up.insert(domu.clone(), home.clone());
+        self.lost_records.insert(domu.clone(), removed);
+        self.new_homes.insert(domu.clone(), home.clone());
     }
 
     fn add_entry(&mut self, host_state: &HostState, domu: &DomuName, listed: &ListedDomu) {
@@ -193,9 +208,9 @@ impl Restoration {
     /// Adds an entry for each domU that another host keeps for this one, and that no list has.
     fn add_entries_without_list(&mut self, host_state: &HostState, fleet: &Fleet, own: &DomuList) {
         for keeper in fleet.inventories().into_iter().skip(1) {
-            for domu in keeper.kept_for(&host_state.host) {
-                let is_lost = fleet.lost_entry(&host_state.host, domu, Some(own));
-                if is_lost.is_none()
+            for domu in keeper.domus_hosted_for(&host_state.host) {
+                let lost_entry = fleet.lost_entry_note(&host_state.host, domu, Some(own));
+                if lost_entry.is_none()
                     || self.entries.contains_key(domu)
                     || host_state.table.faulty_line(domu).is_some()
                 {
@@ -203,11 +218,12 @@ impl Restoration {
                 }
                 // A guess would replace the real entry for good, with its hosts and options.
                 let has_entry = |standby: &&Inventory| {
-                    let list = standby.lists.get(&host_state.host);
+                    let list = standby.received_lists.get(&host_state.host);
                     list.is_some_and(|list| list.has_entry(domu))
                 };
                 if let Some(standby) = fleet.inventories().into_iter().find(has_entry) {
-                    self.not_fetched.insert(domu.clone(), standby.host.clone());
+                    self.unfetched_entries
+                        .insert(domu.clone(), standby.host.clone());
                     continue;
                 }
                 let entry = ListedEntry {
@@ -215,7 +231,7 @@ impl Restoration {
                     options: vec!["--live".to_string()],
                 };
                 self.entries.insert(domu.clone(), entry);
-                self.without_list.push(domu.clone());
+                self.entries_without_list.push(domu.clone());
             }
         }
     }
@@ -226,9 +242,9 @@ impl Restoration {
         host_state: &HostState,
         domu: &DomuName,
     ) {
-        if let Some(config) = host_state.config(system, domu).0
+        if let Some(config) = host_state.find_config(system, domu).0
             && !config.is_copy()
-            && !config.is_for_boot()
+            && !config.is_in_boot_folder()
         {
             self.outside_boot_folder.insert(domu.clone(), config.path);
         }
@@ -245,16 +261,26 @@ impl Restoration {
     ) {
         let digest = listed.config.as_ref().map(|config| &config.digest);
         let text = digest.and_then(|digest| transfer.configs.get(digest));
-        let Some(bytes) = text.and_then(|text| protocol::bytes(text)) else {
+        let Some(bytes) = text.and_then(|text| protocol::decode_hex(text)) else {
             return;
         };
-        let ours = host_state.config(system, domu).0.filter(|it| !it.is_copy());
-        let (path, older) = match ours {
-            Some(ours) if Some(&ours.digest) == digest => return,
-            Some(ours) => (format!("{FROM_STANDBYS}/{domu}.cfg"), Some(ours.path)),
-            None => (listed.home_path(domu), None),
+        let operator_file = host_state
+            .find_config(system, domu)
+            .0
+            .filter(|config| !config.is_copy());
+        let (path, older) = match operator_file {
+            Some(operator_file) if Some(&operator_file.digest) == digest => return,
+            Some(operator_file) => (
+                format!("{FROM_STANDBYS_FOLDER}/{domu}.cfg"),
+                Some(operator_file.path),
+            ),
+            None => (listed.config_path_at_home(domu), None),
         };
-        let config = RestoredConfig { path, bytes, older };
+        let config = RestoredConfig {
+            path,
+            bytes,
+            older_file: older,
+        };
         self.configs.entry(domu.clone()).or_insert(config);
     }
 
@@ -263,7 +289,11 @@ impl Restoration {
     fn add_copies_of_own_domus(&mut self, system: &dyn System, host_state: &HostState) {
         for entry in &host_state.table.entries {
             let domu = &entry.domu;
-            let Some(copy) = host_state.config(system, domu).0.filter(|it| it.is_copy()) else {
+            let Some(copy) = host_state
+                .find_config(system, domu)
+                .0
+                .filter(|config| config.is_copy())
+            else {
                 continue;
             };
             let placement = host_state.placement(system, domu, Some(&copy.path));
@@ -272,15 +302,15 @@ impl Restoration {
                 continue;
             }
             let listed = ListedDomu {
-                file: placement.file.unwrap_or_default(),
+                config_file_name: placement.config_file_name.unwrap_or_default(),
                 starts_at_boot: placement.at_boot == AtBoot::Yes,
                 ..ListedDomu::default()
             };
             if let Ok(bytes) = system.read(Path::new(&copy.path)) {
                 self.configs.entry(domu.clone()).or_insert(RestoredConfig {
-                    path: listed.home_path(domu),
+                    path: listed.config_path_at_home(domu),
                     bytes,
-                    older: None,
+                    older_file: None,
                 });
             }
         }
@@ -304,7 +334,7 @@ impl RestoredConfig {
         let is_free = system
             .read(path)
             .is_err_and(|why| why.kind() == ErrorKind::NotFound);
-        if self.older.is_none() && !is_free {
+        if self.older_file.is_none() && !is_free {
             return Err(msg!(
                 "{} exists already, and is not the config of {}",
                 self.path,
@@ -313,16 +343,18 @@ impl RestoredConfig {
         }
         let written = system.replace(path, &self.bytes);
         written.map_err(|why| msg!("{}: {}", self.path, why))?;
-        let Some(older) = &self.older else {
+        let Some(older) = &self.older_file else {
             context.out(msg!("Created {}.", self.path));
             return Ok(());
         };
         let text = msg!("A standby has a newer config of {}: {}", domu, self.path);
         let advice = [
             Advice::Do(msg!("Compare it with {}, and correct that file.", older)),
-            OwnCommand::Sync.when(msg!("the config here is right")),
+            OwnCommand::CheckSync.as_fix_if(msg!("the config here is right")),
         ];
-        context.console.advise(To::Err, &text, &advice, 2);
+        context
+            .console
+            .print_with_advice(To::Err, &text, &advice, 2);
         Ok(())
     }
 }

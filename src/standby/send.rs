@@ -3,7 +3,7 @@
 //! Only hosts that DRBD is connected to are contacted, so no time is lost on a dead one.
 
 use super::{copies, own_list};
-use crate::core::drbd::Configured;
+use crate::core::drbd::ResourceConfig;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::links;
 use crate::core::message::Message;
@@ -26,16 +26,16 @@ use sha2::{Digest, Sha256};
 
 /// Runs `check --sync-only`. That happens every minute, so without a terminal it reports a problem
 /// only once.
-pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
+pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     let system = context.system;
-    domu_lists::note_timer(system).map_err(failed)?;
-    let known = domu_lists::problems(system);
+    domu_lists::note_timer_run(system).map_err(failed)?;
+    let earlier_problems = domu_lists::problems(system);
     if let Err(why) = sync(context, &SyncCause::Timer) {
-        domu_lists::note_failure(system, Some(&why.english())).map_err(failed)?;
+        domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
     let problems = domu_lists::problems(system);
     for problem in &problems {
-        if context.console.is_attended() || !known.contains(problem) {
+        if context.console.is_interactive() || !earlier_problems.contains(problem) {
             context.console.print_message(To::Err, &problem.what);
         }
     }
@@ -48,24 +48,26 @@ pub(crate) fn by_timer(context: Context<'_>) -> CommandResult {
 
 /// Sends the list after a command has done its work. A failure does not change the command's
 /// result; `status` reports it.
-pub(crate) fn after_command(context: Context<'_>) {
-    if context.stopping() {
+pub(crate) fn sync_after_command(context: Context<'_>) {
+    if context.should_stop() {
         return;
     }
     if let Err(why) = sync(context, &SyncCause::Command) {
         let text = msg!("cannot send the list of domUs: {}", why);
         context.system.log(&text.english());
     }
-    if let Some(lost) = domu_lists::own(context.system).lost_starts_at_boot() {
+    if let Some(lost) = domu_lists::read_own(context.system).lost_starts_at_boot() {
         let (text, advice) = (msg!("Warning: {}", lost.what), lost.advice());
-        context.console.advise(To::Err, &text, advice.as_slice(), 2);
+        context
+            .console
+            .print_with_advice(To::Err, &text, advice.as_slice(), 2);
     }
 }
 
 /// Brings the own list up to date, and sends it where that is due.
 pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     derive_and_send(context, cause)?;
-    domu_lists::note_failure(context.system, None)
+    domu_lists::note_sync_failure(context.system, None)
 }
 
 /// Derives this host's list, sends it where that is due, and saves it.
@@ -83,7 +85,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if host_state.toolstack == Toolstack::Xm {
         return Ok(());
     }
-    let mut own = domu_lists::own(system);
+    let mut own = domu_lists::read_own(system);
     let standbys = connected_standbys(&host_state);
     // Forget what was sent to a host that is disconnected, so that it gets the list again when it
     // is back.
@@ -92,10 +94,14 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
         return domu_lists::save_own(system, &own);
     }
     host_state
-        .configs
-        .adopt(parsed_configs::read(system, ConfigCache::Lists));
+        .config_reader
+        .import_cache(parsed_configs::read(system, ConfigCache::Lists));
     let (list, texts) = own_list::build(system, &host_state, &own.list)?;
-    parsed_configs::save(system, ConfigCache::Lists, &host_state.configs.parsed());
+    parsed_configs::save(
+        system,
+        ConfigCache::Lists,
+        &host_state.config_reader.export_cache(),
+    );
     own.list = list;
     copies::make_missing(system, &host_state);
     copies::hide_replaced(system, &host_state, &own.list)?;
@@ -114,10 +120,10 @@ fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
     let mut hosts = Vec::new();
     let mut is_any_connected = false;
     for replica in &drbd.replicas {
-        for link in links(replica, drbd.file(&replica.resource)) {
+        for link in links(replica, drbd.configured_resource(&replica.resource)) {
             is_any_connected |= link.is_connected();
-            if let Some(host) = link.connected_disk() {
-                add_host(&mut hosts, table_name(host_state, host));
+            if let Some(host) = link.connected_host_with_disk() {
+                add_host(&mut hosts, host_name_in_table(host_state, host));
             }
         }
     }
@@ -136,17 +142,19 @@ fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
 }
 
 /// The name by which the table calls a host, for which ssh is set up.
-fn table_name<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a HostName {
-    let mut listed = host_state
+fn host_name_in_table<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a HostName {
+    let mut table_hosts = host_state
         .table
         .entries
         .iter()
         .flat_map(|entry| &entry.hosts);
-    listed.find(|it| it.same_host(host)).unwrap_or(host)
+    table_hosts
+        .find(|other| other.same_host(host))
+        .unwrap_or(host)
 }
 
 fn is_in_drbd_conf(host_state: &HostState, host: &HostName) -> bool {
-    let files = &host_state.drbd.files.resources;
+    let files = &host_state.drbd.conf.resources;
     files.iter().any(|file| file.has_host(host))
 }
 
@@ -178,7 +186,7 @@ fn deliver(
             if peer.as_ref().is_some_and(|peer| !peer.same_host(host)) {
                 continue;
             }
-            transfer.confirmed.clone_from(domus);
+            transfer.confirmed_domus.clone_from(domus);
         }
         if is_due(own.deliveries.get(host), &digest, cause, now) {
             let peer = RemoteHost::new(system, &host_state.host, host);
@@ -193,7 +201,10 @@ fn deliver(
         .iter()
         .map(|transfer| transfer.peer.list_call(&transfer.transfer))
         .collect();
-    for (sent, output) in due.into_iter().zip(system.run_all(&calls, peers::AT_ONCE)) {
+    for (sent, output) in due
+        .into_iter()
+        .zip(system.run_all(&calls, peers::MAX_PARALLEL_HOSTS))
+    {
         let host = &sent.peer.host;
         let result = match sent.peer.read_list_receipt(output) {
             Ok(Some(mut receipt)) => {
@@ -201,8 +212,8 @@ fn deliver(
                 // the other part as unmentioned. So only domUs that are not in the whole list
                 // count.
                 let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
-                receipt.unmentioned.retain(is_unknown);
-                own.takers.insert(host.clone());
+                receipt.unmentioned_domus.retain(is_unknown);
+                own.past_recipients.insert(host.clone());
                 DeliveryResult::Received(receipt)
             }
             Ok(None) => {
@@ -230,38 +241,43 @@ fn transfer_for(
     list: &DomuList,
     texts: &ConfigTexts,
 ) -> ListTransfer {
-    let is_named = is_in_drbd_conf(host_state, host);
+    let is_named_in_drbd_conf = is_in_drbd_conf(host_state, host);
     let mut transfer = ListTransfer::default();
     // A host that drbd.conf does not name gets only the domUs whose entries name it. It has to
     // guess the others, so it must not rely on the list.
-    transfer.list.is_kept_current = list.is_kept_current && is_named;
-    for (domu, listed) in &list.domus {
-        let is_shared = if is_named {
-            has_all_disks(host_state, host, listed)
+    transfer.list.is_kept_current = list.is_kept_current && is_named_in_drbd_conf;
+    for (domu, record) in &list.domus {
+        let is_shared = if is_named_in_drbd_conf {
+            has_all_disks(host_state, host, record)
         } else {
-            listed
+            record
                 .entry
                 .iter()
                 .any(|entry| has_host(&entry.hosts, host))
         };
-        if is_shared && !listed.is_removed {
-            transfer.list.domus.insert(domu.clone(), listed.clone());
-            if let Some(config) = &listed.config
+        if is_shared && !record.is_removed {
+            transfer.list.domus.insert(domu.clone(), record.clone());
+            if let Some(config) = &record.config
                 && let Some(text) = texts.get(&config.digest)
             {
                 transfer.configs.insert(config.digest.clone(), text.clone());
             }
-        } else if is_named || listed.is_removed {
-            transfer.gone.push(domu.clone());
+        } else if is_named_in_drbd_conf || record.is_removed {
+            transfer.removed_domus.push(domu.clone());
         }
     }
     transfer
 }
 
 fn has_all_disks(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
-    let has_disk = |file: &Configured| {
+    let has_disk = |file: &ResourceConfig| {
         file.is_floating() || file.peer_on(host).is_some_and(|peer| !peer.diskless)
     };
-    let has_replica = |name: &ResourceName| host_state.drbd.file(name).is_some_and(has_disk);
+    let has_replica = |name: &ResourceName| {
+        host_state
+            .drbd
+            .configured_resource(name)
+            .is_some_and(has_disk)
+    };
     listed.resources.iter().all(has_replica)
 }

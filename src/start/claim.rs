@@ -9,7 +9,7 @@ use crate::core::history::Operation;
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::core::start::Decision;
-use crate::core::start::claim::as_used;
+use crate::core::start::claim::replica_for_start;
 use crate::core::start::claim::{ClaimStep, Proof};
 use crate::core::start::{Permit, StartCause, shared};
 use crate::core::xen::Domain;
@@ -18,7 +18,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::history::Recording;
+use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{domu_lock, maintenance};
 use crate::msg;
 use crate::start::create::{self, CreateFailure, Creation};
@@ -84,12 +84,12 @@ fn create_in_turn<'a>(
                 let created = creation.result(system, answer);
                 let (domain, warning) =
                     created.map_err(|failure| claim.note_create_failure(failure))?;
-                claim.created = domain;
+                claim.created_domain = domain;
                 Ok(warning)
             });
             claim.finish_step(ClaimStep::Create, created);
             claim.run_steps(boot_state);
-            (claim.planned, claim.result())
+            (claim.planned, claim.into_outcome())
         });
     results.collect()
 }
@@ -102,11 +102,11 @@ pub(crate) struct Claim<'a> {
     planned: &'a PlannedStart,
     permit: Permit,
     /// The domain that this claim has created, also if it is unfinished. A rollback destroys it.
-    created: Option<Domain>,
+    created_domain: Option<Domain>,
     /// Another process has created a domU with this name. It uses the disks, so they stay Primary.
     name_taken: bool,
     /// The next step. `None` at the end of the claim.
-    next: Option<ClaimStep>,
+    next_step: Option<ClaimStep>,
     /// Resources that could not be demoted. They stay in the boot state, so that this is tried
     /// again.
     still_primary: Vec<ResourceName>,
@@ -132,11 +132,11 @@ impl<'a> Claim<'a> {
         let purpose = format!("xen-drbd-auto starting {domu}");
         let lock = system.lock(&domu_lock::lock_name(domu), &purpose);
         let lock = lock.map_err(|error| match error {
-            LockError::Held(who) => wait(msg!("locked by {}", who)),
-            LockError::Io(why) => wait(msg!("its lock: {}", why)),
+            LockError::Held(holder) => wait_outcome(msg!("locked by {}", holder)),
+            LockError::Io(why) => wait_outcome(msg!("its lock: {}", why)),
         })?;
         let check = procedure::check(system, before, wanted, boot_state, inquiry);
-        let check = check.map_err(|error| wait(error.into()))?;
+        let check = check.map_err(|error| wait_outcome(error.into()))?;
         let mut claim = Claim::promote(system, check, boot_state)?;
         claim._lock = Some(lock);
         Ok(claim)
@@ -159,17 +159,17 @@ impl<'a> Claim<'a> {
             host_state: check.host_state,
             planned,
             permit,
-            created: None,
+            created_domain: None,
             name_taken: false,
-            next: Some(ClaimStep::FIRST),
+            next_step: Some(ClaimStep::FIRST),
             still_primary: vec![],
             warning: None,
             errors: vec![],
             _lock: None,
         };
         claim.run_steps(boot_state);
-        match claim.next {
-            None => Err(claim.result()),
+        match claim.next_step {
+            None => Err(claim.into_outcome()),
             Some(_) => Ok(claim),
         }
     }
@@ -180,9 +180,9 @@ impl<'a> Claim<'a> {
     }
 
     /// Begins the entry of this start in `xen-migrate history`.
-    pub(crate) fn recording<'c>(&self, context: Context<'c>) -> Recording<'c> {
-        Recording::begin(context, Operation::Start, &self.planned.domu)
-            .target(&self.host_state.host)
+    pub(crate) fn begin_history_entry<'c>(&self, context: Context<'c>) -> HistoryRecorder<'c> {
+        HistoryRecorder::begin(context, Operation::Start, &self.planned.domu)
+            .with_target(&self.host_state.host)
     }
 
     /// Does the rest of a single claim.
@@ -198,7 +198,7 @@ impl<'a> Claim<'a> {
 
     /// Ends the claim without a domU: the disks become Secondary again.
     pub(super) fn give_up(mut self, boot_state: &mut BootState) -> Result<(), Message> {
-        self.next = Some(ClaimStep::Demote);
+        self.next_step = Some(ClaimStep::Demote);
         self.run_steps(boot_state);
         if self.errors.is_empty() {
             return Ok(());
@@ -208,18 +208,18 @@ impl<'a> Claim<'a> {
 
     /// Does the next steps, up to the creation or to the end of the claim.
     fn run_steps(&mut self, boot_state: &mut BootState) {
-        while let Some(step) = self.next
+        while let Some(step) = self.next_step
             && step != ClaimStep::Create
         {
-            let ended = self.run_step(step, boot_state);
-            self.finish_step(step, ended);
+            let result = self.run_step(step, boot_state);
+            self.finish_step(step, result);
         }
     }
 
     /// Chooses the next step by how this one has ended, and keeps its warning or error.
-    fn finish_step(&mut self, step: ClaimStep, ended: Result<Option<Message>, Message>) {
-        self.next = step.next(ended.is_ok());
-        match ended {
+    fn finish_step(&mut self, step: ClaimStep, result: Result<Option<Message>, Message>) {
+        self.next_step = step.next(result.is_ok());
+        match result {
             Ok(warning) => self.warning = self.warning.take().or(warning),
             // The domU runs. `restore_options` has logged the error, and the next round tries
             // again.
@@ -229,7 +229,7 @@ impl<'a> Claim<'a> {
         }
     }
 
-    fn result(self) -> StartOutcome {
+    fn into_outcome(self) -> StartOutcome {
         match self.errors.split_first() {
             None => {
                 // A failover has printed its reasons before it asked, and prints only the warning.
@@ -239,10 +239,10 @@ impl<'a> Claim<'a> {
                 let texts = texts.filter(|text| !text.is_empty());
                 StartOutcome::Started(Message::join(texts, "; "))
             }
-            Some((why, [])) => StartOutcome::SteppedBack(why.clone().into()),
+            Some((why, [])) => StartOutcome::RolledBack(why.clone().into()),
             Some((why, rollback)) => {
                 let rollback = Message::join(rollback.to_vec(), "; ");
-                StartOutcome::SteppedBack(msg!("{}; rollback incomplete: {}", why, rollback).into())
+                StartOutcome::RolledBack(msg!("{}; rollback incomplete: {}", why, rollback).into())
             }
         }
     }
@@ -257,9 +257,9 @@ impl<'a> Claim<'a> {
         match step {
             ClaimStep::SaveBootState => {
                 for (name, _) in self.permit.proofs() {
-                    boot_state.guard(name, &self.planned.domu);
+                    boot_state.record_options_changed(name, &self.planned.domu);
                 }
-                autostart_files::save(system, boot_state)?;
+                autostart_files::save_boot_state(system, boot_state)?;
             }
             ClaimStep::SetFencing => {
                 for (name, proof) in self.permit.proofs() {
@@ -275,24 +275,26 @@ impl<'a> Claim<'a> {
             // `create` does this for several claims in parallel.
             ClaimStep::Create => {}
             ClaimStep::CheckDomu => {
-                let created = self.created.as_ref();
+                let created = self.created_domain.as_ref();
                 return create::check(system, toolstack, &self.planned.domu, created);
             }
             ClaimStep::Destroy => {
-                if let Some(domain) = self.created.take() {
+                if let Some(domain) = self.created_domain.take() {
                     xen::destroy(system, toolstack, domain.id, &domain.name)?;
                 }
             }
             ClaimStep::Demote if self.name_taken => {}
             ClaimStep::Demote => {
                 let mut not_demoted = Vec::new();
-                let ended = self.for_each_resource(|name| {
-                    let ended = actions::demote(system, name);
-                    not_demoted.extend(ended.is_err().then(|| name.clone()));
-                    ended
+                let result = self.for_each_resource(|name| {
+                    let result = actions::demote(system, name);
+                    if result.is_err() {
+                        not_demoted.push(name.clone());
+                    }
+                    result
                 });
                 self.still_primary = not_demoted;
-                ended?;
+                result?;
             }
             ClaimStep::RestoreOptions => self.restore_options(boot_state)?,
         }
@@ -303,7 +305,10 @@ impl<'a> Claim<'a> {
         let (system, drbd) = (self.system, &self.host_state.drbd);
         // If an interrupted start has left the resource Primary, it is demoted first. DRBD refuses
         // that while another program uses the disk, whereas a promotion would just succeed.
-        if drbd.shown(name).is_some_and(|r| r.role == Role::Primary) {
+        if drbd
+            .kernel_replica(name)
+            .is_some_and(|r| r.role == Role::Primary)
+        {
             // A cold move that is rolled back skips this test: whatever holds the disk open did so
             // while the guest ran, too.
             if self.permit.cause() == StartCause::ColdRollback {
@@ -317,22 +322,22 @@ impl<'a> Claim<'a> {
     /// Reads DRBD again after the promotion, and checks that what the permit rests on still holds.
     fn check_drbd(&self) -> Result<(), Message> {
         let drbd = &self.host_state.drbd;
-        let replicas = drbd.replicas_now(self.system)?;
-        for (name, proof) in self.permit.shared() {
+        let replicas = drbd.query_replicas(self.system)?;
+        for (name, proof) in self.permit.shared_proofs() {
             let now = replicas.iter().find(|r| r.resource == *name);
             let (before, now) = drbd
-                .shown(name)
+                .kernel_replica(name)
                 .zip(now)
                 .ok_or_else(|| msg!("{} is gone", name))?;
-            shared::still_holds(before, now)?;
-            if *proof == Proof::CalledDead {
-                dead_hosts::check_again(self.system, drbd, name, self.permit.dead_peers())?;
+            shared::check_unchanged(before, now)?;
+            if *proof == Proof::DeclaredDeadEarlier {
+                dead_hosts::check_still_absent(self.system, drbd, name, self.permit.dead_peers())?;
             }
         }
         self.permit.proofs().iter().try_for_each(|(name, proof)| {
             let replica = replicas.iter().find(|r| r.resource == *name);
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
-            let used = as_used(replica, self.permit.cause());
+            let used = replica_for_start(replica, self.permit.cause());
             check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())
         })
     }
@@ -340,11 +345,11 @@ impl<'a> Claim<'a> {
     /// Prepares the creation, unless something has changed since the decision.
     fn prepare(&mut self) -> Result<Creation<'a>, Message> {
         let system = self.system;
-        if system.stopping() && self.permit.cause().can_be_cancelled() {
+        if system.is_stop_requested() && self.permit.cause().can_be_cancelled() {
             return Err(msg!("cancelled"));
         }
-        if self.permit.cause().heeds_maintenance()
-            && let Some(why) = maintenance::closed(system)
+        if self.permit.cause().is_blocked_by_maintenance()
+            && let Some(why) = maintenance::why_host_refuses_domus(system)
         {
             return Err(why);
         }
@@ -365,7 +370,7 @@ impl<'a> Claim<'a> {
 
     /// Notes what a failed creation has left behind, for the rollback, and returns its reason.
     fn note_create_failure(&mut self, failure: CreateFailure) -> Message {
-        (self.created, self.name_taken) = (failure.unfinished, failure.name_taken);
+        (self.created_domain, self.name_taken) = (failure.unfinished_domain, failure.name_taken);
         failure.why
     }
 
@@ -373,21 +378,21 @@ impl<'a> Claim<'a> {
     /// round tries it again. Until then fencing stays on, which is safe.
     fn restore_options(&self, boot_state: &mut BootState) -> Result<(), Message> {
         let system = self.system;
-        let ended = self.for_each_resource(|name| {
-            actions::put_options_back(system, name)?;
+        let result = self.for_each_resource(|name| {
+            actions::restore_configured_options(system, name)?;
             if !self.still_primary.contains(name) {
-                boot_state.release(name);
+                boot_state.record_options_restored(name);
             }
             Ok(())
         });
-        if let Err(why) = &ended {
+        if let Err(why) = &result {
             system.log(&format!(
                 "{}: fencing stays on for now: {}",
                 self.planned.domu,
                 why.english()
             ));
         }
-        ended
+        result
     }
 
     /// Does this for every resource, also after an error, and returns all errors in one text.
@@ -405,6 +410,6 @@ impl<'a> Claim<'a> {
     }
 }
 
-fn wait(why: Message) -> StartOutcome {
+fn wait_outcome(why: Message) -> StartOutcome {
     StartOutcome::Decided(Decision::wait(why))
 }

@@ -2,7 +2,7 @@
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
-use crate::core::start::claim::{Stands, stands};
+use crate::core::start::claim::{NewDomuState, new_domu_state};
 use crate::core::xen::{Domain, Toolstack};
 use crate::host::act::login_scope;
 use crate::host::store::autostart_files::{self, PlannedStart};
@@ -15,11 +15,11 @@ use std::time::Duration;
 
 /// How long to wait for the disks of a new domU. A guest connects them when its kernel has booted,
 /// which may take longer. A backend that cannot open its device closes within a second.
-const OPENING_TIME: Duration = Duration::from_secs(3);
+const DISK_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the disks of a running domU may be closed. pvgrub2 closes them, and they stay so until
 /// the kernel has loaded its driver.
-const CLOSED_TIME: Duration = Duration::from_secs(30);
+const CLOSED_DISK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A domU that is ready to be created.
 pub(crate) struct Creation<'a> {
@@ -27,7 +27,7 @@ pub(crate) struct Creation<'a> {
     toolstack: Toolstack,
     planned: &'a PlannedStart,
     /// The domains on this host before the creation.
-    before: Vec<Domain>,
+    domains_before: Vec<Domain>,
 }
 
 /// Why a domU was not created, and what the attempt has left.
@@ -36,7 +36,7 @@ pub(crate) struct CreateFailure {
     /// Another process has created a domU with this name, which now uses the disks.
     pub name_taken: bool,
     /// The toolstack was interrupted. This domain has never run, and must be destroyed.
-    pub unfinished: Option<Domain>,
+    pub unfinished_domain: Option<Domain>,
 }
 
 impl<M: Into<Message>> From<M> for CreateFailure {
@@ -44,7 +44,7 @@ impl<M: Into<Message>> From<M> for CreateFailure {
         CreateFailure {
             why: why.into(),
             name_taken: false,
-            unfinished: None,
+            unfinished_domain: None,
         }
     }
 }
@@ -64,7 +64,7 @@ pub(crate) fn prepare<'a>(
     planned: &'a PlannedStart,
 ) -> Result<Creation<'a>, CreateFailure> {
     let domu = &planned.domu;
-    let before = domains(system, toolstack)?;
+    let before = list_domains_with_retries(system, toolstack)?;
     if let Some(other) = before.iter().find(|d| d.name == domu.as_str()) {
         return Err(name_taken_failure(msg!(
             "already started by another process (id {})",
@@ -74,14 +74,14 @@ pub(crate) fn prepare<'a>(
     // Forget the cap that a migration has saved while it slowed the domU's last domain. The new
     // domain has the cap of its config.
     let _ = caps::remove(system, domu);
-    login_scope::leave(system);
+    login_scope::leave_login_session(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
     let memory = planned.config.settings.memory().unwrap_or(0);
     Ok(Creation {
-        call: xen::creation(toolstack, &path, memory, &domu_lock::lock_name(domu))?,
+        call: xen::create_call(toolstack, &path, memory, &domu_lock::lock_name(domu))?,
         toolstack,
         planned,
-        before,
+        domains_before: before,
     })
 }
 
@@ -93,8 +93,8 @@ impl Creation<'_> {
         system: &dyn System,
         answer: Result<Output, CallError>,
     ) -> Result<(Option<Domain>, Option<Message>), CreateFailure> {
-        let created = xen::created(self.toolstack, &self.call, answer);
-        let domains = match (domains(system, self.toolstack), &created) {
+        let created = xen::parse_create_output(self.toolstack, &self.call, answer);
+        let domains = match (list_domains_with_retries(system, self.toolstack), &created) {
             (Ok(domains), _) => domains,
             // The toolstack reported success, so the domU is kept even if the domains cannot be
             // listed.
@@ -104,7 +104,8 @@ impl Creation<'_> {
             }
         };
         let is_new = |d: &Domain| {
-            d.name == self.planned.domu.as_str() && !self.before.iter().any(|b| b.id == d.id)
+            d.name == self.planned.domu.as_str()
+                && !self.domains_before.iter().any(|b| b.id == d.id)
         };
         match (created, domains.into_iter().find(is_new)) {
             (Ok(_), Some(domain)) => Ok((Some(domain), None)),
@@ -121,11 +122,11 @@ impl Creation<'_> {
                 )))
             }
             // The toolstack was killed after the domU had started, so the domU is complete.
-            (Err(error), Some(running)) if running.state.executes() => {
+            (Err(error), Some(running)) if running.state.is_executing() => {
                 Ok((Some(running), Some(msg!("running, but {}", error))))
             }
             (Err(error), Some(unfinished)) => Err(CreateFailure {
-                unfinished: Some(unfinished),
+                unfinished_domain: Some(unfinished),
                 ..error.into()
             }),
         }
@@ -143,7 +144,7 @@ pub(crate) fn check(
 ) -> Result<Option<Message>, Message> {
     let start = system.clock();
     loop {
-        let domains = match domains(system, toolstack) {
+        let domains = match list_domains_with_retries(system, toolstack) {
             Ok(domains) => domains,
             Err(why) => {
                 return Ok(Some(msg!("created, but cannot be checked: {}", why)));
@@ -171,14 +172,16 @@ pub(crate) fn check(
             None => vec![],
         };
         let waited = system.clock().saturating_sub(start);
-        let is_running = domain.is_some_and(|domain| domain.state.executes());
-        match stands(domain, &blocks) {
-            Stands::Well => return Ok(None),
-            Stands::Dead(why) if !is_running || waited >= CLOSED_TIME => return Err(why),
-            Stands::NotYet(what) if waited >= OPENING_TIME => {
+        let is_running = domain.is_some_and(|domain| domain.state.is_executing());
+        match new_domu_state(domain, &blocks) {
+            NewDomuState::Running => return Ok(None),
+            NewDomuState::Dead(why) if !is_running || waited >= CLOSED_DISK_TIMEOUT => {
+                return Err(why);
+            }
+            NewDomuState::Booting(what) if waited >= DISK_CONNECT_TIMEOUT => {
                 return Ok(Some(what));
             }
-            Stands::Dead(_) | Stands::NotYet(_) => {
+            NewDomuState::Dead(_) | NewDomuState::Booting(_) => {
                 system.sleep_uninterrupted(Duration::from_millis(500))
             }
         }
@@ -187,7 +190,10 @@ pub(crate) fn check(
 
 /// Lists the domains on this host. It tries five times, because without the list a new domU cannot
 /// be recognised.
-pub(crate) fn domains(system: &dyn System, toolstack: Toolstack) -> Result<Vec<Domain>, XenError> {
+pub(crate) fn list_domains_with_retries(
+    system: &dyn System,
+    toolstack: Toolstack,
+) -> Result<Vec<Domain>, XenError> {
     for _ in 1..5 {
         if let Ok(domains) = xen::domains(system, toolstack) {
             return Ok(domains);
@@ -227,19 +233,19 @@ mod tests {
             bytes: vec![],
         };
         let call =
-            xen::creation(Toolstack::Xl, "/run/xen-drbd-auto/web.cfg", 512, "domu-web").unwrap();
+            xen::create_call(Toolstack::Xl, "/run/xen-drbd-auto/web.cfg", 512, "domu-web").unwrap();
         Creation {
             call,
             toolstack: Toolstack::Xl,
             planned: &planned,
-            before: vec![],
+            domains_before: vec![],
         }
         .result(&system, answer)
     }
 
     fn ended(code: i32) -> Result<Output, CallError> {
         Ok(Output {
-            ended: ExitStatus::Exit(code),
+            status: ExitStatus::Exit(code),
             stdout: String::new(),
             stderr: "failed to free memory for the domain".into(),
         })
@@ -292,7 +298,9 @@ mod tests {
             );
         }
         for answer in [ended(137), late()] {
-            let unfinished = result(answer, NEVER_RAN).err().and_then(|it| it.unfinished);
+            let unfinished = result(answer, NEVER_RAN)
+                .err()
+                .and_then(|it| it.unfinished_domain);
             assert!(unfinished.is_some_and(|domain| domain.id == 7));
         }
     }

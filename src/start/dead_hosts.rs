@@ -8,11 +8,11 @@ use crate::system::{SleepEnd, System};
 use std::time::Duration;
 
 /// How long DRBD gets to find a peer. It tries every ten seconds (`connect-int`).
-const CONNECTING_TIME: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Gives DRBD time to find a peer, if one of these resources has none.
 pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[&ResourceName]) {
-    let until = system.clock() + CONNECTING_TIME;
+    let until = system.clock() + CONNECT_TIMEOUT;
     let mut replicas = drbd.replicas.clone();
     loop {
         let mut needed = replicas
@@ -20,30 +20,30 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
             .filter(|replica| resources.contains(&&replica.resource));
         if !needed.any(|replica| !replica.has_connected_peer())
             || system.clock() >= until
-            || system.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
+            || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
         {
             return;
         }
-        replicas = drbd.replicas_now(system).unwrap_or(replicas);
+        replicas = drbd.query_replicas(system).unwrap_or(replicas);
     }
 }
 
 /// Checks after the promotion, in the metadata, that no dead host has been connected meanwhile.
 /// Since the decision, it may have come back, taken the guest, and been cut off again. `drbd` is
 /// the state at the decision.
-pub(super) fn check_again(
+pub(super) fn check_still_absent(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
     peers: &[DeadPeer],
 ) -> Result<(), Message> {
-    let relied_on = |peer: &&DeadPeer| peer.resource == *name && peer.check().is_ok();
+    let relied_on = |peer: &&DeadPeer| peer.resource == *name && peer.check_still_counts().is_ok();
     for peer in peers.iter().filter(relied_on) {
         let again = DeadPeer {
-            now: drbd.bitmap_uuids(system, name, &peer.host),
+            uuids_now: drbd.bitmap_uuids(system, name, &peer.host),
             ..peer.clone()
         };
-        again.check()?;
+        again.check_still_counts()?;
     }
     Ok(())
 }

@@ -5,31 +5,33 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::dead_host::DeadHost;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
-use crate::core::placement::Wanted;
+use crate::core::placement::DesiredState;
 use crate::core::placement::events::{PlacementEvent, PlacementWrite};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
 use crate::core::start::Decision;
 use crate::core::start::PeerAnswers;
 use crate::core::start::{StartCause, shared};
-use crate::core::storage::{all_resources_of, is_shared_only, needs_answers, shared_resources_of};
+use crate::core::storage::{
+    all_resources_of, is_shared_only, shared_resources_of, start_needs_all_sharing_hosts,
+};
 use crate::fleet::survivors;
-use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers, signs_of_life};
 use crate::host::placement;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::peer::PeerFault;
-use crate::peer::ssh::Trouble;
+use crate::peer::ssh::SshFailure;
 use crate::start::dead_hosts::wait_for_drbd;
 use crate::system::{SleepEnd, System};
 use std::time::Duration;
 
 /// How long a host that starts a domU waits for another one to give up.
-const RIVAL_TIME: Duration = Duration::from_secs(45);
+const RIVAL_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// The questions to the other hosts before the starts of one command, or one round of the daemon. A
-/// host that has not answered is not asked again, so that only the first domU waits for a dead one.
+/// Asks the other hosts before each start of one command, or of one round of the daemon. A host
+/// that has not answered is not asked again, so that only the first domU waits for a dead one.
 #[derive(Debug)]
 pub(crate) struct StartInquiry {
     peers: Peers,
@@ -49,16 +51,16 @@ impl StartInquiry {
     }
 
     /// Notes that these hosts have answered the same command before.
-    pub(crate) fn after_answers_of(mut self, hosts: &[HostName]) -> StartInquiry {
+    pub(crate) fn with_answered_hosts(mut self, hosts: &[HostName]) -> StartInquiry {
         for host in hosts {
-            self.peers.assume(host, PeerState::Answered);
+            self.peers.set_state(host, PeerState::Answered);
         }
         self
     }
 
     /// Leaves out the hosts that a cold move has disconnected. Its guest is down, so it does not
     /// wait for them.
-    pub(crate) fn disconnecting_thirds(
+    pub(crate) fn skipping_disconnected_thirds(
         mut self,
         host_state: &HostState,
         resources: &[ResourceName],
@@ -67,7 +69,7 @@ impl StartInquiry {
             let absent = host_state.drbd.absent_links(name).into_iter();
             for link in absent.filter(|link| link.is_standalone()) {
                 for host in &link.hosts {
-                    self.peers.assume(host, PeerState::LeftOut);
+                    self.peers.set_state(host, PeerState::Skipped);
                 }
             }
         }
@@ -76,7 +78,7 @@ impl StartInquiry {
     }
 
     /// Leaves out the absent hosts, for a failover, which probes them itself.
-    pub(crate) fn only_connected(
+    pub(crate) fn skipping_absent_hosts(
         mut self,
         host_state: &HostState,
         planned: &PlannedStart,
@@ -84,7 +86,7 @@ impl StartInquiry {
         for name in all_resources_of(&planned.disks) {
             for link in host_state.drbd.absent_links(name) {
                 for host in &link.hosts {
-                    self.peers.assume(host, PeerState::Unreached);
+                    self.peers.set_state(host, PeerState::NotReachedByProbe);
                 }
             }
         }
@@ -101,9 +103,9 @@ impl StartInquiry {
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
         let hosts = hosts_to_ask(host_state, planned);
-        survivors::renew_proofs(system, &host_state.host, &host_state.drbd, &resources);
+        survivors::renew_absence_proofs(system, &host_state.host, &host_state.drbd, &resources);
         let declared_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
-        self.probe_dead(system, host_state, &declared_here, &resources);
+        self.probe_dead_hosts(system, host_state, &declared_here, &resources);
         let snapshots = self.ask_hosts(
             system,
             host_state,
@@ -114,12 +116,17 @@ impl StartInquiry {
         // that has the declaration is told so.
         let declared_by_peers = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
         let mut called_dead: Vec<DeadHost> = declared_by_peers.collect();
-        self.probe_dead(system, host_state, &called_dead, &resources);
+        self.probe_dead_hosts(system, host_state, &called_dead, &resources);
         called_dead.retain(|dead| !self.peers.has_responded(&dead.host));
         for there in &snapshots {
             for dead in &there.dead_hosts {
                 if self.peers.has_responded(&dead.host) {
-                    signs_of_life::pass_on(system, &host_state.host, &there.host, &dead.host);
+                    signs_of_life::report_to_peer(
+                        system,
+                        &host_state.host,
+                        &there.host,
+                        &dead.host,
+                    );
                 }
             }
         }
@@ -131,9 +138,9 @@ impl StartInquiry {
         PeerAnswers {
             were_asked: true,
             snapshots,
-            earlier: Vec::new(),
-            silent,
-            called_dead,
+            first_snapshots: Vec::new(),
+            silent_hosts: silent,
+            declared_dead: called_dead,
             disconnected_for_move: self.disconnected_for_move.clone(),
         }
     }
@@ -148,27 +155,28 @@ impl StartInquiry {
         cause: StartCause,
     ) -> PeerAnswers {
         let mut first = self.ask(system, host_state, planned);
-        if !needs_answers(&planned.disks) {
+        if !start_needs_all_sharing_hosts(&planned.disks) {
             return first;
         }
-        let here = host_state.snapshot_to_permit(system, &planned.domu, &[]);
-        let until = system.clock() + RIVAL_TIME;
+        let here = host_state.minimal_snapshot(system, &planned.domu, &[]);
+        let until = system.clock() + RIVAL_TIMEOUT;
         loop {
-            // While another host is at work on the domU and is expected to give up, this one waits
+            // While another host is starting the domU and is expected to give up, this one waits
             // and begins again with the first round.
-            if !shared::asks_again(&here, &first.snapshots, cause) {
+            if !shared::should_wait_for_rivals(&here, &first.snapshots, cause) {
                 if shared::first_answers_forbid_start(&here, &first.snapshots, cause) {
                     return first;
                 }
                 let second = self.ask(system, host_state, planned);
-                if !shared::asks_again(&here, &second.snapshots, cause) {
+                if !shared::should_wait_for_rivals(&here, &second.snapshots, cause) {
                     return PeerAnswers {
-                        earlier: first.snapshots,
+                        first_snapshots: first.snapshots,
                         ..second
                     };
                 }
             }
-            if system.clock() >= until || system.sleep(Duration::from_secs(1)) == SleepEnd::Stopped
+            if system.clock() >= until
+                || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
             {
                 // The wait is over. These answers lack a first round, so the gate will not permit
                 // the start on them.
@@ -179,7 +187,7 @@ impl StartInquiry {
     }
 
     /// Probes the hosts that were declared dead for one of these resources, once for each.
-    fn probe_dead(
+    fn probe_dead_hosts(
         &mut self,
         system: &dyn System,
         host_state: &HostState,
@@ -190,7 +198,12 @@ impl StartInquiry {
         for dead in declared {
             let is_relied_on = resources.iter().any(|name| dead.disks.contains_key(name));
             let state = self.peers.state(&dead.host);
-            if is_relied_on && !matches!(state, PeerState::Reached | PeerState::Unreached) {
+            if is_relied_on
+                && !matches!(
+                    state,
+                    PeerState::ReachedByProbe | PeerState::NotReachedByProbe
+                )
+            {
                 add_host(&mut hosts, &dead.host);
             }
         }
@@ -205,16 +218,17 @@ impl StartInquiry {
 
     fn is_worth_asking(&self, host: &HostName) -> bool {
         match self.peers.state(host) {
-            PeerState::NotAsked | PeerState::NoKey | PeerState::Answered | PeerState::Reached => {
-                true
-            }
+            PeerState::NotAsked
+            | PeerState::NoKey
+            | PeerState::Answered
+            | PeerState::ReachedByProbe => true,
             // Asking again costs little, because these errors come at once. And a host that is
             // booting may have its sshd and Xen a moment later.
             PeerState::Failed(error) => matches!(
                 error.fault,
-                PeerFault::Refused | PeerFault::Unreachable(Trouble::NoSession)
+                PeerFault::Refused | PeerFault::Unreachable(SshFailure::NoSession)
             ),
-            PeerState::LeftOut | PeerState::Silent(_) | PeerState::Unreached => false,
+            PeerState::Skipped | PeerState::Silent(_) | PeerState::NotReachedByProbe => false,
         }
     }
 
@@ -230,25 +244,27 @@ impl StartInquiry {
     ) -> Decision {
         let domu = &wanted.planned.domu;
         let not_asked = PeerAnswers::default();
-        let decision = wanted.decision(system, host_state, boot_state, &not_asked);
+        let decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
         let is_shared = is_shared_only(&wanted.planned.disks);
         // What this host sees is not enough for a start, but another host may know more.
-        if matches!(decision, Decision::Wait(_))
-            && (is_shared
+        let may_peers_know_more = || {
+            is_shared
                 || has_witness(host_state, wanted.planned)
                 || wanted.cause == StartCause::Operator
-                    && self.absent_host_answers(host_state, wanted.planned))
-        {
+                    && self.has_absent_host_answered(host_state, wanted.planned)
+        };
+        if matches!(decision, Decision::Wait(_)) && may_peers_know_more() {
             let answers = self.ask(system, host_state, wanted.planned);
-            return wanted.decision(system, host_state, boot_state, &answers);
+            return wanted.preview_decision(system, host_state, boot_state, &answers);
         }
         // This host may have been down at a `stop` or at a later `start`. So the others are asked
         // about a domU that seems to be off, or that has migrated away and may have ended there.
-        let has_ended_away = matches!(&decision, Decision::Migrated(evidence) if !evidence.well);
+        let has_ended_away =
+            matches!(&decision, Decision::Migrated(evidence) if !evidence.is_healthy);
         let may_have_ended_away = is_shared && matches!(decision, Decision::Migrated(_));
-        let may_be_off = wanted.cause.heeds_stop()
+        let may_be_off = wanted.cause.is_blocked_by_stop_mark()
             && (has_ended_away
-                || host_state.placement(system, domu, None).wanted != Wanted::Running);
+                || host_state.placement(system, domu, None).desired_state != DesiredState::Running);
         if !may_be_off && !may_have_ended_away {
             return decision;
         }
@@ -256,9 +272,9 @@ impl StartInquiry {
         // Only on a shared resource are the answers themselves used. Otherwise the marks that
         // asking has saved are all that was wanted.
         let answers = if is_shared { &answers } else { &not_asked };
-        let decision = wanted.decision(system, host_state, boot_state, answers);
-        if matches!(&decision, Decision::Ignored(evidence) if evidence.stopped)
-            && let Ok(here) = host_state.snapshot(system, domu, &[], Purpose::Sending)
+        let decision = wanted.preview_decision(system, host_state, boot_state, answers);
+        if matches!(&decision, Decision::Ignored(evidence) if evidence.is_stopped_on_purpose)
+            && let Ok(here) = host_state.snapshot(system, domu, &[], SnapshotPurpose::Sending)
         {
             log_error(
                 system,
@@ -270,7 +286,7 @@ impl StartInquiry {
     }
 
     /// Whether DRBD misses a host that has answered. Its answer about the domU tells why.
-    fn absent_host_answers(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
+    fn has_absent_host_answered(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
         let resources = resources_of(&planned.disks).into_iter();
         let mut absent = resources.flat_map(|name| host_state.drbd.absent_links(name));
         let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
@@ -311,7 +327,7 @@ impl StartInquiry {
         {
             return;
         }
-        let owners = host_state.owners(system);
+        let owners = host_state.resource_owners(system);
         let mut domus = Vec::new();
         for (name, domu) in &owners {
             let is_off = marks.get(domu).is_some_and(|mark| mark.off);
@@ -353,7 +369,7 @@ impl StartInquiry {
                 .iter()
                 .filter(|(domu, _)| **domu == there.domu)
                 .flat_map(|(_, resources)| resources)
-                .filter_map(|name| host_state.drbd.file(name))
+                .filter_map(|name| host_state.drbd.configured_resource(name))
                 .any(|file| file.has_host(&there.host));
             if has_a_disk {
                 let write = PlacementWrite::Mark(mark.clone());
@@ -391,7 +407,7 @@ fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName>
 fn has_witness(host_state: &HostState, planned: &PlannedStart) -> bool {
     let drbd = &host_state.drbd;
     all_resources_of(&planned.disks).into_iter().any(|name| {
-        drbd.shown(name)
+        drbd.kernel_replica(name)
             .is_some_and(|replica| replica.has_connected_peer())
             && !drbd.absent_links(name).is_empty()
     })

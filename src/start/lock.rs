@@ -8,44 +8,45 @@ use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
 /// How long to wait for another round, which may be creating one domU after the other.
-const ROUND_LIMIT: Duration = Duration::from_secs(300);
+const START_LOCK_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Takes the lock for a round. If the daemon holds it, this waits until its round is over.
-pub(crate) fn lock_round(
+/// Takes the lock for starts. If another process holds it, such as the daemon during a round, this
+/// waits for up to [`START_LOCK_TIMEOUT`].
+pub(crate) fn lock_starts(
     context: Context<'_>,
     purpose: &str,
 ) -> Result<Box<dyn LockGuard>, Failure> {
     let system = context.system;
     let start = system.clock();
     loop {
-        match lock(system, autostart_files::ROUND, purpose) {
+        match lock(system, autostart_files::ROUND_LOCK, purpose) {
             Err(failure)
                 if failure.exit == Exit::Refused
-                    && !system.stopping()
-                    && system.clock().saturating_sub(start) < ROUND_LIMIT =>
+                    && !system.is_stop_requested()
+                    && system.clock().saturating_sub(start) < START_LOCK_TIMEOUT =>
             {
                 system.sleep_uninterrupted(Duration::from_millis(500));
             }
-            ended => return ended,
+            result => return result,
         }
     }
 }
 
-/// Takes the lock for a round, or that of the daemon.
+/// Takes the lock for starts, or that of the daemon, without waiting.
 pub(crate) fn lock(
     system: &dyn System,
     name: &str,
     purpose: &str,
 ) -> Result<Box<dyn LockGuard>, Failure> {
     system.lock(name, purpose).map_err(|error| match error {
-        LockError::Held(who) if name == autostart_files::DAEMON => {
-            let text = msg!("another daemon is already running: {}", who);
+        LockError::Held(holder) if name == autostart_files::DAEMON => {
+            let text = msg!("another daemon is already running: {}", holder);
             Failure::new(Exit::Refused, text)
         }
-        LockError::Held(who) => {
+        LockError::Held(holder) => {
             let text = msg!(
                 "another start is running: {}\n  Try again when it has finished.",
-                who
+                holder
             );
             Failure::new(Exit::Refused, text)
         }

@@ -2,8 +2,8 @@
 //!
 //! DRBD 9 lets the connected disks fall behind in two ways, and shows neither as a fault:
 //!
-//! * A promotion that is forced, or of a disk that is only Consistent, begins a data generation that
-//!   the peers do not get.
+//! * A promotion that is forced, or of a disk that is only Consistent, begins a data generation
+//!   that the peers do not get.
 //! * A peer that has booted without the absent host stays Consistent, and gets no writes.
 //!
 //! The guest is down, so an error here is logged and does not stop its start. `failover` and
@@ -11,7 +11,7 @@
 
 use crate::core::absence::AbsentPeer;
 use crate::core::drbd::generation::DataGeneration;
-use crate::core::drbd::{Configured, Connection, Disk, Peer, Replica, Role};
+use crate::core::drbd::{Connection, Disk, Peer, Replica, ResourceConfig, Role};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
 use crate::drbd::{PeerConnection, get_gi};
@@ -21,21 +21,21 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
 use crate::msg;
-use crate::start::promotion::{Promoted, begin_generation_if_primary};
+use crate::start::promotion::{PromotionMethod, begin_generation_if_primary};
 use crate::system::System;
 use std::slice;
 use std::time::Duration;
 
 /// How long a handshake may take. DRBD tries every ten seconds (`connect-int`), and the first
 /// attempt may fail.
-const HANDSHAKE_TIME: Duration = Duration::from_secs(30);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether one disk of the resource is absent, and another is connected and as new as the one here.
-pub(super) fn exist(drbd: &DrbdState, name: &ResourceName) -> bool {
+pub(super) fn has_other_survivors(drbd: &DrbdState, name: &ResourceName) -> bool {
     let mut in_step = drbd
-        .shown(name)
+        .kernel_replica(name)
         .into_iter()
-        .flat_map(Replica::peers_in_step);
+        .flat_map(Replica::peers_in_sync);
     in_step.next().is_some() && !drbd.absent_links(name).is_empty()
 }
 
@@ -43,7 +43,7 @@ pub(super) fn exist(drbd: &DrbdState, name: &ResourceName) -> bool {
 pub(super) struct OtherSurvivors<'a> {
     system: &'a dyn System,
     drbd: &'a DrbdState,
-    file: &'a Configured,
+    file: &'a ResourceConfig,
     absent: Vec<AbsentPeer>,
     /// The data generation of the disk here before the promotion.
     generation: Option<DataGeneration>,
@@ -56,7 +56,7 @@ impl<'a> OtherSurvivors<'a> {
     pub(super) fn prepare(
         system: &'a dyn System,
         drbd: &'a DrbdState,
-        file: &'a Configured,
+        file: &'a ResourceConfig,
     ) -> Self {
         let mut survivors = OtherSurvivors {
             system,
@@ -73,21 +73,21 @@ impl<'a> OtherSurvivors<'a> {
         survivors
     }
 
-    /// Brings the other disks along after the promotion.
-    pub(super) fn finish(self, promoted: Promoted) {
-        if let Err(why) = self.bring_along(promoted) {
+    /// Resyncs the connected disks that the promotion has left behind. An error is only logged.
+    pub(super) fn finish(self, promoted: PromotionMethod) {
+        if let Err(why) = self.resync_connected_peers(promoted) {
             self.system.log(&why.english());
         }
     }
 
-    fn bring_along(&self, promoted: Promoted) -> Result<(), Message> {
+    fn resync_connected_peers(&self, promoted: PromotionMethod) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
         // Whether the promotion has begun a generation that the peers lack. If the old one could
         // not be read, assume so.
-        let has_own_generation = (promoted == Promoted::ByForce || !self.was_up_to_date)
+        let has_own_generation = (promoted == PromotionMethod::Forced || !self.was_up_to_date)
             && (self.generation.is_none() || self.generation != generation(system, &file.resource));
-        self.carry_proofs_over();
-        let replica = self.inspect()?;
+        self.renew_rewritten_uuids();
+        let replica = self.read_replica()?;
         if !replica.is_up_to_date() || replica.peer_is_primary() {
             return Ok(());
         }
@@ -98,30 +98,37 @@ impl<'a> OtherSurvivors<'a> {
                 // for a resync that the peer knows nothing of.
                 self.reconnect(peer)?;
                 has_resynced = true;
-            } else if peer.is_in_step() && peer.is_only_consistent() {
+            } else if peer.is_in_sync() && peer.has_consistent_disk() {
                 PeerConnection { file, peer }.resync(system)?;
-                self.wait_for(peer, |now| now.is_in_step() && !now.is_only_consistent())?;
+                self.wait_for(peer, |now| now.is_in_sync() && !now.has_consistent_disk())?;
                 has_resynced = true;
             }
         }
         if has_resynced {
             let now = self.drbd.clone().with_replicas(system);
-            survivors::renew_proofs(system, &hostname::host(system)?, &now, &[&file.resource]);
+            survivors::renew_absence_proofs(
+                system,
+                &hostname::host(system)?,
+                &now,
+                &[&file.resource],
+            );
         }
         Ok(())
     }
 
     /// Lets DRBD raise a Consistent disk to UpToDate, which it does only at a handshake.
     fn become_up_to_date(&self) -> Result<Replica, Message> {
-        let replica = self.inspect()?;
+        let replica = self.read_replica()?;
         let is_consistent = replica.volumes.iter().any(|v| v.disk == Disk::Consistent);
         // Only a peer for which no blocks are marked will do. A handshake between equal generations
         // drops the marks of blocks that differ.
-        let peer = replica.peers_in_step().find(|peer| peer.marked_kib() == 0);
+        let peer = replica
+            .peers_in_sync()
+            .find(|peer| peer.out_of_sync_kib() == 0);
         match peer {
             Some(peer) if is_consistent && !replica.peer_is_primary() => {
                 self.reconnect(peer)?;
-                self.inspect()
+                self.read_replica()
             }
             _ => Ok(replica.clone()),
         }
@@ -129,8 +136,12 @@ impl<'a> OtherSurvivors<'a> {
 
     /// Keeps the records of rewritten bitmap UUIDs valid after the promotion. It begins the
     /// generation that the guest would begin, and saves each record again for that generation.
-    fn carry_proofs_over(&self) {
-        if self.absent.iter().all(|peer| peer.rewritten.is_none()) {
+    fn renew_rewritten_uuids(&self) {
+        if self
+            .absent
+            .iter()
+            .all(|peer| peer.rewritten_uuids.is_none())
+        {
             return;
         }
         let (system, name) = (self.system, &self.file.resource);
@@ -138,7 +149,7 @@ impl<'a> OtherSurvivors<'a> {
         begin_generation_if_primary(system, &now, name);
         for peer in now.absent_peers(system, name) {
             let before = self.absent.iter().find(|before| before.host == peer.host);
-            if let Some(rewritten) = before.and_then(|before| peer.carry_over(before)) {
+            if let Some(rewritten) = before.and_then(|before| peer.note_after_promotion(before)) {
                 rewritten_uuids::save(system, rewritten);
             }
         }
@@ -146,14 +157,14 @@ impl<'a> OtherSurvivors<'a> {
 
     fn reconnect(&self, peer: &Peer) -> Result<(), Message> {
         connections::reconnect(self.system, &self.file.resource, &peer.name)?;
-        self.wait_for(peer, Peer::is_in_step)
+        self.wait_for(peer, Peer::is_in_sync)
     }
 
     /// Waits until the peer is ready, or the time is over. The claim checks DRBD in either case.
     fn wait_for(&self, peer: &Peer, is_ready: fn(&Peer) -> bool) -> Result<(), Message> {
-        let until = self.system.clock() + HANDSHAKE_TIME;
+        let until = self.system.clock() + HANDSHAKE_TIMEOUT;
         while self.system.clock() < until {
-            let peers = self.inspect()?.peers;
+            let peers = self.read_replica()?.peers;
             if peers
                 .iter()
                 .any(|now| now.name == peer.name && is_ready(now))
@@ -165,9 +176,9 @@ impl<'a> OtherSurvivors<'a> {
         Ok(())
     }
 
-    fn inspect(&self) -> Result<Replica, Message> {
+    fn read_replica(&self) -> Result<Replica, Message> {
         let name = &self.file.resource;
-        let mut replicas = self.drbd.replicas_now(self.system)?.into_iter();
+        let mut replicas = self.drbd.query_replicas(self.system)?.into_iter();
         replicas
             .find(|replica| replica.resource == *name)
             .ok_or_else(|| msg!("{} is gone", name))

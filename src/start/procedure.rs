@@ -10,7 +10,7 @@ use crate::core::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, PeerAnswers, Permit, StartCause};
 use crate::core::status_file::Moment;
-use crate::core::storage::needs_answers;
+use crate::core::storage::start_needs_all_sharing_hosts;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::WantedStart;
@@ -18,7 +18,7 @@ use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
 use crate::start::claim::{Claim, CreationTurn, NoQueue};
 use crate::start::inquiry::StartInquiry;
-use crate::start::lock::lock_round;
+use crate::start::lock::lock_starts;
 use crate::system::{LockGuard, System};
 
 /// What the gate says under the domU's lock, with the state of this host that it rests on.
@@ -33,7 +33,7 @@ impl StartCheck<'_> {
     pub(crate) fn snapshot(&self, system: &dyn System) -> DomuSnapshot {
         let planned = self.wanted.planned;
         self.host_state
-            .snapshot_with_disks(system, &planned.domu, &planned.disks)
+            .minimal_snapshot_for_disks(system, &planned.domu, &planned.disks)
     }
 }
 
@@ -49,20 +49,21 @@ pub(crate) fn check<'a>(
     let (planned, cause) = (wanted.planned, wanted.cause);
     // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their
     // answers too.
-    let (answers, host_state) = if cause.is_failover() && !needs_answers(&planned.disks) {
-        (PeerAnswers::default(), before.clone())
-    } else {
-        // Asking can take long, so it comes before the inspection that the claim relies on.
-        let answers = inquiry.ask_under_lock(system, before, planned, cause);
-        (answers, before.known().inspect(system)?)
-    };
+    let (answers, host_state) =
+        if cause.is_failover() && !start_needs_all_sharing_hosts(&planned.disks) {
+            (PeerAnswers::default(), before.clone())
+        } else {
+            // Asking can take long, so it comes before the inspection that the claim relies on.
+            let answers = inquiry.ask_under_lock(system, before, planned, cause);
+            (answers, before.to_cache().inspect(system)?)
+        };
     // A domU that is being received must not be started. That does not stop a cold move, which
     // holds that lock itself, nor a failover, which ends the receiver.
     let receiving = system.lock_holder(&domu_lock::receive_lock_name(&planned.domu));
-    let busy = receiving.filter(|_| !cause.is_cold_move() && !cause.is_failover());
+    let receiver = receiving.filter(|_| !cause.is_cold_move() && !cause.is_failover());
     Ok(StartCheck {
         wanted,
-        permit: wanted.permit(system, &host_state, boot_state, busy, &answers),
+        permit: wanted.request_permit(system, &host_state, boot_state, receiver, &answers),
         host_state,
     })
 }
@@ -77,9 +78,9 @@ pub(crate) struct Starter<'a> {
 
 /// How a start has ended, and what it has left to do.
 pub(crate) struct StartResult {
-    pub result: StartOutcome,
+    pub outcome: StartOutcome,
     /// The resources whose options are still to be restored.
-    pub left: Vec<ResourceName>,
+    pub resources_to_restore: Vec<ResourceName>,
     /// Why the boot state could not be saved.
     pub save_error: Option<Message>,
 }
@@ -87,9 +88,9 @@ pub(crate) struct StartResult {
 impl<'a> Starter<'a> {
     /// Waits for other starts. `purpose` is what they are told while they wait for this one.
     pub(crate) fn begin(context: Context<'a>, purpose: &str) -> Result<Starter<'a>, Failure> {
-        let lock = lock_round(context, purpose)?;
+        let lock = lock_starts(context, purpose)?;
         let mut boot_state =
-            autostart_files::boot_state_to_continue(context.system, context.console);
+            autostart_files::boot_state_for_update(context.system, context.console);
         // Version 0 would mean that nothing has run since the boot.
         boot_state.version = 1;
         Ok(Starter {
@@ -145,49 +146,54 @@ impl<'a> Starter<'a> {
         // A failover releases the lock for starts here, so that the failovers of one host can
         // overlap. Other starts see by now that the disks are in use, so the domU's own lock is
         // enough.
-        let lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
+        let lock = if wanted.cause.is_failover() {
+            drop(self.lock);
+            None
+        } else {
+            Some(self.lock)
+        };
         let result = match claim {
             Ok(claim) => claim.finish(&mut boot_state, turn),
-            Err(ended) => ended,
+            Err(outcome) => outcome,
         };
-        let left = boot_state.guarded_for(domu);
+        let to_restore = boot_state.resources_to_restore_for(domu);
         let saved = if lock.is_some() {
             note_and_save(context, wanted, &result, boot_state)
         } else {
             let mut released = wanted.own_resources();
-            released.retain(|name| !left.contains(name));
-            save_beside_others(context, &self.purpose, wanted, &result, &released)
+            released.retain(|name| !to_restore.contains(name));
+            relock_and_save(context, &self.purpose, wanted, &result, &released)
         };
         StartResult {
-            result,
-            left,
+            outcome: result,
+            resources_to_restore: to_restore,
             save_error: saved.err(),
         }
     }
 
     /// Demotes the disks of a claim again without a domU, and saves the boot state.
     pub(crate) fn give_up(mut self, claim: Result<Claim<'_>, StartOutcome>) -> Result<(), Message> {
-        let ended = match claim {
+        let result = match claim {
             Ok(claim) => claim.give_up(&mut self.boot_state),
-            Err(ended) => Err(ended.evidence().to_message()),
+            Err(outcome) => Err(outcome.evidence().to_message()),
         };
-        autostart_files::save(self.context.system, &self.boot_state)?;
-        ended
+        autostart_files::save_boot_state(self.context.system, &self.boot_state)?;
+        result
     }
 }
 
 /// Takes the lock again, and adds the result to what other starts have saved meanwhile.
-fn save_beside_others(
+fn relock_and_save(
     context: Context<'_>,
     purpose: &str,
     wanted: WantedStart<'_>,
     result: &StartOutcome,
     released: &[ResourceName],
 ) -> Result<(), Message> {
-    let _lock = lock_round(context, purpose).map_err(|failure| failure.text())?;
+    let _lock = lock_starts(context, purpose).map_err(|failure| failure.text())?;
     let mut boot_state = autostart_files::boot_state(context.system, context.console);
     for name in released {
-        boot_state.release(name);
+        boot_state.record_options_restored(name);
     }
     note_and_save(context, wanted, result, boot_state)
 }
@@ -200,7 +206,7 @@ fn note_and_save(
     result: &StartOutcome,
     mut boot_state: BootState,
 ) -> Result<(), Message> {
-    if let (StartOutcome::Started(_), Some(file)) = (result, wanted.planned.file())
+    if let (StartOutcome::Started(_), Some(file)) = (result, wanted.planned.boot_file_name())
         && !wanted.cause.is_cold_move()
     {
         let entry = match wanted.cause {
@@ -210,7 +216,7 @@ fn note_and_save(
             _ => result.clone(),
         };
         let now = Moment::from(context.system.now());
-        boot_state.note(file, Some(wanted.planned.domu.as_str()), now, entry);
+        boot_state.record_outcome(file, Some(wanted.planned.domu.as_str()), now, entry);
     }
-    autostart_files::save(context.system, &boot_state)
+    autostart_files::save_boot_state(context.system, &boot_state)
 }

@@ -4,8 +4,10 @@ use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
-use crate::core::start::claim::{Proof, has_runtime_options, holds, lost_no_peer, option_changes};
-use crate::drbd::{self, Why, get_gi};
+use crate::core::start::claim::{
+    Proof, check_after_promotion, check_no_peer_lost, has_runtime_options, option_changes,
+};
+use crate::drbd::{self, DrbdFailureKind, get_gi};
 use crate::host::observe::inspect::DrbdState;
 use crate::msg;
 use crate::start::dead_hosts;
@@ -14,9 +16,9 @@ use crate::system::System;
 
 /// What it took to make a resource Primary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Promoted {
-    Normally,
-    ByForce,
+pub(super) enum PromotionMethod {
+    Normal,
+    Forced,
 }
 
 /// Promotes the resource, and sees to it that the other survivors of a dead host stay in step.
@@ -26,10 +28,12 @@ pub(crate) fn promote(
     name: &ResourceName,
     proof: Proof,
 ) -> Result<(), Message> {
-    let file = drbd
-        .file(name)
-        .filter(|_| other_survivors::exist(drbd, name));
-    let survivors = file.map(|file| OtherSurvivors::prepare(system, drbd, file));
+    let survivors = match drbd.configured_resource(name) {
+        Some(file) if other_survivors::has_other_survivors(drbd, name) => {
+            Some(OtherSurvivors::prepare(system, drbd, file))
+        }
+        _ => None,
+    };
     let promoted = make_primary(system, drbd, name, proof)?;
     if let Some(survivors) = survivors {
         survivors.finish(promoted);
@@ -44,7 +48,8 @@ pub(crate) fn begin_generation_if_primary(
     drbd: &DrbdState,
     name: &ResourceName,
 ) -> bool {
-    let (Some(replica), Some(file)) = (drbd.shown(name), drbd.file(name)) else {
+    let (Some(replica), Some(file)) = (drbd.kernel_replica(name), drbd.configured_resource(name))
+    else {
         return false;
     };
     if drbd.major_version != Some(DrbdVersion::V9)
@@ -62,16 +67,18 @@ fn make_primary(
     drbd: &DrbdState,
     name: &ResourceName,
     proof: Proof,
-) -> Result<Promoted, Message> {
+) -> Result<PromotionMethod, Message> {
     match (drbd::promote(system, name), drbd.major_version) {
         // Force may overrule only a missing peer. A refusal by a connected peer stands, because
         // that peer may see a Primary that this host does not see.
-        (Err(refusal), Some(version)) if proof.allows_force() && refusal.why == Why::NotSafe => {
+        (Err(refusal), Some(version))
+            if proof.allows_force() && refusal.kind == DrbdFailureKind::DataMayBeOld =>
+        {
             drbd::promote_by_force(system, version, name)?;
-            Ok(Promoted::ByForce)
+            Ok(PromotionMethod::Forced)
         }
         (Err(refusal), _) => Err(refusal.into()),
-        (Ok(()), _) => Ok(Promoted::Normally),
+        (Ok(()), _) => Ok(PromotionMethod::Normal),
     }
 }
 
@@ -84,17 +91,17 @@ pub(crate) fn check_promoted(
     dead_peers: &[DeadPeer],
 ) -> Result<(), Message> {
     let name = &replica.resource;
-    let file = before.file(name);
+    let file = before.configured_resource(name);
     let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
     if let Some(before) = before
-        .shown(name)
+        .kernel_replica(name)
         .filter(|_| proof.covers_only_known_peers())
     {
-        lost_no_peer(before, replica)?;
+        check_no_peer_lost(before, replica)?;
     }
-    holds(replica, file, proof)?;
-    if proof == Proof::CalledDead {
-        dead_hosts::check_again(system, before, name, dead_peers)?;
+    check_after_promotion(replica, file, proof)?;
+    if proof == Proof::DeclaredDeadEarlier {
+        dead_hosts::check_still_absent(system, before, name, dead_peers)?;
     }
     Ok(())
 }
@@ -112,13 +119,13 @@ pub(crate) fn set_fencing(
     // A failover normally forces the promotion, and changes no option. Where force does harm, it
     // sets the same options as a start without a host that was declared dead.
     let proof = match proof {
-        Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::CalledDead,
+        Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::DeclaredDeadEarlier,
         proof => proof,
     };
     if proof == Proof::DeadPeers || !has_runtime_options(version) {
         return Ok(());
     }
-    let resource = drbd.replica(system, name);
+    let resource = drbd.replica_with_options(system, name);
     let resource = resource.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
     let changes = option_changes(&resource, proof);
     let changes = changes.ok_or_else(|| msg!("cannot read the options of DRBD {}", name))?;
@@ -126,7 +133,7 @@ pub(crate) fn set_fencing(
         return Ok(());
     }
     drbd::change_options(system, version, &resource.configured, &changes)?;
-    let after = drbd.replica(system, name);
+    let after = drbd.replica_with_options(system, name);
     match after
         .and_then(|resource| option_changes(&resource, proof))
         .as_deref()
@@ -140,9 +147,9 @@ pub(crate) fn set_fencing(
 fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
     match drbd.major_version {
         // Force would overwrite the bitmap UUID.
-        Some(DrbdVersion::V84) => drbd.is_ahead(system, name),
+        Some(DrbdVersion::V84) => drbd.is_ahead_of_absent_peers(system, name),
         // The other survivor would keep the dead host's data generation.
-        Some(DrbdVersion::V9) => other_survivors::exist(drbd, name),
+        Some(DrbdVersion::V9) => other_survivors::has_other_survivors(drbd, name),
         Some(DrbdVersion::V83) | None => false,
     }
 }

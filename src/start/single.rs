@@ -1,8 +1,8 @@
-//! Starts one domU by its name, with the same checks as at boot. If they fail, no
-//! daemon waits for it.
+//! Starts one domU by its name, with the same checks as at boot. If they fail, the start is not
+//! left to the daemon to try again.
 
-use crate::core::asked::Asked;
-use crate::core::autostart::boot_state::{BootState, REBOOTS_WITHIN, StartOutcome};
+use crate::core::asked::IfRequested;
+use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadHost;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
@@ -37,11 +37,11 @@ pub(crate) fn start(
     cause: StartCause,
     trust_quorum: bool,
 ) -> CommandResult<i32> {
-    start_with(context, domu, cause, trust_quorum, &[])
+    start_with_answered_hosts(context, domu, cause, trust_quorum, &[])
 }
 
 /// Like `start`, for a caller to which these hosts have just answered.
-pub(crate) fn start_with(
+pub(crate) fn start_with_answered_hosts(
     context: Context<'_>,
     domu: &DomuName,
     cause: StartCause,
@@ -54,22 +54,27 @@ pub(crate) fn start_with(
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
     let planned = &find_config(context, &host_state, domu)?;
 
-    let inquiry = &mut StartInquiry::new(system, &host_state).after_answers_of(answered_hosts);
+    let inquiry = &mut StartInquiry::new(system, &host_state).with_answered_hosts(answered_hosts);
     let wanted = WantedStart {
         planned,
         cause,
         trust_quorum,
     };
-    let claim = claim_patiently(
+    let claim = claim_after_possible_reboot(
         context,
         &host_state,
         wanted,
         &mut starter.boot_state,
         inquiry,
     )?;
-    let recording = claim.as_ref().ok().map(|claim| claim.recording(context));
+    let recording = claim
+        .as_ref()
+        .ok()
+        .map(|claim| claim.begin_history_entry(context));
     let StartResult {
-        result, save_error, ..
+        outcome: result,
+        save_error,
+        ..
     } = starter.finish(wanted, claim);
     let is_started = matches!(result, StartOutcome::Started(_));
     if let Some(recording) = recording {
@@ -84,7 +89,7 @@ pub(crate) fn start_with(
     let host = &host_state.host;
     let text = match result {
         StartOutcome::Started(_) => msg!("{} is now running on {}.", domu, host),
-        StartOutcome::Decided(Decision::Exists(evidence)) if evidence.well => {
+        StartOutcome::Decided(Decision::Exists(evidence)) if evidence.is_healthy => {
             msg!("{} is already running on {}.", domu, host)
         }
         other => {
@@ -110,15 +115,15 @@ pub(crate) fn find_config(
     domu: &DomuName,
 ) -> Result<PlannedStart, Failure> {
     let system = context.system;
-    let Some(config) = host_state.config(system, domu).0 else {
-        if !host_state.knows(system, domu) {
-            return Err(fleet::not_found(context, host_state, domu));
+    let Some(config) = host_state.find_config(system, domu).0 else {
+        if !host_state.knows_domu(system, domu) {
+            return Err(fleet::domu_not_found(context, host_state, domu));
         }
-        let find = OwnCommand::Where(domu).see();
+        let find = OwnCommand::Where(domu).as_see();
         let why = msg!("no config for it on this host");
-        return Err(not_started(domu, Exit::Usage, why).advise(find));
+        return Err(not_started(domu, Exit::Usage, why).with_advice(find));
     };
-    let planned = autostart_files::planned(system, host_state, &config.path);
+    let planned = autostart_files::plan_start(system, host_state, &config.path);
     let planned = planned.map_err(|why| {
         let exit = match why {
             ConfigError::Refused(_) => Exit::Usage,
@@ -135,7 +140,7 @@ pub(crate) fn find_config(
 
 /// Claims the domU's disks if that is safe. If the domU may be rebooting on another host, this
 /// waits a minute and decides again. The outer error means that the wait was cancelled.
-fn claim_patiently<'a>(
+fn claim_after_possible_reboot<'a>(
     context: Context<'a>,
     host_state: &HostState,
     wanted: WantedStart<'a>,
@@ -143,12 +148,14 @@ fn claim_patiently<'a>(
     inquiry: &mut StartInquiry,
 ) -> Result<Result<Claim<'a>, StartOutcome>, Failure> {
     let (system, planned) = (context.system, wanted.planned);
-    let file = planned.file().unwrap_or(&planned.path);
-    match check_domu(system, host_state, wanted, boot_state, inquiry) {
-        Err(StartOutcome::Decided(Decision::Wait(why))) if boot_state.rebooting.remove(file) => {
+    let file = planned.boot_file_name().unwrap_or(&planned.path);
+    match decide_and_claim(system, host_state, wanted, boot_state, inquiry) {
+        Err(StartOutcome::Decided(Decision::Wait(why)))
+            if boot_state.maybe_rebooting.remove(file) =>
+        {
             let text = msg!("Waiting a minute ({}) ...", why);
             context.console.print_message(To::Warning, &text);
-            if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
+            if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
                 let why = msg!("cancelled");
                 return Err(not_started(&planned.domu, Exit::Failed, why));
             }
@@ -168,33 +175,33 @@ fn record_start(
     others: &[DomuSnapshot],
 ) {
     let (system, domu) = (context.system, &planned.domu);
-    let mut here = host_state.snapshot_with_disks(system, domu, &planned.disks);
-    here.config = Asked::Yes(host_state.config(system, domu).0);
+    let mut here = host_state.minimal_snapshot_for_disks(system, domu, &planned.disks);
+    here.config = IfRequested::Known(host_state.find_config(system, domu).0);
     let event = PlacementEvent::RunsOn {
         host: &here.host,
-        lost: &absent_and_not_called_dead(system, host_state, planned, others),
+        lost_hosts: &absent_hosts_not_declared_dead(system, host_state, planned, others),
     };
-    placement::record(context, &Domu::of_several(&here, others), event);
+    placement::record(context, &Domu::from_snapshots(&here, others), event);
 }
 
 /// The absent hosts from which this start takes the domU over. Hosts that were declared dead are
 /// left out: the failover that declared them has taken over their domUs already. Any other domU was
 /// this host's own then, and a restart does not change that.
-fn absent_and_not_called_dead(
+fn absent_hosts_not_declared_dead(
     system: &dyn System,
     host_state: &HostState,
     planned: &PlannedStart,
     others: &[DomuSnapshot],
 ) -> Vec<HostName> {
-    let mut called_dead = host_state.drbd.called_dead(system);
-    called_dead.extend(others.iter().flat_map(|there| there.dead_hosts.clone()));
+    let mut declared_dead = host_state.drbd.declared_dead_hosts(system);
+    declared_dead.extend(others.iter().flat_map(|there| there.dead_hosts.clone()));
     let mut hosts = Vec::new();
     for name in storage::all_resources_of(&planned.disks) {
         let links = host_state.drbd.absent_links(name);
         for host in links.iter().filter_map(DrbdLink::host) {
             let declares_it_dead =
                 |dead: &DeadHost| dead.host.same_host(host) && dead.disks.contains_key(name);
-            if !called_dead.iter().any(declares_it_dead) {
+            if !declared_dead.iter().any(declares_it_dead) {
                 add_host(&mut hosts, host);
             }
         }
@@ -203,7 +210,7 @@ fn absent_and_not_called_dead(
 }
 
 /// Decides about one domU, and begins a claim if it may be started.
-pub(crate) fn check_domu<'a>(
+pub(crate) fn decide_and_claim<'a>(
     system: &'a dyn System,
     host_state: &HostState,
     wanted: WantedStart<'a>,
@@ -217,9 +224,10 @@ pub(crate) fn check_domu<'a>(
     // With xend, a start that relies on the other hosts' answers needs the same delay: xend does
     // not tell of a guest that is between two domains of a reboot.
     let two_primaries = two_primaries
-        || host_state.toolstack == Toolstack::Xm && storage::needs_answers(&planned.disks);
+        || host_state.toolstack == Toolstack::Xm
+            && storage::start_needs_all_sharing_hosts(&planned.disks);
     let now = Moment::from(system.now());
-    let file = planned.file().unwrap_or(&planned.path);
+    let file = planned.boot_file_name().unwrap_or(&planned.path);
     match boot_state.delay_claim(file, now, decided, two_primaries) {
         Decision::Claim(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
         decision => Err(StartOutcome::Decided(decision)),

@@ -13,7 +13,7 @@ use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Dependent, DrbdLink, Fleet, HostAnswer, Rehearsal};
 use crate::core::health::{self, CheckedDomu, Finding, HostFacts, Key, KeyState, Level};
-use crate::core::inventory::{Inventory, Scope};
+use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::message::Message;
 use crate::core::migrate_options;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, join};
@@ -28,7 +28,7 @@ use crate::fleet::{self, FleetRequest, LocalStatus, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{HostState, Purpose};
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::{domu_lists, history, settings, status_file};
 use crate::migration::{route, session};
 use crate::msg;
@@ -79,21 +79,21 @@ impl<'a> FindingJson<'a> {
 
 /// Runs the checks, and with `--sync` also sends configs, marks and lists. Returns this host's
 /// name, the findings, and the number of domUs that were checked.
-pub(super) fn inspect(
+pub(super) fn run_checks(
     context: Context<'_>,
     args: &CheckArgs,
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
-    let host_state = session::host_state(context)?.for_many(context.system);
+    let host_state = session::host_state(context)?.prefetch_for_many_domus(context.system);
     let named = domus_to_check(context, &host_state, &args.domus)?;
     let domus = named
         .into_iter()
         .map(|domu| checked_domu(context, &host_state, domu));
     let mut domus: Vec<CheckedDomu> = domus.collect();
     if let Some(peer) = &args.peer {
-        domus.retain(|domu| concerns(&host_state, domu, peer));
+        domus.retain(|domu| is_partner_of_domu(&host_state, domu, peer));
     }
-    let everything = args.domus.is_empty() || args.domus.iter().any(|word| word == "ALL");
-    let scope = Scope {
+    let checks_all = args.domus.is_empty() || args.domus.iter().any(|word| word == "ALL");
+    let scope = InventoryScope {
         domus: domus
             .iter()
             .map(|checked| (checked.domu.clone(), vec![]))
@@ -102,7 +102,7 @@ pub(super) fn inspect(
     };
     let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
     let began = Moment::from(context.system.now()).0;
-    let mut asked = ask_peers(context, &host_state, &here, &domus, args, everything);
+    let mut asked = ask_peers(context, &host_state, &here, &domus, args, checks_all);
     add_disks_of_peers(context, &host_state, &mut here, &asked)?;
     if args.sync {
         sync(context, &mut here, &mut asked);
@@ -111,8 +111,8 @@ pub(super) fn inspect(
     add_details(context, &mut here, &mut asked);
     let checked = domus.len();
     let named: Vec<DomuName> = domus.iter().map(|checked| checked.domu.clone()).collect();
-    let table = fleet::table_faults(context.system, &host_state, (!everything).then_some(&named));
-    let owners = host_state.owners(context.system).into_iter();
+    let table = fleet::table_faults(context.system, &host_state, (!checks_all).then_some(&named));
+    let owners = host_state.resource_owners(context.system).into_iter();
     let running = host_state
         .domains
         .iter()
@@ -122,46 +122,49 @@ pub(super) fn inspect(
     let mut all_hosts = None;
     let mut rehearsal = Rehearsal::default();
     if args.peer.is_none() {
-        let fleet = all_hosts.insert(fleet::ask_the_rest(context, &host_state, &asked)?);
+        let fleet = all_hosts.insert(fleet::ask_all_except_failed(context, &host_state, &asked)?);
         rehearsal = rehearsal::rehearse(context.system, fleet, &fleet.domus());
-        if !everything {
+        if !checks_all {
             rehearsal.keep_only(&named);
         }
     }
     let facts = HostFacts {
-        names: owners.map(|(_, domu)| domu).chain(running).collect(),
+        known_domu_names: owners.map(|(_, domu)| domu).chain(running).collect(),
         here: &here,
-        key: key(context, &host_state.host),
-        table,
-        has_table: !host_state.table.missing,
-        is_copied: status_file::is_copied(context.system),
-        asked: &asked,
-        between,
+        key: inspect_migration_key(context, &host_state.host),
+        table_faults: table,
+        has_table: !host_state.table.is_missing,
+        is_state_duplicate_current: status_file::duplicate_matches(context.system),
+        peer_answers: &asked,
+        asked_between: between,
         rehearsal,
         domus,
-        evacuation: evacuation_deadline(context),
+        evacuation_deadline: evacuation_deadline(context),
         speeds: history::speeds(context.system, WireOptions::default()),
     };
-    let mut found = health::findings(&facts);
-    if let Some(fleet) = all_hosts.filter(|_| everything) {
-        found.extend(dependents(&facts, &host_state, &fleet));
-        found.extend(lost_files(context, &fleet));
+    let mut findings = health::findings(&facts);
+    if let Some(fleet) = all_hosts.filter(|_| checks_all) {
+        findings.extend(dependents(&facts, &host_state, &fleet));
+        findings.extend(lost_files(context, &fleet));
     }
-    if everything {
+    if checks_all {
         let known = fleet::known_domus(context, &host_state);
-        let left_out = fleet::left_out(context.system, &host_state, &known);
-        found.extend(left_out.iter().map(Finding::of_left_out));
-        found.extend(stray_replicas(context, host_state, &named)?);
+        let left_out = fleet::unmanaged_domains(context.system, &host_state, &known);
+        findings.extend(left_out.iter().map(Finding::of_unmanaged_domain));
+        findings.extend(stray_replicas(context, host_state, &named)?);
     }
-    found.extend(settings::findings(context.system));
-    Ok((here.host, found, checked))
+    findings.extend(settings::findings(context.system));
+    Ok((here.host, findings, checked))
 }
 
 /// The deadline of the evacuation. `None`: this host is not evacuated at its shutdown.
 fn evacuation_deadline(context: Context<'_>) -> Option<Duration> {
-    let settings = settings::peek(context.system, SettingsFile::Evacuation);
-    conflicts::evacuates_at_shutdown(context.system)
-        .then(|| settings.deadline.unwrap_or(deadline::OF_THE_SERVICE))
+    let settings = settings::read_without_warnings(context.system, SettingsFile::Evacuation);
+    conflicts::evacuates_at_shutdown(context.system).then(|| {
+        settings
+            .evacuation_deadline
+            .unwrap_or(deadline::DEFAULT_SERVICE_DEADLINE)
+    })
 }
 
 /// The StandAlone resources of domUs that are not checked here, as on a pure standby.
@@ -175,14 +178,14 @@ fn stray_replicas(
     }
     let status = LocalStatus::of(context, host_state, &[])?;
     let mut found = Vec::new();
-    for split in status.stray_replicas(context.system) {
-        found.push(Finding::of_stray(Subject::Drbd, split.what));
+    for split in status.stray_replica_problems(context.system) {
+        found.push(Finding::of_stray_replica(Subject::Drbd, split.what));
     }
     for domu in status.domus() {
         let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
         if is_disconnected && !checked.contains(&domu.name) {
             let what = msg!("DRBD is StandAlone, probably a split brain");
-            found.push(Finding::of_stray(&domu.name, what));
+            found.push(Finding::of_stray_replica(&domu.name, what));
         }
     }
     Ok(found)
@@ -190,13 +193,17 @@ fn stray_replicas(
 
 /// What the hosts lack of their entries and configs, as after a replacement.
 fn lost_files(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
-    let (us, own) = (&fleet.here.host, domu_lists::own(context.system).list);
+    let (this_host, own) = (&fleet.here.host, domu_lists::read_own(context.system).list);
     let mut found = Vec::new();
     for inventory in fleet.inventories() {
-        let lost = fleet.lost_entries(inventory, (inventory.host == *us).then_some(&own));
-        let known = inventory.problems.iter().filter(|it| it.is_for_init());
+        let lost =
+            fleet.lost_entries_problem(inventory, (inventory.host == *this_host).then_some(&own));
+        let known = inventory
+            .problems
+            .iter()
+            .filter(|problem| problem.is_fixed_by_init());
         for problem in known.chain(&lost) {
-            found.push(Finding::of_lost_files(&inventory.host, problem, us));
+            found.push(Finding::of_lost_files(&inventory.host, problem, this_host));
         }
     }
     found
@@ -212,10 +219,10 @@ fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> V
     let present = keeping_it_up(&[]);
     // Where each resource would be in use after `migrate ALL`.
     let mut planned = Vec::new();
-    for one in facts.plan_of_all(PlanRules::default()).moves {
-        let config = facts.here.config(&one.domu);
+    for planned_move in facts.plan_migrate_all(PlanRules::default()).moves {
+        let config = facts.here.config(&planned_move.domu);
         for name in config.iter().flat_map(|config| &config.resources) {
-            planned.push((name.clone(), one.to.clone()));
+            planned.push((name.clone(), planned_move.to.clone()));
         }
     }
     let mut foreseen = keeping_it_up(&planned);
@@ -226,7 +233,7 @@ fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> V
 }
 
 pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
-    let (host, found, checked) = inspect(context, args)?;
+    let (host, found, checked) = run_checks(context, args)?;
     if args.json {
         let report = CheckJson {
             version: 1,
@@ -240,7 +247,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     let has_warnings = found.iter().any(|f| f.level() == Level::Warning);
     Ok(if health::has_faults(&found) {
         Exit::Refused
-    } else if health::is_blind(&found) {
+    } else if health::has_unreachable_peer(&found) {
         Exit::Unreachable
     } else if args.exit_code && has_warnings {
         Exit::Failed
@@ -250,7 +257,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
 }
 
 /// Whether a domU may migrate to this host, went there, or came from there.
-fn concerns(host_state: &HostState, domu: &CheckedDomu, host: &HostName) -> bool {
+fn is_partner_of_domu(host_state: &HostState, domu: &CheckedDomu, host: &HostName) -> bool {
     let mut hosts = domu
         .partners
         .iter()
@@ -266,16 +273,24 @@ fn add_disks_of_peers(
     asked: &[HostAnswer],
 ) -> CommandResult<()> {
     let answers = asked.iter().flat_map(|peer| &peer.answer);
-    let theirs = answers
+    let peer_snapshots = answers
         .flat_map(|answer| &answer.health)
-        .flat_map(|it| &it.ends);
-    for there in theirs.filter(|there| there.running().is_some()) {
-        let mut ours = here.health.iter_mut().flat_map(|health| &mut health.ends);
-        if let Some(ours) = ours.find(|it| it.domu == there.domu)
-            && there.resources().any(|name| ours.replica(name).is_none())
+        .flat_map(|health| &health.snapshots);
+    for there in peer_snapshots.filter(|there| there.running_domain().is_some()) {
+        let mut local_snapshots = here
+            .health
+            .iter_mut()
+            .flat_map(|health| &mut health.snapshots);
+        if let Some(local) = local_snapshots.find(|snapshot| snapshot.domu == there.domu)
+            && there.resources().any(|name| local.replica(name).is_none())
         {
             let known: Vec<ResourceName> = there.resources().cloned().collect();
-            *ours = host_state.snapshot(context.system, &there.domu, &known, Purpose::General)?;
+            *local = host_state.snapshot(
+                context.system,
+                &there.domu,
+                &known,
+                SnapshotPurpose::General,
+            )?;
         }
     }
     Ok(())
@@ -283,14 +298,14 @@ fn add_disks_of_peers(
 
 /// Asks each host what its snapshots leave out, for the migrations between it and this host.
 fn add_details(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
-    let us = here.host.clone();
+    let this_host = here.host.clone();
     let mut inquiries = Inquiries::default();
     for_each_migration(here, asked, |source, target, peer| {
         inquiries.add(source, target, peer)
     });
-    let answers = inquiries.ask(context.system, &us, None);
+    let answers = inquiries.ask(context.system, &this_host, None);
     for_each_migration(here, asked, |source, target, _| {
-        answers.fill(source, target)
+        answers.add_to_snapshots(source, target)
     });
 }
 
@@ -300,16 +315,22 @@ fn for_each_migration(
     asked: &mut [HostAnswer],
     mut visit: impl FnMut(&mut DomuSnapshot, &mut DomuSnapshot, &HostName),
 ) {
-    let ours = here.health.iter_mut().flat_map(|health| &mut health.ends);
-    let mut ours: BTreeMap<DomuName, &mut DomuSnapshot> = ours
+    let local_snapshots = here
+        .health
+        .iter_mut()
+        .flat_map(|health| &mut health.snapshots);
+    let mut local_snapshots: BTreeMap<DomuName, &mut DomuSnapshot> = local_snapshots
         .map(|snapshot| (snapshot.domu.clone(), snapshot))
         .collect();
     for peer in asked {
-        let health = peer.answer.iter_mut().filter_map(|it| it.health.as_mut());
-        for there in health.flat_map(|health| &mut health.ends) {
-            match ours.get_mut(&there.domu) {
-                Some(here) if here.running().is_some() => visit(here, there, &peer.host),
-                Some(here) if there.running().is_some() => visit(there, here, &peer.host),
+        let health = peer
+            .answer
+            .iter_mut()
+            .filter_map(|inventory| inventory.health.as_mut());
+        for there in health.flat_map(|health| &mut health.snapshots) {
+            match local_snapshots.get_mut(&there.domu) {
+                Some(here) if here.running_domain().is_some() => visit(here, there, &peer.host),
+                Some(here) if there.running_domain().is_some() => visit(there, here, &peer.host),
                 _ => {}
             }
         }
@@ -329,12 +350,16 @@ fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
 /// Brings the configs and marks of the checked domUs up to date, also on a peer that takes no
 /// lists.
 fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
-    let Some(ours) = &mut here.health else { return };
+    let Some(health_here) = &mut here.health else {
+        return;
+    };
     for HostAnswer { host, answer } in asked {
-        let theirs = answer.iter_mut().flat_map(|it| &mut it.health);
-        for there in theirs.flat_map(|health| &mut health.ends) {
-            if let Some(here) = ours
-                .ends
+        let health_there = answer
+            .iter_mut()
+            .flat_map(|inventory| &mut inventory.health);
+        for there in health_there.flat_map(|health| &mut health.snapshots) {
+            if let Some(here) = health_here
+                .snapshots
                 .iter_mut()
                 .find(|snapshot| snapshot.domu == there.domu)
                 && let Err(why) = standby::configs::sync(context.system, here, there, host)
@@ -354,9 +379,12 @@ fn domus_to_check(
     host_state: &HostState,
     words: &[String],
 ) -> CommandResult<Vec<DomuName>> {
-    let named = super::named(words)?;
-    if let Some(unknown) = named.iter().find(|d| !host_state.knows(context.system, d)) {
-        return Err(fleet::not_found(context, host_state, unknown));
+    let named = super::named_domus(words)?;
+    if let Some(unknown) = named
+        .iter()
+        .find(|d| !host_state.knows_domu(context.system, d))
+    {
+        return Err(fleet::domu_not_found(context, host_state, unknown));
     }
     if !named.is_empty() {
         return Ok(named);
@@ -399,11 +427,11 @@ fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) ->
         partners,
         route: route.map(|route| route.hosts).unwrap_or_default(),
         own_transport: options.is_some_and(|o| o.own_transport),
-        line: entry.map(|entry| entry.line).or(faulty),
+        table_line: entry.map(|entry| entry.line).or(faulty),
     }
 }
 
-/// Asks `--peer`, or the other hosts of these domUs, and with `everything` all of migrate-tab.txt.
+/// Asks `--peer`, or the other hosts of these domUs, and with `checks_all` all of migrate-tab.txt.
 /// A domU that was forwarded to a third host is looked for there.
 fn ask_peers(
     context: Context<'_>,
@@ -411,15 +439,15 @@ fn ask_peers(
     here: &Inventory,
     domus: &[CheckedDomu],
     args: &CheckArgs,
-    everything: bool,
+    checks_all: bool,
 ) -> Vec<HostAnswer> {
     let request = FleetRequest {
-        scopes: scopes(here),
+        scopes: request_scopes(here),
         without_key: WithoutKey::AskNobody,
-        failed: Vec::new(),
+        earlier_failures: Vec::new(),
     };
     if let Some(peer) = &args.peer {
-        return fleet::follow(
+        return fleet::ask_transitively(
             context.system,
             here,
             vec![peer.clone()],
@@ -429,13 +457,13 @@ fn ask_peers(
     }
     let mut hosts = Vec::new();
     let partners = domus.iter().flat_map(|domu| &domu.partners);
-    let present = domus
+    let hosts_of_state_entries = domus
         .iter()
         .filter_map(|domu| host_of_state_entry(host_state, &domu.domu));
-    for host in partners.chain(present) {
+    for host in partners.chain(hosts_of_state_entries) {
         add_host(&mut hosts, host);
     }
-    if everything {
+    if checks_all {
         for host in host_state
             .table
             .entries
@@ -446,12 +474,12 @@ fn ask_peers(
         }
         // A domU that was taken over has no entry, and can go to the hosts that DRBD reaches.
         for host in domus.iter().flat_map(|domu| &domu.route) {
-            if here.connected_to(host).is_some() {
+            if here.resource_connected_to(host).is_some() {
                 add_host(&mut hosts, host);
             }
         }
     }
-    fleet::follow(context.system, here, hosts, &request, |there| {
+    fleet::ask_transitively(context.system, here, hosts, &request, |there| {
         there
             .state_entries
             .iter()
@@ -464,37 +492,37 @@ fn ask_peers(
 
 /// The domUs to ask about, with their resources as this host knows them, in as many requests as
 /// their names need.
-fn scopes(here: &Inventory) -> Vec<Scope> {
+fn request_scopes(here: &Inventory) -> Vec<InventoryScope> {
     let mut parts: Vec<Vec<(DomuName, Vec<ResourceName>)>> = vec![vec![]];
     let mut length = 0;
-    for end in here.health.iter().flat_map(|health| &health.ends) {
-        let resources: Vec<ResourceName> = end.resources().cloned().collect();
-        let word = scope_word(&end.domu, &resources).len() + 1;
-        length += word;
-        let domu = (end.domu.clone(), resources);
+    for snapshot in here.health.iter().flat_map(|health| &health.snapshots) {
+        let resources: Vec<ResourceName> = snapshot.resources().cloned().collect();
+        let word_length = scope_word(&snapshot.domu, &resources).len() + 1;
+        length += word_length;
+        let domu = (snapshot.domu.clone(), resources);
         match parts.last_mut() {
             Some(part) if length <= MAX_NAMES_LENGTH => part.push(domu),
             _ => {
                 parts.push(vec![domu]);
-                length = word;
+                length = word_length;
             }
         }
     }
-    let scope = |domus| Scope {
+    let scope = |domus| InventoryScope {
         domus,
         health: true,
     };
     parts.into_iter().map(scope).collect()
 }
 
-fn key(context: Context<'_>, us: &HostName) -> Key {
+fn inspect_migration_key(context: Context<'_>, this_host: &HostName) -> Key {
     let system = context.system;
-    let path = ssh::key(us);
+    let path = ssh::key_path(this_host);
     let state = match system.access(Path::new(&path)) {
-        _ if !ssh::has_key(system, us) => KeyState::Missing,
-        Ok(access) if access.foreign => KeyState::Foreign,
+        _ if !ssh::has_key(system, this_host) => KeyState::Missing,
+        Ok(access) if access.has_foreign_owner => KeyState::NotOwnedByRoot,
         Ok(access) if access.mode & 0o077 != 0 => KeyState::Mode(access.mode),
-        _ if ssh::has_passphrase(system, us) => KeyState::Passphrase,
+        _ if ssh::has_passphrase(system, this_host) => KeyState::HasPassphrase,
         Ok(access) => KeyState::Mode(access.mode),
         Err(_) => KeyState::ReadError,
     };
@@ -502,14 +530,20 @@ fn key(context: Context<'_>, us: &HostName) -> Key {
 }
 
 /// Findings with the same text, about several hosts or domUs.
-struct Group<'a> {
+struct FindingGroup<'a> {
     first: &'a Finding,
-    about: Vec<&'a Subject>,
+    subjects: Vec<&'a Subject>,
     advice: Vec<Advice>,
 }
 
-fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, verbose: bool) {
-    let mut groups: Vec<Group<'_>> = Vec::new();
+fn print(
+    context: Context<'_>,
+    this_host: &HostName,
+    found: &[Finding],
+    domus: usize,
+    verbose: bool,
+) {
+    let mut groups: Vec<FindingGroup<'_>> = Vec::new();
     let mut positions = BTreeMap::new();
     // A domU whose home is another host has no problem, and still is not ready. If all findings are
     // of that kind, those about domUs are shown, to explain why none is ready.
@@ -518,7 +552,7 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
     let is_shown = |finding: &&Finding| {
         verbose
             || finding.level() != Level::Ok
-            || finding.is_left_out()
+            || finding.is_unmanaged_domain()
             || explains_none_ready && finding.check == "domu"
     };
     for finding in found.iter().filter(is_shown) {
@@ -527,19 +561,19 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
         let advice = finding
             .advice()
             .iter()
-            .map(|advice| advice.as_seen_from(us));
+            .map(|advice| advice.as_seen_from(this_host));
         match groups.get_mut(position) {
             Some(group) => {
-                group.about.push(finding.subject());
+                group.subjects.push(finding.subject());
                 for advice in advice {
                     if !group.advice.contains(&advice) {
                         group.advice.push(advice);
                     }
                 }
             }
-            None => groups.push(Group {
+            None => groups.push(FindingGroup {
                 first: finding,
-                about: vec![finding.subject()],
+                subjects: vec![finding.subject()],
                 advice: advice.collect(),
             }),
         }
@@ -547,7 +581,7 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
     for group in &groups {
         let what = group.first.what();
         let level = match group.first.level() {
-            Level::Ok if group.first.is_left_out() => "note     ",
+            Level::Ok if group.first.is_unmanaged_domain() => "note     ",
             Level::Ok => "ok       ",
             Level::Warning => "WARNING  ",
             Level::Fault => "ERROR    ",
@@ -556,11 +590,11 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
         let what = if matches!(group.first.subject(), Subject::File(_)) {
             msg!("{}{}", level, what)
         } else {
-            msg!("{}{}: {}", level, join(&group.about, ", "), what)
+            msg!("{}{}: {}", level, join(&group.subjects, ", "), what)
         };
         context
             .console
-            .advise(To::Out, &what, &group.advice, level.len());
+            .print_with_advice(To::Out, &what, &group.advice, level.len());
     }
     if !groups.is_empty() {
         context.console.say(To::Out, "");
@@ -572,7 +606,10 @@ fn print(context: Context<'_>, us: &HostName, found: &[Finding], domus: usize, v
         1 => msg!("1 domU checked"),
         n => msg!("{} domUs checked", n),
     };
-    let left_out = found.iter().filter(|it| it.is_left_out()).count();
+    let left_out = found
+        .iter()
+        .filter(|finding| finding.is_unmanaged_domain())
+        .count();
     if ready.len() == domus && errors + warnings + left_out == 0 {
         return context
             .console

@@ -16,15 +16,15 @@ pub(super) fn print(context: Context<'_>, inventory: &Inventory, reader: &HostNa
             "{} counts as dead on {} since {}, by {}: {}",
             dead.host,
             inventory.host,
-            context.console.time(dead.since),
-            printable(&dead.by),
+            context.console.format_time(dead.since),
+            printable(&dead.declared_by),
             printable(&dead.reason)
         );
-        let take_back = OwnCommand::NotDead(&dead.host).when(msg!("that is wrong"));
+        let take_back = OwnCommand::NotDead(&dead.host).as_fix_if(msg!("that is wrong"));
         let advice = take_back.on(&inventory.host);
         context
             .console
-            .advise(To::Err, &text, &[advice.as_seen_from(reader)], 2);
+            .print_with_advice(To::Err, &text, &[advice.as_seen_from(reader)], 2);
     }
 }
 
@@ -43,23 +43,20 @@ pub(super) struct DeadHostJson<'a> {
 pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
     let mut hosts = Vec::new();
     for dead in &inventory.dead_hosts {
+        let mut taken_over = Vec::new();
+        for (domu, takeover) in inventory.taken_over.iter() {
+            let home = takeover.home.as_ref();
+            if home.is_none_or(|home| home.same_host(&dead.host)) {
+                taken_over.push(domu);
+            }
+        }
         hosts.push(DeadHostJson {
             host: &dead.host,
             since: dead.since.to_string(),
-            by: &dead.by,
+            by: &dead.declared_by,
             reason: &dead.reason,
             resources: dead.disks.keys().collect(),
-            taken_over: inventory
-                .taken_over
-                .iter()
-                .filter(|(_, takeover)| {
-                    takeover
-                        .home
-                        .as_ref()
-                        .is_none_or(|home| home.same_host(&dead.host))
-                })
-                .map(|(domu, _)| domu)
-                .collect(),
+            taken_over,
         });
     }
     hosts

@@ -21,7 +21,7 @@ pub(super) fn run(
     args: &StatusArgs,
     report: &mut ProblemReport,
 ) -> CommandResult {
-    let named = super::named(&args.domus)?;
+    let named = super::named_domus(&args.domus)?;
     let mut fleet = ask_all(context, &named)?;
     if needs_confirming(&fleet, &named) {
         // The second answers replace the first only if no host has fallen silent in between.
@@ -30,35 +30,36 @@ pub(super) fn run(
             let mut answered = fleet.inventories().into_iter();
             answered.all(|first| again.has_answered(&first.host))
         };
-        fleet = ask_all(context, &named)
-            .ok()
-            .filter(has_lost_none)
-            .unwrap_or(fleet);
+        if let Ok(again) = ask_all(context, &named)
+            && has_lost_none(&again)
+        {
+            fleet = again;
+        }
     }
-    let domus = fleet.domus_with(&named);
+    let domus = fleet.domus_including(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
     let rehearsal = rehearsal::rehearse(context.system, &fleet, &domus);
     rehearsal::add_to_report(report, &rehearsal, &fleet);
     if args.json {
-        let risks = rehearsal::json(&rehearsal, &fleet.here.host);
+        let risks = rehearsal::risks_as_json(&rehearsal, &fleet.here.host);
         json::print_fleet(context, &fleet, &domus, &missing, risks)?;
     } else {
         let lines: Vec<_> = domus.iter().map(StatusLine::of).collect();
         table::begin_screen(context, args);
         table::print(context, args, &lines);
-        table::print_left_out(context, args, &fleet.inventories(), &domus);
+        table::print_unmanaged_domains(context, args, &fleet.inventories(), &domus);
         for inventory in fleet.inventories() {
             table::print_maintenance(context, inventory);
             super::dead_hosts::print(context, inventory, &fleet.here.host);
         }
-        print_strangers(context, &fleet);
+        print_hosts_not_included(context, &fleet);
         report.print(context);
     }
-    let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::Twice(_));
+    let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
     Ok(if domus.iter().any(runs_twice) {
         Exit::Undecided
-    } else if !fleet.is_complete() {
+    } else if !fleet.have_all_answered() {
         Exit::Unreachable
     } else if !named
         .iter()
@@ -66,7 +67,7 @@ pub(super) fn run(
     {
         Exit::Usage
     } else {
-        report.exit(args)
+        report.exit_code(args)
     })
 }
 
@@ -74,16 +75,16 @@ pub(super) fn run(
 /// the same moment. A domU that migrates meanwhile seems to run on both, or on neither. Only a domU
 /// that runs twice is worth waiting for a silent host again.
 fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
-    fleet.domus_with(named).iter().any(|domu| {
+    fleet.domus_including(named).iter().any(|domu| {
         let is_critical =
             |found: &DomuProblem| found.problem.severity(&domu.state()) == Severity::Critical;
-        matches!(domu.location, Location::Twice(_))
-            || (fleet.is_complete() && domu.problems().iter().any(is_critical))
+        matches!(domu.location, Location::RunningTwice(_))
+            || (fleet.have_all_answered() && domu.problems().iter().any(is_critical))
     })
 }
 
-pub(super) fn print_strangers(context: Context<'_>, fleet: &Fleet) {
-    for stranger in &fleet.strangers {
+pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
+    for stranger in &fleet.unrelated_hosts {
         if let Err(no_answer) = &stranger.answer {
             let why = no_answer.in_one_line();
             let text = msg!("The domUs of {} are not included ({}).", stranger.host, why);
@@ -98,33 +99,33 @@ pub(super) fn problems<'a>(
     domus: &'a [Domu<'a>],
     missing: &MissingHosts<'_>,
 ) -> ProblemReport {
-    let us = &fleet.here.host;
-    let mut of_domus = Vec::new();
+    let this_host = &fleet.here.host;
+    let mut domu_problems = Vec::new();
     let mut reported_resources = HashSet::new();
     for domu in domus {
         let problems = domu.problems();
         if !problems.is_empty() {
             reported_resources.extend(domu.disks().map(DiskOnHost::name));
         }
-        of_domus.extend(problems);
+        domu_problems.extend(problems);
     }
     let mut report = ProblemReport::default();
     report.add_domus(domus);
     for inventory in fleet.inventories() {
         let host = &inventory.host;
         report.add_read_errors(host, &inventory.read_errors);
-        let lost = fleet.lost_entries(inventory, None);
+        let lost = fleet.lost_entries_problem(inventory, None);
         for problem in inventory.problems.iter().chain(&lost) {
             // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {
-                report.add_of_host(host, problem, us);
+                report.add_host_problem(host, problem, this_host);
             }
         }
     }
-    for (host, no_answer) in fleet.missing() {
+    for (host, no_answer) in fleet.unanswered_hosts() {
         report.add(host, missing.note(host, no_answer));
     }
-    report.add_problems(&of_domus, us);
+    report.add_problems(&domu_problems, this_host);
     report
 }

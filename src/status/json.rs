@@ -8,8 +8,8 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::{Replica, Role};
 use crate::core::exit::{Failure, failed};
 use crate::core::file_error;
-use crate::core::fleet::{Domu, DomuState, Fleet, Location, Orphan, Reach};
-use crate::core::inventory::{HostProblem, Inventory, LeftOutDomain};
+use crate::core::fleet::{AnswerStatus, Domu, DomuState, Fleet, Location, Orphan};
+use crate::core::inventory::{HostProblem, Inventory, UnmanagedDomain};
 use crate::core::message::Message;
 use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -42,7 +42,7 @@ struct StatusJson<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     dead_hosts: Vec<DeadHostJson<'a>>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    left_out: &'a [LeftOutDomain],
+    left_out: &'a [UnmanagedDomain],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     problems: Vec<HostProblem>,
 }
@@ -60,23 +60,23 @@ struct LocalDomuJson<'a> {
     record: Option<MigrationState>,
     notes: Vec<Note>,
     standby: Option<Message>,
-    shown: ShownJson<'a>,
+    shown: TableLineJson<'a>,
 }
 
 /// What the domU's line in the table shows. It is there because the keys beside it cannot tell a
 /// stopped domU from one that runs on a peer.
 #[derive(Serialize)]
-struct ShownJson<'a> {
+struct TableLineJson<'a> {
     state: &'static str,
     hosts: Vec<&'a HostName>,
     home: Option<&'a HostName>,
     drbd: &'static str,
 }
 
-fn shown<'a>(domu: &'a Domu<'a>) -> ShownJson<'a> {
-    ShownJson {
+fn table_line_json<'a>(domu: &'a Domu<'a>) -> TableLineJson<'a> {
+    TableLineJson {
         state: domu.state().label(),
-        hosts: domu.shown_hosts(),
+        hosts: domu.host_column(),
         home: domu.home(),
         drbd: domu.drbd_health().label(),
     }
@@ -121,7 +121,7 @@ pub(super) fn print_local(
         read_errors: &here.read_errors,
         maintenance: here.maintenance.as_deref(),
         dead_hosts: dead_hosts::json(here),
-        left_out: &here.left_out,
+        left_out: &here.unmanaged_domains,
         problems,
     };
     print(context, &report)
@@ -135,11 +135,11 @@ fn local_domu<'a>(
     let here = domu.here();
     let (state, host) = match (&domu.location, here.state_entry) {
         (Location::On(host, domain), _) => (domain.state.describe().to_string(), Some(*host)),
-        (_, Some(entry)) if entry.state.in_flight() => (entry.state.to_string(), None),
+        (_, Some(entry)) if entry.state.is_in_flight() => (entry.state.to_string(), None),
         _ if here.sent_to().is_some() && domu.state() == DomuState::Away => {
             ("away".to_string(), domu.location.host())
         }
-        _ if !here.copies.is_empty() => ("left over".to_string(), None),
+        _ if !here.domains.is_empty() => ("left over".to_string(), None),
         _ if status.knows(domu) => ("absent".to_string(), None),
         _ => ("unknown".to_string(), None),
     };
@@ -151,7 +151,7 @@ fn local_domu<'a>(
         domu: &domu.name,
         host,
         state,
-        partners: here.listed.unwrap_or_default(),
+        partners: here.table_hosts.unwrap_or_default(),
         resources: here
             .disks
             .iter()
@@ -160,8 +160,10 @@ fn local_domu<'a>(
         since: here.state_entry.map(|entry| entry.since.to_string()),
         record: here.state_entry.map(|entry| entry.state),
         notes,
-        shown: shown(domu),
-        standby: domu.standby_for().map(|host| msg!("running on {}", host)),
+        shown: table_line_json(domu),
+        standby: domu
+            .primary_host_if_standby()
+            .map(|host| msg!("running on {}", host)),
     }
 }
 
@@ -178,13 +180,17 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
     let (here, table) = (domu.here(), &status.host_state.table);
     let mut facts = Vec::new();
     if let Some(snapshot) = here.snapshot {
-        facts.extend(snapshot.worker().map(|holder| msg!("locked by {}", holder)));
+        facts.extend(
+            snapshot
+                .active_lock_holder()
+                .map(|holder| msg!("locked by {}", holder)),
+        );
         for disk in snapshot.disks.iter().filter(|disk| disk.is_local()) {
             let (vdev, target) = (&disk.vdev, &disk.target);
             facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
         }
     }
-    if here.has_state(MigrationState::Visiting) && here.running().is_some() {
+    if here.has_state(MigrationState::Visiting) && here.running_domain().is_some() {
         facts.extend(here.home().map(|home| msg!("its home is {}", home)));
     }
     let line = table.entry(&domu.name).map(|entry| entry.line);
@@ -262,17 +268,17 @@ struct FleetDomuJson<'a> {
     domu: &'a DomuName,
     host: Option<&'a HostName>,
     state: &'static str,
-    copies: Vec<CopyJson<'a>>,
+    copies: Vec<DomainJson<'a>>,
     resources: Vec<ResourceOnHostJson<'a>>,
     home: Option<&'a HostName>,
     since: Option<String>,
     notes: Vec<Note>,
-    shown: ShownJson<'a>,
+    shown: TableLineJson<'a>,
 }
 
 /// One domain of a domU in `status --fleet --json`.
 #[derive(Serialize)]
-struct CopyJson<'a> {
+struct DomainJson<'a> {
     host: &'a HostName,
     name: &'a str,
     id: u32,
@@ -300,7 +306,7 @@ pub(super) fn print_fleet(
         .into_iter()
         .map(answering_host)
         .collect();
-    for (host, no_answer) in fleet.missing() {
+    for (host, no_answer) in fleet.unanswered_hosts() {
         hosts.push(HostJson {
             host,
             answered: false,
@@ -333,7 +339,7 @@ fn answering_host(inventory: &Inventory) -> HostJson<'_> {
         version: Some(&inventory.version),
         running: domains
             .iter()
-            .filter(|domain| domain.state.executes())
+            .filter(|domain| domain.state.is_executing())
             .count(),
         read_errors: &inventory.read_errors,
         problems: &inventory.problems,
@@ -347,26 +353,26 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
     let location = &domu.location;
     let (state, host) = match location {
         Location::On(host, domain) => (domain.state.describe(), Some(*host)),
-        Location::Twice(_) => ("twice", None),
-        Location::LeftOver(host) => ("left over", Some(*host)),
-        Location::Primary(_) | Location::Recorded(_) => ("unseen", location.host()),
-        Location::Unknown(_) if domu.state() == DomuState::CutOff => {
+        Location::RunningTwice(_) => ("twice", None),
+        Location::OnlyLeftoverDomain(host) => ("left over", Some(*host)),
+        Location::PrimaryOn(_) | Location::ByStateFile(_) => ("unseen", location.host()),
+        Location::Unknown(_) if domu.state() == DomuState::ReachedOnlyByOthers => {
             ("unseen", location.likely_host())
         }
         Location::Unknown(_) => ("unknown", None),
         Location::Stopped | Location::NotFound => ("absent", None),
     };
-    let mut copies = Vec::new();
+    let mut domains = Vec::new();
     for on in &domu.hosts {
-        copies.extend(on.copies.iter().map(|copy| CopyJson {
+        domains.extend(on.domains.iter().map(|found| DomainJson {
             host: on.host,
-            name: &copy.domain.name,
-            id: copy.domain.id,
-            state: copy.domain.state.describe(),
+            name: &found.domain.name,
+            id: found.domain.id,
+            state: found.domain.state.describe(),
         }));
     }
     let resources = domu
-        .shown_disks()
+        .disks_to_display()
         .into_iter()
         .filter(|(_, disk)| disk.replica.is_up())
         .map(|(on, disk)| ResourceOnHostJson {
@@ -379,12 +385,12 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         domu: &domu.name,
         host,
         state,
-        copies,
+        copies: domains,
         resources: resources.collect(),
-        shown: shown(domu),
+        shown: table_line_json(domu),
         home: domu.home(),
         since: domu.state_entry().map(|entry| entry.since.to_string()),
-        notes: on_missing_host(domu)
+        notes: missing_host_note(domu)
             .into_iter()
             .chain(notes(domu))
             .collect(),
@@ -393,10 +399,10 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
 
 /// The note for a domU on a host that does not answer. The table has it once for the host, and not
 /// for each domU.
-fn on_missing_host(domu: &Domu<'_>) -> Option<Note> {
+fn missing_host_note(domu: &Domu<'_>) -> Option<Note> {
     if !matches!(
         domu.location,
-        Location::Primary(_) | Location::Recorded(_) | Location::Unknown(_)
+        Location::PrimaryOn(_) | Location::ByStateFile(_) | Location::Unknown(_)
     ) {
         return None;
     }
@@ -409,7 +415,9 @@ fn on_missing_host(domu: &Domu<'_>) -> Option<Note> {
             [Advice::failover_if_dead(host, &domu.name)],
         ),
         _ if domu.is_shown_by_drbd() => Note::new(msg!("running on {}, as DRBD shows", host), None),
-        Reach::ReachedBy(other) => Note::new(msg!("on {}, which {} can reach", host, other), None),
+        AnswerStatus::ReachedBy(other) => {
+            Note::new(msg!("on {}, which {} can reach", host, other), None)
+        }
         _ => Note::new(
             msg!("on {}, which is unreachable", host),
             [Advice::failover_if_dead(host, &domu.name)],

@@ -10,12 +10,12 @@ use crate::core::diagnostic::Subject;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::file_error;
 use crate::core::fleet::{Domu, is_resyncing};
-use crate::core::lock_holder::HolderState;
+use crate::core::lock_holder::LockHolderState;
 use crate::core::migrate_tab;
 use crate::core::names::join;
 use crate::core::status_file::MigrationState;
 use crate::drbd;
-use crate::fleet::{LocalStatus, not_found, table_faults};
+use crate::fleet::{LocalStatus, domu_not_found, table_faults};
 use crate::host::context::Context;
 use crate::host::store::last_migration;
 use crate::msg;
@@ -27,7 +27,7 @@ pub(super) fn run(
     report: &mut ProblemReport,
 ) -> CommandResult {
     let (system, console) = (context.system, context.console);
-    let named = super::named(&args.domus)?;
+    let named = super::named_domus(&args.domus)?;
     let status = LocalStatus::inspect(context, &named)?;
     let (host_state, here) = (&status.host_state, &status.fleet.here);
     let domus = status.domus();
@@ -45,23 +45,23 @@ pub(super) fn run(
         config_problems_here = status.config_problems(system);
     }
     for problem in &config_problems_here {
-        report.add_of_host(&here.host, problem, &here.host);
+        report.add_host_problem(&here.host, problem, &here.host);
     }
     if args.json {
         json::print_local(context, &status, &domus, config_problems_here)?;
     } else {
         table::begin_screen(context, args);
-        if named.is_empty() && host_state.table.missing {
+        if named.is_empty() && host_state.table.is_missing {
             let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
             console.print_message(To::Err, &text);
         }
         if !known.is_empty() || unknown.is_empty() {
-            let lines: Vec<_> = known.iter().map(|domu| line(system, domu)).collect();
+            let lines: Vec<_> = known.iter().map(|domu| status_line(system, domu)).collect();
             table::print(context, args, &lines);
-            table::print_left_out(context, args, &[here], &domus);
+            table::print_unmanaged_domains(context, args, &[here], &domus);
         }
         if let Some(note) = status.note_of_unused_configs(system) {
-            console.advise(To::Err, &note.what, &note.advice, 2);
+            console.print_with_advice(To::Err, &note.what, &note.advice, 2);
         }
         table::print_maintenance(context, here);
         super::dead_hosts::print(context, here, &here.host);
@@ -74,37 +74,42 @@ pub(super) fn run(
     // were printed above, with the line in question.
     for fault in &faults {
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
-        report.add(Subject::Place(place), Note::new(fault.what.clone(), None));
+        report.add(
+            Subject::PlaceInFile(place),
+            Note::new(fault.what.clone(), None),
+        );
     }
     if let Some(domu) = unknown.first() {
-        return Err(not_found(context, host_state, &domu.name));
+        return Err(domu_not_found(context, host_state, &domu.name));
     }
     if !faults.is_empty() {
         return Ok(Exit::Usage);
     }
-    Ok(report.exit(args))
+    Ok(report.exit_code(args))
 }
 
 /// The line of a domU, with the progress of a resync and of a migration, which only this host can
 /// see.
-fn line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
+fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     let here = domu.here();
     let mut line = StatusLine::of(domu);
     if let Some(disk) = here.disks.iter().find(|disk| is_resyncing(disk.replica)) {
-        line.drbd.percent = drbd::resync_done(system, disk.name()).map(Into::into);
+        line.drbd.percent = drbd::resync_percent(system, disk.name()).map(Into::into);
     }
     if here.has_state(MigrationState::Leaving)
-        && let Some(holder) = here.snapshot.and_then(|snapshot| snapshot.busy.as_ref())
-        && holder.state != HolderState::Gone
+        && let Some(holder) = here
+            .snapshot
+            .and_then(|snapshot| snapshot.locked_by.as_ref())
+        && holder.state != LockHolderState::Exited
     {
-        line.state.percent = last_migration::percent(system, &domu.name);
+        line.state.percent = last_migration::read_percent(system, &domu.name);
     }
     line
 }
 
 fn add_unlisted_resources(system: &dyn System, status: &LocalStatus, report: &mut ProblemReport) {
-    for split in status.stray_replicas(system) {
-        let advice = OwnCommand::RecoverAll.fix();
+    for split in status.stray_replica_problems(system) {
+        let advice = OwnCommand::RecoverAll.as_fix();
         report.add(Subject::Drbd, Note::new(split.what, [advice]));
     }
     for (host, resources) in status.unconnected_hosts() {

@@ -5,7 +5,7 @@ use crate::core::command::OwnCommand;
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet, Location, NoAnswer, Orphan, Orphans};
 use crate::core::names::{DomuName, HostName, has_host, join, unique};
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::msg;
 use crate::system::System;
 
@@ -14,7 +14,7 @@ pub(super) struct MissingHosts<'a> {
     fleet: &'a Fleet,
     domus: &'a [Domu<'a>],
     /// Pacemaker starts these when their host was fenced.
-    cluster: ClusterDomus,
+    cluster_domus: ExternallyManagedDomus,
 }
 
 impl<'a> MissingHosts<'a> {
@@ -23,36 +23,36 @@ impl<'a> MissingHosts<'a> {
         fleet: &'a Fleet,
         domus: &'a [Domu<'a>],
     ) -> MissingHosts<'a> {
-        let cluster = if fleet.is_complete() {
-            ClusterDomus::default()
+        let cluster = if fleet.have_all_answered() {
+            ExternallyManagedDomus::default()
         } else {
-            ClusterDomus::started_after_fencing(system)
+            ExternallyManagedDomus::started_after_fencing(system)
         };
         MissingHosts {
             fleet,
             domus,
-            cluster,
+            cluster_domus: cluster,
         }
     }
 
     pub(super) fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         if !no_answer.is_silence() {
-            return Note::new(no_answer.describe(), no_answer.fix());
+            return Note::new(no_answer.describe(), no_answer.advice_unless_silent());
         }
         let text = no_answer.in_one_line();
-        let just_died = advice::just_died(host.as_str());
-        if let Some((witness, _)) = self.fleet.reached_by(host) {
+        let just_died = advice::retry_if_just_died(host.as_str());
+        if let Some((witness, _)) = self.fleet.witness_that_reaches(host) {
             let what = msg!("no answer ({}), but {} can reach it", text, witness);
             let check = Advice::Do(msg!("Check the link from {}.", self.fleet.here.host));
             Note::new(what, [just_died, check])
-        } else if self.fleet.here.connected_to(host).is_some() {
+        } else if self.fleet.here.resource_connected_to(host).is_some() {
             let what = msg!("no answer by ssh ({}), but DRBD is connected to it", text);
             Note::new(
                 what,
                 [just_died].into_iter().chain(no_answer.advice.clone()),
             )
         } else {
-            Note::new(no_answer.describe(), self.if_dead(host))
+            Note::new(no_answer.describe(), self.advice_if_dead(host))
         }
     }
 
@@ -68,17 +68,17 @@ impl<'a> MissingHosts<'a> {
         let domus = self
             .domus
             .iter()
-            .filter(|domu| !self.cluster.has(&domu.name));
+            .filter(|domu| !self.cluster_domus.contains(&domu.name));
         Orphans::of(domus, std::slice::from_ref(dead))
     }
 
     /// Where its domUs can start, and the command that starts them.
-    fn if_dead(&self, dead: &HostName) -> Vec<Advice> {
+    fn advice_if_dead(&self, dead: &HostName) -> Vec<Advice> {
         let mut advice = Vec::new();
         let clustered = self
             .domus
             .iter()
-            .filter(|domu| self.cluster.has(&domu.name) && may_be_on(domu, dead));
+            .filter(|domu| self.cluster_domus.contains(&domu.name) && may_be_on(domu, dead));
         let clustered = join(clustered.map(|domu| &domu.name), ", ");
         if !clustered.is_empty() {
             advice.push(Advice::Do(msg!(
@@ -90,7 +90,7 @@ impl<'a> MissingHosts<'a> {
         let orphans = self.all_orphans(dead);
         advice.extend(self.where_they_can_start(&orphans.to_start));
         for (orphan, reason) in &orphans.skipped {
-            if reason.may_be_missed() {
+            if reason.may_have_been_running() {
                 let text = msg!(
                     "{} would not be started: {}",
                     orphan.domu,
@@ -99,9 +99,11 @@ impl<'a> MissingHosts<'a> {
                 advice.push(Advice::Do(text));
             }
         }
-        let us = &self.fleet.here.host;
-        let mut commands = self.commands(dead, &orphans);
-        let without_config = self.fleet.listed_without_config(std::slice::from_ref(dead));
+        let this_host = &self.fleet.here.host;
+        let mut commands = self.failover_commands(dead, &orphans);
+        let without_config = self
+            .fleet
+            .wanted_domus_without_config(std::slice::from_ref(dead));
         if !without_config.is_empty() {
             let text = msg!(
                 "These were running there, and have no usable config here: {}",
@@ -110,16 +112,24 @@ impl<'a> MissingHosts<'a> {
             advice.push(Advice::Do(text));
             // `failover ALL` here replaces the other commands: it starts the domUs that are
             // missing, or says what is wrong.
-            commands = vec![failover_all(dead).when(msg!("{} is dead", dead)).on(us)];
+            commands = vec![
+                failover_all(dead)
+                    .as_fix_if(msg!("{} is dead", dead))
+                    .on(this_host),
+            ];
         }
-        commands.extend(self.for_next_starts(dead, &commands));
-        advice.extend(commands.iter().map(|command| command.as_seen_from(us)));
+        commands.extend(self.advice_for_next_starts(dead, &commands));
+        advice.extend(
+            commands
+                .iter()
+                .map(|command| command.as_seen_from(this_host)),
+        );
         advice
     }
 
     /// The advice to declare the host dead on each survivor on which none of the `failovers` is
     /// typed. Otherwise the domUs that run there stay down after its next boot.
-    fn for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
+    fn advice_for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
         let gets_a_failover = |on: &DomuOnHost<'_>| {
             let is_typed_there =
                 |advice: &Advice| matches!(advice, Advice::On(host, _) if host == on.host);
@@ -129,14 +139,14 @@ impl<'a> MissingHosts<'a> {
         for domu in self
             .domus
             .iter()
-            .filter(|domu| !self.cluster.has(&domu.name))
+            .filter(|domu| !self.cluster_domus.contains(&domu.name))
         {
-            if let Some(runner) = domu.runner()
+            if let Some(runner) = domu.current_host()
                 && would_wait_for(runner, dead)
                 && !domu.hosts.iter().any(gets_a_failover)
             {
                 domus.push(&domu.name);
-                let command = failover_all(dead).when(msg!("{} is dead", dead));
+                let command = failover_all(dead).as_fix_if(msg!("{} is dead", dead));
                 commands.push(command.on(runner.host));
             }
         }
@@ -154,10 +164,10 @@ impl<'a> MissingHosts<'a> {
         let mut lines = Vec::new();
         for inventory in self.fleet.inventories() {
             let host = &inventory.host;
-            if let Some(domus) = names(orphans, |orphan| orphan.is_ready_on(host)) {
+            if let Some(domus) = orphan_names(orphans, |orphan| orphan.is_ready_on(host)) {
                 lines.push(msg!("Can start on {}: {}", host, domus));
             }
-            if let Some(domus) = names(orphans, |orphan| orphan.may_be_old_on(host)) {
+            if let Some(domus) = orphan_names(orphans, |orphan| orphan.may_be_old_on(host)) {
                 lines.push(msg!(
                     "Can start on {} with data that may be old: {}",
                     host,
@@ -165,7 +175,7 @@ impl<'a> MissingHosts<'a> {
                 ));
             }
         }
-        if let Some(domus) = names(orphans, |orphan| orphan.start_on.is_none()) {
+        if let Some(domus) = orphan_names(orphans, |orphan| orphan.start_on.is_none()) {
             lines.push(msg!(
                 "No host that answers has the config and usable disks of: {}",
                 domus
@@ -175,7 +185,7 @@ impl<'a> MissingHosts<'a> {
     }
 
     /// The failover commands that start the dead host's domUs, each with the host to type it on.
-    fn commands(&self, dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
+    fn failover_commands(&self, dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
         let startable: Vec<(&Orphan, &HostName)> = orphans
             .to_start
             .iter()
@@ -183,9 +193,13 @@ impl<'a> MissingHosts<'a> {
             .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
             .collect();
         let failover_all = failover_all(dead);
-        if orphans.skipped.iter().any(|(_, why)| why.may_be_missed()) {
+        if orphans
+            .skipped
+            .iter()
+            .any(|(_, why)| why.may_have_been_running())
+        {
             // Some domUs would be skipped, and `failover ALL` says what each of them needs.
-            let command = failover_all.when(msg!("{} is dead", dead));
+            let command = failover_all.as_fix_if(msg!("{} is dead", dead));
             return vec![command.on(&self.fleet.here.host)];
         }
         // None of them is sure to have the newest data, so the advice warns of lost writes.
@@ -195,11 +209,12 @@ impl<'a> MissingHosts<'a> {
             for (orphan, host) in startable {
                 // After a power failure, every domU has uncertain data. So several of them on one
                 // host get one command together.
-                let together = orphans.to_start.iter();
-                let together: Vec<_> = together
+                let uncertain_on_host = orphans.to_start.iter();
+                let uncertain_on_host: Vec<_> = uncertain_on_host
                     .filter(|orphan| orphan.is_uncertain_on(host))
                     .collect();
-                let command = if together.len() > 1 && together.contains(&orphan) {
+                let command = if uncertain_on_host.len() > 1 && uncertain_on_host.contains(&orphan)
+                {
                     format!("{failover_all} --accept-old-data")
                 } else {
                     OwnCommand::failover(&orphan.domu).to_string()
@@ -218,7 +233,7 @@ impl<'a> MissingHosts<'a> {
             startable.iter().any(|(orphan, _)| orphan.is_ready_on(host))
         });
         let host = &first.unwrap_or(&self.fleet.here).host;
-        vec![command.when(msg!("{} is dead", dead)).on(host)]
+        vec![command.as_fix_if(msg!("{} is dead", dead)).on(host)]
     }
 }
 
@@ -231,7 +246,7 @@ fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
     in_use
         .disks
         .retain(|disk| disk.is_primary() && !disk.is_diskless());
-    version != Some(DrbdVersion::V83) && has_host(&in_use.absent_and_not_dead(), dead)
+    version != Some(DrbdVersion::V83) && has_host(&in_use.absent_hosts_not_declared_dead(), dead)
 }
 
 fn failover_all(dead: &HostName) -> OwnCommand<'_> {
@@ -251,7 +266,7 @@ fn may_be_on(domu: &Domu<'_>, host: &HostName) -> bool {
 }
 
 /// The names of the wanted orphans. `None` if there are none.
-fn names(orphans: &[Orphan], is_wanted: impl Fn(&Orphan) -> bool) -> Option<String> {
+fn orphan_names(orphans: &[Orphan], is_wanted: impl Fn(&Orphan) -> bool) -> Option<String> {
     let domus: Vec<&DomuName> = orphans
         .iter()
         .filter(|orphan| is_wanted(orphan))

@@ -35,7 +35,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
         }
         let exit = result?;
         if !args.watch
-            || context.sleep(Duration::from_secs(2)) == SleepEnd::Stopped
+            || context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted
             || context.console.is_closed()
         {
             return Ok(exit);
@@ -43,6 +43,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
     }
 }
 
+/// Prints the status of this host or of the fleet once, and adds what is wrong to `report`.
 fn inspect(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) -> CommandResult {
     if args.fleet {
         fleet::run(context, args, report)
@@ -52,7 +53,7 @@ fn inspect(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) 
 }
 
 /// The domUs that were named, each once; none for `ALL`.
-fn named(words: &[String]) -> Result<Vec<DomuName>, Failure> {
+fn named_domus(words: &[String]) -> Result<Vec<DomuName>, Failure> {
     let mut domus: Vec<DomuName> = Vec::new();
     for word in words.iter().filter(|word| *word != "ALL") {
         let domu = word

@@ -15,7 +15,7 @@ use crate::core::health::{Finding, Level};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::join;
 use crate::host::context::Context;
-use crate::system::console::Redirected;
+use crate::system::console::RedirectedConsole;
 use crate::system::{To, shortened};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -26,18 +26,18 @@ const LONGEST_SUMMARY: usize = 120;
 /// The result of `status` or `check` as a monitoring plugin.
 pub(crate) struct PluginOutput {
     /// The summary if there is no alert.
-    all_well: String,
+    ok_summary: String,
     alerts: Vec<Diagnostic>,
     /// The performance data. Its labels do not change.
-    counts: Vec<(&'static str, usize)>,
+    performance_data: Vec<(&'static str, usize)>,
 }
 
 pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     if args.watch || args.notify.is_some() {
-        return PluginOutput::unknown("-o nagios cannot be used with --watch or --notify");
+        return PluginOutput::of_usage_error("-o nagios cannot be used with --watch or --notify");
     }
     // Only its problems are wanted, not its table.
-    let silent = Redirected::new(context.console, &|_, _| {});
+    let silent = RedirectedConsole::new(context.console, &|_, _| {});
     let context = Context {
         console: &silent,
         ..context
@@ -48,9 +48,9 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     alerts.extend(failure_alert(args, result));
     let counts = status_counts(&report);
     PluginOutput {
-        all_well: format!("{}, no problems", count_of_domus(report.domus.len())),
+        ok_summary: format!("{}, no problems", count_of_domus(report.domus.len())),
         alerts,
-        counts,
+        performance_data: counts,
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
 fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     let is_unreachable = |outage: &&Diagnostic| {
         let domu = outage.subject.domu();
-        domu.and_then(|it| report.state_of(it.as_str())) == Some(&DomuState::Unreachable)
+        domu.and_then(|name| report.state_of(name.as_str())) == Some(&DomuState::Unreachable)
     };
     let (unreachable_outages, other_outages): (Vec<_>, Vec<_>) =
         report.outages.iter().partition(is_unreachable);
@@ -86,8 +86,8 @@ fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic>
 }
 
 fn status_counts(report: &ProblemReport) -> Vec<(&'static str, usize)> {
-    let count = |counts_it: fn(&DomuSummary) -> bool| {
-        report.domus.iter().filter(|domu| counts_it(domu)).count()
+    let count = |matches: fn(&DomuSummary) -> bool| {
+        report.domus.iter().filter(|domu| matches(domu)).count()
     };
     vec![
         ("domus", report.domus.len()),
@@ -116,17 +116,22 @@ fn is_degraded(domu: &DomuSummary) -> bool {
 }
 
 pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
-    let (_, found, checked) = match super::check::inspect(context, args) {
+    let (_, found, checked) = match super::check::run_checks(context, args) {
         Ok(inspected) => inspected,
         Err(failure) => return PluginOutput::of_failure(failure),
     };
-    let count = |level| found.iter().filter(|it| it.level() == level).count();
-    let problems = found.iter().filter(|it| it.level() != Level::Ok);
+    let count = |level| {
+        found
+            .iter()
+            .filter(|finding| finding.level() == level)
+            .count()
+    };
+    let problems = found.iter().filter(|finding| finding.level() != Level::Ok);
     let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
-        all_well: format!("{} checked, no problems", count_of_domus(checked)),
+        ok_summary: format!("{} checked, no problems", count_of_domus(checked)),
         alerts: problems.map(|found| found.diagnostic.clone()).collect(),
-        counts: vec![
+        performance_data: vec![
             ("domus", checked),
             ("ready", ready.len()),
             ("errors", count(Level::Fault)),
@@ -143,7 +148,7 @@ fn count_of_domus(count: usize) -> String {
 }
 
 /// Whether a command line asks for this output, even if it is wrong otherwise.
-pub(crate) fn is_asked_for(words: &[String]) -> bool {
+pub(crate) fn is_nagios_output_requested(words: &[String]) -> bool {
     let mut previous = "";
     for word in words {
         let option = match word.strip_suffix("nagios") {
@@ -159,7 +164,8 @@ pub(crate) fn is_asked_for(words: &[String]) -> bool {
     false
 }
 
-/// The summary has only the first line of a failure. The others go before its advice.
+/// Turns a failure into an alert. Only its first line becomes the alert's text, which the summary
+/// shows. The other lines go before its advice.
 fn alert_of(failure: Failure) -> Diagnostic {
     let mut alert = *failure.diagnostic;
     let text = alert.note.what.english();
@@ -171,17 +177,17 @@ fn alert_of(failure: Failure) -> Diagnostic {
 }
 
 impl PluginOutput {
-    /// For wrong usage.
-    pub(crate) fn unknown(why: &str) -> PluginOutput {
+    /// The result for wrong usage.
+    pub(crate) fn of_usage_error(why: &str) -> PluginOutput {
         PluginOutput::of_failure(Failure::new(Exit::Usage, why))
     }
 
-    /// For a command that could not do its work.
+    /// The result of a command that could not do its work.
     pub(crate) fn of_failure(failure: Failure) -> PluginOutput {
         PluginOutput {
-            all_well: String::new(),
+            ok_summary: String::new(),
             alerts: vec![alert_of(failure)],
-            counts: Vec::new(),
+            performance_data: Vec::new(),
         }
     }
 
@@ -194,21 +200,24 @@ impl PluginOutput {
 
     pub(crate) fn text_and_exit_code(mut self) -> (String, i32) {
         self.alerts.sort_by_key(|alert| Reverse(alert.severity));
-        let worst = self.alerts.first().map_or(Severity::Ok, |it| it.severity);
+        let worst = self
+            .alerts
+            .first()
+            .map_or(Severity::Ok, |alert| alert.severity);
         let (word, exit_code) = word_and_exit_code(worst);
-        let mut text = format!("XEN-DRBD {word}: {}", harmless(&self.summary()));
+        let mut text = format!("XEN-DRBD {word}: {}", sanitized_line(&self.summary()));
         // Zeros for a host that could not be inspected would be false.
-        if !self.counts.is_empty() && worst != Severity::Unknown {
+        if !self.performance_data.is_empty() && worst != Severity::Unknown {
             text += " |";
-            for (label, count) in &self.counts {
+            for (label, count) in &self.performance_data {
                 text += &format!(" {label}={count};;;0");
             }
         }
         for alert in &self.alerts {
             let (word, _) = word_and_exit_code(alert.severity);
-            text += &format!("\n{word}: {}", harmless(&alert.headline().english()));
+            text += &format!("\n{word}: {}", sanitized_line(&alert.headline().english()));
             for advice in &alert.note.advice {
-                text += &format!("\n  {}", harmless(&advice.to_message().english()));
+                text += &format!("\n  {}", sanitized_line(&advice.to_message().english()));
             }
         }
         (text, exit_code)
@@ -216,7 +225,7 @@ impl PluginOutput {
 
     fn summary(&self) -> String {
         let Some((worst, others)) = self.alerts.split_first() else {
-            return self.all_well.clone();
+            return self.ok_summary.clone();
         };
         let what = shortened(&worst.headline().english(), LONGEST_SUMMARY);
         if others.is_empty() {
@@ -237,7 +246,7 @@ fn word_and_exit_code(severity: Severity) -> (&'static str, i32) {
 }
 
 /// One line, without the `|` that begins the performance data.
-fn harmless(text: &str) -> String {
+fn sanitized_line(text: &str) -> String {
     printable(&join(text.lines().map(str::trim), " ")).replace('|', "¦")
 }
 
@@ -257,7 +266,7 @@ mod tests {
             ("status -o wide my-nagios", false),
         ] {
             let words: Vec<String> = line.split(' ').map(String::from).collect();
-            assert_eq!(is_asked_for(&words), is_asked, "{line}");
+            assert_eq!(is_nagios_output_requested(&words), is_asked, "{line}");
         }
     }
 
@@ -267,13 +276,13 @@ mod tests {
             Diagnostic::new(Subject::Program, severity, Message::plain(what).into())
         };
         let output = PluginOutput {
-            all_well: String::new(),
+            ok_summary: String::new(),
             alerts: vec![
                 alert(Severity::Warning, "a"),
                 alert(Severity::Unknown, "b"),
                 alert(Severity::Critical, "c | x=1\nd\x1b"),
             ],
-            counts: vec![("domus", 2)],
+            performance_data: vec![("domus", 2)],
         };
         let expected = "XEN-DRBD CRITICAL: c ¦ x=1 d? (and 2 more) | domus=2;;;0\n\
                         CRITICAL: c ¦ x=1 d?\nUNKNOWN: b\nWARNING: a";

@@ -19,8 +19,10 @@ const NOTIFIED_FILE: &str = "/var/lib/xen-migrate/notified";
 
 /// The mark before the key of a problem that was not found any more, and may only be hidden. If it
 /// is found again, it is reported again.
-const DOUBTFUL: &str = "? ";
+const MAYBE_RESOLVED_PREFIX: &str = "? ";
 
+/// Runs `program` if there is something to report, and then saves which problems have been
+/// reported.
 pub(super) fn notify(
     context: Context<'_>,
     program: &str,
@@ -31,34 +33,37 @@ pub(super) fn notify(
     let system = context.system;
     let before = system.read(Path::new(NOTIFIED_FILE)).unwrap_or_default();
     let before = String::from_utf8_lossy(&before).into_owned();
-    let known: BTreeSet<&str> = before.lines().collect();
+    let reported_keys: BTreeSet<&str> = before.lines().collect();
     let problems = report.entries.iter().chain(&report.outages);
     let current: Vec<(String, String)> = problems.map(key_and_text).collect();
-    let is_new = |line: &&(String, String)| !known.contains(line.0.as_str());
-    let mut news: Vec<String> = current
-        .iter()
-        .filter(is_new)
-        .map(|(_, text)| text.clone())
-        .collect();
+    let mut news: Vec<String> = Vec::new();
+    for (key, text) in &current {
+        if !reported_keys.contains(key.as_str()) {
+            news.push(text.clone());
+        }
+    }
     let mut unresolved: Vec<String> = current.iter().map(|(key, _)| key.clone()).collect();
     // With `--resolved`, look at the problems that were reported before and are not found now.
     for line in before.lines().filter(|_| args.resolved) {
-        let key = line.strip_prefix(DOUBTFUL).unwrap_or(line);
+        let key = line.strip_prefix(MAYBE_RESOLVED_PREFIX).unwrap_or(line);
         // A problem that has turned into another one is not over.
-        if current.iter().any(|(other, _)| about(other) == about(key)) {
+        if current
+            .iter()
+            .any(|(other, _)| subject_of_key(other) == subject_of_key(key))
+        {
             continue;
         }
-        if would_be_found(about(key), args, report, result) {
+        if would_be_found(subject_of_key(key), args, report, result) {
             news.push(format!("Resolved: {key}"));
         } else {
-            unresolved.push(format!("{DOUBTFUL}{key}"));
+            unresolved.push(format!("{MAYBE_RESOLVED_PREFIX}{key}"));
         }
     }
     if !news.is_empty() {
-        let call = Call::new(program, [news.join("\n")]).within(Duration::from_secs(60));
+        let call = Call::new(program, [news.join("\n")]).with_time_limit(Duration::from_secs(60));
         let why = match system.run(&call) {
-            Ok(output) if output.ok() => None,
-            Ok(output) => Some(msg!("{}: {}", program, output.ended)),
+            Ok(output) if output.is_success() => None,
+            Ok(output) => Some(msg!("{}: {}", program, output.status)),
             Err(why) => Some(why.to_string().to_message()),
         };
         // If the program has failed, the file stays as it is, so that the next run reports the same
@@ -78,13 +83,14 @@ pub(super) fn notify(
 }
 
 /// The domU or host of a key.
-fn about(key: &str) -> &str {
-    key.split_once(": ").map_or(key, |(about, _)| about)
+fn subject_of_key(key: &str) -> &str {
+    key.split_once(": ").map_or(key, |(subject, _)| subject)
 }
 
-/// Whether a problem of this domU or host would have been found. One that is hidden is not over.
+/// Whether this run would have found a problem of this domU or host, if there were one. Only then
+/// does a problem that is no longer found count as resolved.
 fn would_be_found(
-    about: &str,
+    subject: &str,
     args: &StatusArgs,
     report: &ProblemReport,
     result: &CommandResult,
@@ -100,14 +106,17 @@ fn would_be_found(
     if matches!(exit, Exit::Unreachable | Exit::Undecided) {
         return false;
     }
-    match report.state_of(about) {
+    match report.state_of(subject) {
         Some(state) => !matches!(
             state,
-            DomuState::Migrating | DomuState::Unreachable | DomuState::CutOff | DomuState::Unknown
+            DomuState::Migrating
+                | DomuState::Unreachable
+                | DomuState::ReachedOnlyByOthers
+                | DomuState::Unknown
         ),
         // The problem of a resource without a domU may have passed to a domU that the table lists
         // by now. So it is not over while a domU lacks a peer.
-        None if about == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
+        None if subject == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
         None => args.domus.iter().all(|word| word == "ALL"),
     }
 }

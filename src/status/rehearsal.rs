@@ -1,10 +1,11 @@
-//! The rehearsal of each host's death, as `status --fleet` and `check` report it.
+//! Reports which domUs would stay down if a host died now, for `status --fleet` and `check`. A
+//! [`Rehearsal`] finds that out by planning a failover for each host.
 
 use super::report::ProblemReport;
 use crate::core::advice::Note;
 use crate::core::fleet::{Domu, Fleet, Rehearsal};
 use crate::core::names::{DomuName, HostName};
-use crate::host::observe::conflicts::ClusterDomus;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::system::System;
 use serde::Serialize;
 use std::collections::HashSet;
@@ -19,13 +20,17 @@ pub(super) struct FailoverRiskJson<'a> {
     accepted: bool,
 }
 
-/// Leaves out the domUs of Pacemaker, as `failover ALL` does.
+/// Plans the failover of each host. The domUs of Pacemaker are left out, as in `failover ALL`.
 pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
-    let cluster = ClusterDomus::started_after_fencing(system);
-    Rehearsal::of_fleet(fleet, domus.iter().filter(|domu| !cluster.has(&domu.name)))
+    let cluster = ExternallyManagedDomus::started_after_fencing(system);
+    Rehearsal::of_fleet(
+        fleet,
+        domus.iter().filter(|domu| !cluster.contains(&domu.name)),
+    )
 }
 
-/// Adds what does not follow from a problem that the report has already.
+/// Adds the risks and memory shortages to the report. A risk that follows from a problem that the
+/// report has already is left out.
 pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, fleet: &Fleet) {
     let subjects = report
         .entries
@@ -34,29 +39,32 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
     let mut troubled: HashSet<DomuName> = subjects.cloned().collect();
     let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
     troubled.extend(with_silent_host.map(|domu| domu.name.clone()));
-    for risk in rehearsal.risks_beyond(&troubled, &fleet.others) {
+    for risk in rehearsal.risks_not_yet_reported(&troubled, &fleet.others) {
         report.add(&risk.domu, risk.note(&fleet.here.host));
     }
     if !rehearsal.accepts_low_memory {
         for shortage in &rehearsal.shortages {
-            report.add(&shortage.dead, shortage.note());
+            report.add(&shortage.dying_host, shortage.note());
         }
     }
 }
 
-pub(super) fn json<'a>(rehearsal: &'a Rehearsal, us: &HostName) -> Vec<FailoverRiskJson<'a>> {
+pub(super) fn risks_as_json<'a>(
+    rehearsal: &'a Rehearsal,
+    this_host: &HostName,
+) -> Vec<FailoverRiskJson<'a>> {
     let mut risks = Vec::new();
     for risk in &rehearsal.risks {
         risks.push(FailoverRiskJson {
-            host: &risk.dead,
+            host: &risk.dying_host,
             domus: vec![&risk.domu],
-            note: risk.note(us),
+            note: risk.note(this_host),
             accepted: false,
         });
     }
     for shortage in &rehearsal.shortages {
         risks.push(FailoverRiskJson {
-            host: &shortage.dead,
+            host: &shortage.dying_host,
             domus: shortage.domus.iter().collect(),
             note: shortage.note(),
             accepted: rehearsal.accepts_low_memory,

@@ -18,8 +18,8 @@ use crate::system::To;
 pub(super) struct ProblemReport {
     pub entries: Vec<Diagnostic>,
     /// The indexes of the entries that one `rebalance` solves.
-    for_rebalance: Vec<usize>,
-    /// See [`Domu::outage`]. The table shows them, so only monitoring is told.
+    solved_by_rebalance: Vec<usize>,
+    /// See [`Domu::unreported_outage`]. The table shows them, so only monitoring is told.
     pub outages: Vec<Diagnostic>,
     /// The domUs of the table.
     pub domus: Vec<DomuSummary>,
@@ -30,25 +30,32 @@ pub(super) struct DomuSummary {
     pub name: DomuName,
     pub state: DomuState,
     pub drbd: DrbdHealth,
-    /// A host with its disks was asked in vain.
+    /// A host that has the domU's disks was asked, and has not answered.
     pub has_silent_host: bool,
 }
 
 impl ProblemReport {
-    /// Adds a problem for which no domU is down.
+    /// Adds a problem as a warning, which is the severity for one that keeps no domU down.
     pub(super) fn add(&mut self, subject: impl Into<Subject>, note: Note) {
         self.entries
             .push(Diagnostic::new(subject, Severity::Warning, note));
     }
 
-    pub(super) fn add_of_host(&mut self, host: &HostName, found: &HostProblem, reader: &HostName) {
-        let fix = found.advice().map(|fix| fix.on(host).as_seen_from(reader));
-        let severity = if found.is_critical {
+    pub(super) fn add_host_problem(
+        &mut self,
+        host: &HostName,
+        problem: &HostProblem,
+        reader: &HostName,
+    ) {
+        let fix = problem
+            .advice()
+            .map(|fix| fix.on(host).as_seen_from(reader));
+        let severity = if problem.is_critical {
             Severity::Critical
         } else {
             Severity::Warning
         };
-        let note = Note::new(found.what.clone(), fix);
+        let note = Note::new(problem.what.clone(), fix);
         self.entries.push(Diagnostic::new(host, severity, note));
     }
 
@@ -72,7 +79,7 @@ impl ProblemReport {
                 continue;
             }
             if found.problem == Problem::StartedElsewhere {
-                self.for_rebalance.push(self.entries.len());
+                self.solved_by_rebalance.push(self.entries.len());
             }
             self.entries.push(entry);
         }
@@ -80,7 +87,7 @@ impl ProblemReport {
 
     pub(super) fn add_domus<'a>(&mut self, domus: impl IntoIterator<Item = &'a Domu<'a>>) {
         for domu in domus {
-            self.outages.extend(domu.outage());
+            self.outages.extend(domu.unreported_outage());
             self.domus.push(DomuSummary {
                 name: domu.name.clone(),
                 state: domu.state(),
@@ -102,23 +109,23 @@ impl ProblemReport {
             return;
         }
         console.say(To::Err, "");
-        let wants_rebalance = self.for_rebalance.len() > 1;
+        let wants_rebalance = self.solved_by_rebalance.len() > 1;
         for (n, entry) in self.entries.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
             let is_repeated = self.entries.get(n + 1).is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
             let advice: &[Advice] =
-                if is_repeated || wants_rebalance && self.for_rebalance.contains(&n) {
+                if is_repeated || wants_rebalance && self.solved_by_rebalance.contains(&n) {
                     &[]
                 } else {
                     &entry.note.advice
                 };
             let indent = entry.subject.to_string().chars().count() + 2;
-            console.advise(To::Err, &entry.headline(), advice, indent);
+            console.print_with_advice(To::Err, &entry.headline(), advice, indent);
         }
         if wants_rebalance {
-            let advice = OwnCommand::Rebalance.when(msg!("they should run at home"));
+            let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));
             console.print_message(To::Err, &advice.to_message());
         }
         let count = match self.entries.len() {
@@ -128,7 +135,7 @@ impl ProblemReport {
         console.print_message(To::Err, &count);
     }
 
-    pub(super) fn exit(&self, args: &StatusArgs) -> Exit {
+    pub(super) fn exit_code(&self, args: &StatusArgs) -> Exit {
         if args.exit_code && !self.entries.is_empty() {
             Exit::Failed
         } else {

@@ -2,7 +2,7 @@
 
 use crate::cli::status::{StatusArgs, StatusColumns};
 use crate::core::fleet::Domu;
-use crate::core::inventory::{Inventory, LeftOutDomain};
+use crate::core::inventory::{Inventory, UnmanagedDomain};
 use crate::core::names::join;
 use crate::core::table_cell::TableCell;
 use crate::host::context::Context;
@@ -30,7 +30,7 @@ impl<'a> StatusLine<'a> {
         let mut cells = vec![
             TableCell::plain(&domu.name),
             self.state.clone(),
-            list(domu.shown_hosts(), ","),
+            list_cell(domu.host_column(), ","),
             TableCell::or_dash(domu.home()),
             self.drbd.clone(),
         ];
@@ -38,15 +38,21 @@ impl<'a> StatusLine<'a> {
             cells.push(TableCell::or_dash(
                 domu.state_entry().map(|entry| entry.since),
             ));
-            let disks = domu.shown_disks().into_iter();
-            cells.push(list(disks.map(|(_, disk)| disk.replica.describe()), ", "));
+            let disks = domu.disks_to_display().into_iter();
+            cells.push(list_cell(
+                disks.map(|(_, disk)| disk.replica.describe()),
+                ", ",
+            ));
         }
         cells
     }
 }
 
-fn list<T: std::fmt::Display>(items: impl IntoIterator<Item = T>, between: &str) -> TableCell {
-    let text = join(items, between);
+fn list_cell<T: std::fmt::Display>(
+    items: impl IntoIterator<Item = T>,
+    separator: &str,
+) -> TableCell {
+    let text = join(items, separator);
     TableCell::or_dash((!text.is_empty()).then_some(text))
 }
 
@@ -85,7 +91,7 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
         rows.push(header.into_iter().map(TableCell::plain).collect());
     }
     rows.extend(lines.iter().map(|line| line.cells(args.output)));
-    console.columns(&rows, console.wants_colors(args.color.when), false);
+    console.print_table(&rows, console.wants_colors(args.color.when), false);
 }
 
 pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
@@ -96,24 +102,24 @@ pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
 }
 
 /// Prints the running domains that the table does not have, and why.
-pub(super) fn print_left_out(
+pub(super) fn print_unmanaged_domains(
     context: Context<'_>,
     args: &StatusArgs,
     inventories: &[&Inventory],
-    listed: &[Domu<'_>],
+    shown_domus: &[Domu<'_>],
 ) {
     if args.output == Some(StatusColumns::Name) {
         return;
     }
     let mut is_any_left_out = false;
     for inventory in inventories {
-        for LeftOutDomain { name, why } in &inventory.left_out {
+        for UnmanagedDomain { name, why } in &inventory.unmanaged_domains {
             let text = msg!("{} on {} is left out: {}", name, inventory.host, why);
             context.console.print_message(To::Err, &text);
             is_any_left_out = true;
         }
     }
-    if listed.is_empty() && !is_any_left_out {
+    if shown_domus.is_empty() && !is_any_left_out {
         context
             .console
             .print_message(To::Err, &msg!("No domUs here."));

@@ -1,4 +1,4 @@
-//! `xen-migrate where DOMU`: on which host it is, in one sentence.
+//! `xen-migrate where DOMU`: asks all hosts, and says in one sentence on which of them the domU is.
 
 use super::missing_hosts::MissingHosts;
 use crate::cli::status::WhereArgs;
@@ -6,7 +6,7 @@ use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, join};
-use crate::fleet::{ask_all, elsewhere, not_found};
+use crate::fleet::{ask_all, domu_not_found, other_host_of_domu};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::msg;
@@ -15,53 +15,58 @@ use crate::system::To;
 pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
     let named = std::slice::from_ref(&args.domu);
     let fleet = ask_all(context, named)?;
-    let domus = fleet.domus_with(named);
+    let domus = fleet.domus_including(named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     let domu = domus.iter().find(|domu| domu.name == args.domu);
     if args.json {
         super::json::print_fleet(context, &fleet, &domus, &missing, Vec::new())?;
     } else {
         let answer = match domu {
-            Some(domu) => sentence(domu),
-            None => nowhere(context, &args.domu, &fleet)?,
+            Some(domu) => location_sentence(domu),
+            None => not_found_message(context, &args.domu, &fleet)?,
         };
         context.console.print_message(To::Out, &answer);
         if domu.is_none() {
-            super::fleet::print_strangers(context, &fleet);
+            super::fleet::print_hosts_not_included(context, &fleet);
         }
         super::fleet::problems(&fleet, &domus, &missing).print(context);
     }
     Ok(match domu.map(|domu| &domu.location) {
         _ if domu.is_some_and(Domu::is_rebooting) => Exit::Done,
-        Some(Location::On(..) | Location::LeftOver(_)) => Exit::Done,
-        Some(Location::Twice(_)) => Exit::Undecided,
-        Some(Location::Primary(_) | Location::Recorded(_) | Location::Unknown(_)) => {
+        Some(Location::On(..) | Location::OnlyLeftoverDomain(_)) => Exit::Done,
+        Some(Location::RunningTwice(_)) => Exit::Undecided,
+        Some(Location::PrimaryOn(_) | Location::ByStateFile(_) | Location::Unknown(_)) => {
             Exit::Unreachable
         }
         Some(Location::Stopped | Location::NotFound) => Exit::Failed,
-        None if fleet.is_complete() => Exit::Usage,
+        None if fleet.have_all_answered() => Exit::Usage,
         None => Exit::Unreachable,
     })
 }
 
 /// The message for a domU that no host that answers knows. While others are silent, its name may
 /// still be right.
-fn nowhere(context: Context<'_>, domu: &DomuName, fleet: &Fleet) -> CommandResult<Message> {
+fn not_found_message(
+    context: Context<'_>,
+    domu: &DomuName,
+    fleet: &Fleet,
+) -> CommandResult<Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    if fleet.is_complete() || elsewhere(context.system, &host_state, domu).is_some() {
-        return Ok(not_found(context, &host_state, domu).text());
+    if fleet.have_all_answered() || other_host_of_domu(context.system, &host_state, domu).is_some()
+    {
+        return Ok(domu_not_found(context, &host_state, domu).text());
     }
-    let missing = join(fleet.missing().map(|(host, _)| host), ", ");
+    let missing = join(fleet.unanswered_hosts().map(|(host, _)| host), ", ");
     Ok(msg!("domU '{}' not found. It may be on {}.", domu, missing))
 }
 
 /// The answer: `web: running on dom0-beta (home: dom0-alpha)`.
-fn sentence(domu: &Domu<'_>) -> Message {
+fn location_sentence(domu: &Domu<'_>) -> Message {
     let (name, state) = (&domu.name, domu.state().cell().text);
-    let hosts = join(domu.shown_hosts(), ",");
+    let hosts = join(domu.host_column(), ",");
     let mut text = match domu.location {
         _ if hosts.is_empty() => msg!("{}: {}", name, state),
-        Location::On(..) | Location::Twice(_) => msg!("{}: {} on {}", name, state, hosts),
+        Location::On(..) | Location::RunningTwice(_) => msg!("{}: {} on {}", name, state, hosts),
         _ if domu.is_rebooting() => msg!("{}: {} on {}", name, state, hosts),
         _ if domu.is_shown_by_drbd() => msg!("{}: running on {}, as DRBD shows", name, hosts),
         _ => msg!("{}: probably on {}, which is unreachable", name, hosts),

@@ -1,9 +1,9 @@
-//! A program that runs while its caller goes on, see
-//! [`System::start`](crate::system::System::start).
+//! Runs a program while its caller goes on, see
+//! [`System::start_in_background`](crate::system::System::start_in_background).
 
 use crate::system::process;
 use crate::system::real::{RealSystem, now};
-use crate::system::running::Running;
+use crate::system::running::ChildProgram;
 use crate::system::{Background, Call, CallError, Output};
 use rustix::process::Signal;
 use std::time::Instant;
@@ -14,7 +14,7 @@ pub(crate) struct BackgroundProgram<'a> {
     call: Call,
     began: Instant,
     /// The program, or why it did not start. `None` once its answer has been given.
-    program: Option<Result<Running, CallError>>,
+    program: Option<Result<ChildProgram, CallError>>,
 }
 
 impl<'a> BackgroundProgram<'a> {
@@ -24,13 +24,13 @@ impl<'a> BackgroundProgram<'a> {
             real,
             call: call.clone(),
             began: now(),
-            program: Some(command.and_then(|command| Running::start(real, call, command))),
+            program: Some(command.and_then(|command| ChildProgram::start(real, call, command))),
         }
     }
 
-    fn error_of_broken_limit(&self, program: &Running) -> Option<CallError> {
+    fn error_of_broken_limit(&self, program: &ChildProgram) -> Option<CallError> {
         if program.has_printed_too_much() {
-            return Some(process::too_much(&self.call));
+            return Some(process::too_much_output_error(&self.call));
         }
         let took = now().saturating_duration_since(self.began);
         let limit = self.call.limit.filter(|limit| took >= *limit)?;
@@ -43,7 +43,7 @@ impl<'a> BackgroundProgram<'a> {
 }
 
 impl Background for BackgroundProgram<'_> {
-    fn answer(&mut self) -> Option<Result<Output, CallError>> {
+    fn try_result(&mut self) -> Option<Result<Output, CallError>> {
         let mut program = match self.program.take()? {
             Ok(program) => program,
             Err(why) => return Some(Err(why)),
@@ -54,14 +54,14 @@ impl Background for BackgroundProgram<'_> {
             Ok(Some(status)) => {
                 program.read_rest(self.real);
                 if program.has_printed_too_much() {
-                    return Some(Err(process::too_much(&self.call)));
+                    return Some(Err(process::too_much_output_error(&self.call)));
                 }
                 return Some(Ok(program.output(status)));
             }
             Ok(None) => {}
         }
         if let Some(why) = self.error_of_broken_limit(&program) {
-            program.send(Signal::KILL);
+            program.send_signal(Signal::KILL);
             return Some(Err(why));
         }
         self.program = Some(Ok(program));
@@ -72,7 +72,7 @@ impl Background for BackgroundProgram<'_> {
 impl Drop for BackgroundProgram<'_> {
     fn drop(&mut self) {
         if let Some(Ok(program)) = &self.program {
-            program.send(Signal::KILL);
+            program.send_signal(Signal::KILL);
         }
     }
 }

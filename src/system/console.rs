@@ -30,12 +30,12 @@ pub trait Console {
     fn print_message(&self, to: To, message: &Message) {
         match to {
             To::Machine => self.say(to, &message.english()),
-            _ => self.say(to, &self.language().lines(message, 2)),
+            _ => self.say(to, &self.language().wrapped_text(message, 2)),
         }
     }
 
     /// A time for a person: in UTC if the time zone is not known.
-    fn time(&self, at: Moment) -> String {
+    fn format_time(&self, at: Moment) -> String {
         at.to_string()
     }
 
@@ -55,18 +55,18 @@ pub trait Console {
     }
 
     /// Writes a text on one line, and the advice below it, indented by `indent`.
-    fn advise(&self, to: To, what: &Message, advice: &[Advice], indent: usize) {
-        self.say(to, &self.language().line(what, indent));
+    fn print_with_advice(&self, to: To, what: &Message, advice: &[Advice], indent: usize) {
+        self.say(to, &self.language().wrapped_line(what, indent));
         for advice in advice {
             let margin = Message::plain(" ".repeat(indent));
             let advice = Message::join([margin, advice.to_message()], "");
-            self.say(to, &self.language().line(&advice, 2));
+            self.say(to, &self.language().wrapped_line(&advice, 2));
         }
     }
 
     /// Writes a table to standard output. `ends_in_text`: the last column has sentences, which are
     /// wrapped.
-    fn columns(&self, rows: &[Vec<TableCell>], colors: bool, ends_in_text: bool) {
+    fn print_table(&self, rows: &[Vec<TableCell>], colors: bool, ends_in_text: bool) {
         let text = |cell: &TableCell| {
             let mut text = self.language().text(&cell.text);
             if let Some(percent) = &cell.percent {
@@ -93,7 +93,7 @@ pub trait Console {
                 let style = style(*color, colors);
                 let is_text = ends_in_text && column + 1 == row.len();
                 let shown = if is_text {
-                    layout::fit_cell(text, cell_start)
+                    layout::wrap_last_cell(text, cell_start)
                 } else {
                     text.clone()
                 };
@@ -112,7 +112,7 @@ pub trait Console {
     }
 
     /// Whether a person at a terminal can answer questions.
-    fn is_attended(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         false
     }
 
@@ -146,11 +146,10 @@ pub enum To {
     Step,
     /// Standard error: how much of a domU's memory has been copied.
     Progress { sent_bytes: u64, memory_bytes: u64 },
-    /// A step that tells how much memory a migration has sent, and how much of that was on the
-    /// wire.
-    Copied { sent_mib: u64, wire_mib: u64 },
+    /// A step that tells how much memory a migration has sent, and how much that was on the wire.
+    CopyTotals { sent_mib: u64, wire_mib: u64 },
     /// A step that tells how long the guest has stood still.
-    Paused { pause_ms: u32 },
+    PauseTime { pause_ms: u32 },
     /// A warning during a migration. If a peer has asked for the migration, it shows this at once.
     Notice,
     /// Standard error: a migration was cancelled. If a peer has asked for the migration, it records
@@ -159,16 +158,19 @@ pub enum To {
 }
 
 /// A console whose lines go to a function.
-pub(crate) struct Redirected<'a> {
+pub(crate) struct RedirectedConsole<'a> {
     pub console: &'a dyn Console,
     pub say: &'a dyn Fn(To, &str),
     pub language: &'a Language,
 }
 
-impl<'a> Redirected<'a> {
-    pub(crate) fn new(console: &'a dyn Console, say: &'a dyn Fn(To, &str)) -> Redirected<'a> {
+impl<'a> RedirectedConsole<'a> {
+    pub(crate) fn new(
+        console: &'a dyn Console,
+        say: &'a dyn Fn(To, &str),
+    ) -> RedirectedConsole<'a> {
         let language = console.language();
-        Redirected {
+        RedirectedConsole {
             console,
             say,
             language,
@@ -176,7 +178,7 @@ impl<'a> Redirected<'a> {
     }
 }
 
-impl Console for Redirected<'_> {
+impl Console for RedirectedConsole<'_> {
     fn say(&self, to: To, text: &str) {
         (self.say)(to, text);
     }
@@ -212,12 +214,12 @@ mod tests {
             row(["é", "b", "a\x1b\nb"]),
             row(["my-domu", "-", "-"]),
         ];
-        lines.columns(&rows, false, false);
+        lines.print_table(&rows, false, false);
         assert_eq!(
             lines.0.take(),
             ["DOMU     TO  WHY", "é        b   a??b", "my-domu  -   -"]
         );
-        lines.columns(
+        lines.print_table(
             &[vec![Color::Green.cell("ok"), Color::Plain.cell("x")]],
             true,
             false,

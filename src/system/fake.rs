@@ -4,7 +4,7 @@
 //! panics. So a test finds a call that should not be made.
 
 use crate::system::{
-    Call, CallError, ExitStatus, Flow, Holder, LockError, LockGuard, LockSignal, Output,
+    Call, CallError, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
     ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
 };
 use std::cell::{Cell, RefCell};
@@ -41,7 +41,7 @@ pub(crate) fn recordings(folder: &str) -> Vec<(String, String)> {
 pub(crate) struct FakeSystem {
     answers: RefCell<BTreeMap<String, Vec<FakeAnswer>>>,
     files: BTreeMap<PathBuf, Vec<u8>>,
-    asked: RefCell<Vec<Call>>,
+    command_lines: RefCell<Vec<Call>>,
     /// The clock, which goes on only while somebody sleeps or waits.
     clock: Cell<Duration>,
     events: Vec<(Duration, String)>,
@@ -66,7 +66,7 @@ impl FakeSystem {
     /// given once, and the last one from then on.
     pub(crate) fn answers(self, argv: &str, exit: i32, stdout: &str, stderr: &str) -> FakeSystem {
         let output = Output {
-            ended: ExitStatus::Exit(exit),
+            status: ExitStatus::Exit(exit),
             stdout: stdout.to_string(),
             stderr: stderr.to_string(),
         };
@@ -94,12 +94,16 @@ impl FakeSystem {
     }
 
     /// All calls so far, as their `Display` shows them.
-    pub(crate) fn asked(&self) -> Vec<String> {
-        self.asked.borrow().iter().map(Call::to_string).collect()
+    pub(crate) fn command_lines(&self) -> Vec<String> {
+        self.command_lines
+            .borrow()
+            .iter()
+            .map(Call::to_string)
+            .collect()
     }
 
     pub(crate) fn calls(&self) -> Vec<Call> {
-        self.asked.borrow().clone()
+        self.command_lines.borrow().clone()
     }
 
     fn with(self, argv: &str, answer: FakeAnswer) -> FakeSystem {
@@ -114,7 +118,7 @@ impl FakeSystem {
 
 impl System for FakeSystem {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
-        self.asked.borrow_mut().push(call.clone());
+        self.command_lines.borrow_mut().push(call.clone());
         let mut answers = self.answers.borrow_mut();
         let Some(queue) = answers.get_mut(&call.to_string()) else {
             panic!("the test has no answer to: {call}");
@@ -169,7 +173,7 @@ impl System for FakeSystem {
 
     fn sleep(&self, time: Duration) -> SleepEnd {
         self.clock.set(self.clock.get() + time);
-        SleepEnd::Over
+        SleepEnd::Elapsed
     }
 
     fn random_below(&self, _: u64) -> u64 {
@@ -188,15 +192,15 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
-    fn lock_holder(&self, _: &str) -> Option<Holder> {
+    fn lock_holder(&self, _: &str) -> Option<LockHolder> {
         unimplemented!()
     }
 
-    fn stopping(&self) -> bool {
+    fn is_stop_requested(&self) -> bool {
         unimplemented!()
     }
 
-    fn reloading(&self) -> bool {
+    fn take_reload_request(&self) -> bool {
         unimplemented!()
     }
 
@@ -233,7 +237,7 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
-    fn notify(&self, _: &str) {
+    fn notify_service_manager(&self, _: &str) {
         unimplemented!()
     }
 }

@@ -4,7 +4,7 @@
 //! Errors of the kernel are passed on (`ENOSPC`, `EROFS`, `EACCES`…) without the path, which the
 //! caller knows.
 
-use crate::system::Access;
+use crate::system::FileAccess;
 use crate::system::real::RealSystem;
 use rustix::fs::{AtFlags, FileType, Gid, MemfdFlags, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
@@ -18,7 +18,7 @@ use std::process;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The size of the largest file that is read. Configs, tables and `/proc` files have a few KiB.
-pub(crate) const LARGEST: u64 = 8 * 1024 * 1024;
+pub(crate) const MAX_FILE_SIZE: u64 = 8 * 1024 * 1024;
 
 /// Reads a whole file. Symbolic links are followed: `/etc/xen/drbd-auto/web.cfg` may be one. Only
 /// regular files are read, because a fifo could block and `/dev/zero` never ends. That does not
@@ -30,7 +30,7 @@ pub(crate) fn read(path: &Path, is_kernel_file: bool) -> io::Result<Vec<u8>> {
     if !is_kernel_file && !file.metadata()?.is_file() {
         return Err(refused("not a plain file, not read"));
     }
-    read_limited(file, LARGEST)
+    read_limited(file, MAX_FILE_SIZE)
 }
 
 /// Reads to the end. More than `limit` bytes are an error.
@@ -47,7 +47,7 @@ pub(crate) fn read_limited(source: impl Read, limit: u64) -> io::Result<Vec<u8>>
 }
 
 /// A file without a name that holds these bytes. Unlike a pipe, it needs no writer that waits.
-pub(crate) fn in_memory(bytes: &[u8]) -> io::Result<File> {
+pub(crate) fn memfd_with(bytes: &[u8]) -> io::Result<File> {
     let file = File::from(rustix::fs::memfd_create("input", MemfdFlags::CLOEXEC)?);
     file.write_all_at(bytes, 0)?;
     Ok(file)
@@ -96,12 +96,12 @@ pub(crate) fn resolve(path: &Path, root: Option<&Path>) -> io::Result<String> {
     Ok(path.to_string_lossy().into_owned())
 }
 
-pub(crate) fn access(path: &Path) -> io::Result<Access> {
+pub(crate) fn access(path: &Path) -> io::Result<FileAccess> {
     let file = fs::metadata(path)?;
     let own_uid = rustix::process::geteuid().as_raw();
-    Ok(Access {
+    Ok(FileAccess {
         mode: file.mode() & 0o7777,
-        foreign: file.uid() != 0 && file.uid() != own_uid,
+        has_foreign_owner: file.uid() != 0 && file.uid() != own_uid,
     })
 }
 
@@ -117,16 +117,16 @@ pub(crate) fn list(folder: &Path) -> io::Result<Vec<String>> {
 
 /// A file, given by its open folder and its name. Because the folder stays open, nobody can
 /// exchange it between a check and a write.
-pub(crate) struct OpenedFolder {
+pub(crate) struct FileInFolder {
     folder: OwnedFd,
     name: OsString,
 }
 
-impl OpenedFolder {
+impl FileInFolder {
     /// Opens the folder of a path. Below `/run` and `/var` the folder must not be a symbolic link.
     /// Elsewhere the operator may have made it one.
-    pub(crate) fn new(real: &RealSystem, path: &Path) -> io::Result<OpenedFolder> {
-        let at = real.at(path);
+    pub(crate) fn new(real: &RealSystem, path: &Path) -> io::Result<FileInFolder> {
+        let at = real.below_root(path);
         let (Some(parent), Some(name)) = (at.parent(), at.file_name()) else {
             return Err(refused("not the path of a file"));
         };
@@ -140,21 +140,21 @@ impl OpenedFolder {
             }
             other => other.into(),
         })?;
-        Ok(OpenedFolder {
+        Ok(FileInFolder {
             folder,
             name: name.to_owned(),
         })
     }
 
     /// Like `new`, but creates a missing folder (mode 0700) below `/run` and `/var`.
-    pub(crate) fn made(real: &RealSystem, path: &Path) -> io::Result<OpenedFolder> {
-        if let (true, Some(parent)) = (is_program_folder(path), real.at(path).parent()) {
+    pub(crate) fn creating_folder(real: &RealSystem, path: &Path) -> io::Result<FileInFolder> {
+        if let (true, Some(parent)) = (is_program_folder(path), real.below_root(path).parent()) {
             DirBuilder::new()
                 .recursive(true)
                 .mode(0o700)
                 .create(parent)?;
         }
-        OpenedFolder::new(real, path)
+        FileInFolder::new(real, path)
     }
 
     /// The file, if it exists. It is an error if it is not a regular file: this program has not
@@ -192,7 +192,7 @@ impl OpenedFolder {
 
     /// Creates an empty file (mode 0600). An old one is deleted, so a process that still writes to
     /// it does not write to the new one.
-    pub(crate) fn renew(&self) -> io::Result<File> {
+    pub(crate) fn recreate(&self) -> io::Result<File> {
         self.remove()?;
         self.create(&self.name)
     }
@@ -212,10 +212,10 @@ impl OpenedFolder {
 }
 
 /// Replaces the text of a file. A crash at any time leaves either the old text or the new one.
-pub(crate) fn replace(file: &OpenedFolder, text: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(file: &FileInFolder, text: &[u8]) -> io::Result<()> {
     let folder = &file.folder;
     let old = file.stat()?;
-    let new_name = new_name(&file.name);
+    let new_name = temporary_name(&file.name);
     let new = match file.create(&new_name) {
         // Left by a dead process with the same pid, or put there by somebody else.
         Err(e) if e.kind() == ErrorKind::AlreadyExists => {
@@ -250,7 +250,7 @@ fn write(mut file: &File, text: &[u8], old: Option<&Stat>) -> io::Result<()> {
 }
 
 /// The name of the new file until it replaces the old one. Each writer has its own.
-fn new_name(name: &OsStr) -> OsString {
+fn temporary_name(name: &OsStr) -> OsString {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let count = COUNT.fetch_add(1, Ordering::Relaxed);
     let mut new_name = OsString::from(".");
@@ -276,7 +276,7 @@ fn refused(why: &str) -> io::Error {
 }
 
 /// Refuses a name that could lead to another folder.
-pub(crate) fn plain_name(name: &str) -> io::Result<&str> {
+pub(crate) fn checked_file_name(name: &str) -> io::Result<&str> {
     let plain = !name.is_empty()
         && !name.starts_with('.')
         && !name.as_bytes().iter().any(|&b| b == b'/' || b == 0);

@@ -2,14 +2,14 @@
 //!
 //! The files are never deleted: a lock on a deleted file excludes nobody. A lock belongs to the
 //! open file, not to a process, and is released when the last descriptor is closed. A child may
-//! have one ([`Call::keeps_lock`](crate::system::Call::keeps_lock)), so after a crash the lock is
-//! held as long as that child runs. There is no `LOCK_UN` here: it would release the child's lock
-//! as well.
+//! have one ([`Call::inherited_lock`](crate::system::Call::inherited_lock)), so after a crash the
+//! lock is held as long as that child runs. There is no `LOCK_UN` here: it would release the
+//! child's lock as well.
 
-use crate::system::files::{self, OpenedFolder};
+use crate::system::files::{self, FileInFolder};
 use crate::system::real::{RealSystem, now};
 use crate::system::transport::{self, Process};
-use crate::system::{Call, Holder, HolderState, LockError, LockGuard, LockSignal, System};
+use crate::system::{Call, LockError, LockGuard, LockHolder, LockHolderState, LockSignal, System};
 use fs2::FileExt;
 use rustix::fs::OFlags;
 use rustix::process::{Pid, Signal};
@@ -33,9 +33,9 @@ impl Locks {
     /// Duplicates the descriptors of the locks that a program is to inherit. They must be dropped
     /// as soon as it has been started. A call that changes something gets all locks but the
     /// daemon's, because that one tells others that the daemon runs.
-    pub(crate) fn kept_by(&self, call: &Call) -> io::Result<Vec<OwnedFd>> {
+    pub(crate) fn descriptors_for(&self, call: &Call) -> io::Result<Vec<OwnedFd>> {
         let held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        let wanted = call.keeps_lock.as_ref();
+        let wanted = call.inherited_lock.as_ref();
         if let Some(name) = wanted
             && held.get(name).is_none_or(|file| file.strong_count() == 0)
         {
@@ -63,7 +63,7 @@ impl LockGuard for Arc<File> {}
 pub(crate) const DAEMON_LOCK: &str = "xen-drbd-auto-daemon";
 
 /// The time between two attempts to take a lock.
-const RETRY: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// See [`System::lock`].
 pub(crate) fn take(
@@ -71,7 +71,7 @@ pub(crate) fn take(
     name: &str,
     purpose: &str,
 ) -> Result<Box<dyn LockGuard>, LockError> {
-    let folder = OpenedFolder::made(real, &lock_path(name)?)?;
+    let folder = FileInFolder::creating_folder(real, &lock_path(name)?)?;
     let mut file = folder.open(OFlags::RDWR | OFlags::CREATE)?;
     // `holder` takes a shared lock for an instant to see whether this one is held, so try again.
     let until = now() + real.timeouts.lock;
@@ -79,7 +79,7 @@ pub(crate) fn take(
         if now() >= until {
             return Err(LockError::Held(read_holder(&mut file)));
         }
-        real.signals.wait(RETRY);
+        real.signals.wait(RETRY_INTERVAL);
     }
     let purpose = purpose.replace(char::is_control, " ");
     let since = humantime::format_rfc3339_seconds(real.now());
@@ -96,26 +96,29 @@ pub(crate) fn take(
 }
 
 /// The file of a lock, if the lock is held.
-fn open_held(real: &RealSystem, name: &str) -> io::Result<Option<File>> {
+fn open_if_held(real: &RealSystem, name: &str) -> io::Result<Option<File>> {
     let opened =
-        OpenedFolder::new(real, &lock_path(name)?).and_then(|folder| folder.open(OFlags::RDONLY));
+        FileInFolder::new(real, &lock_path(name)?).and_then(|folder| folder.open(OFlags::RDONLY));
     match opened {
         // A shared lock, so that two processes that ask do not see each other. If it is granted,
         // closing the file releases it at once.
-        Ok(file) => Ok((!is_granted(FileExt::try_lock_shared(&file))?).then_some(file)),
+        Ok(file) => {
+            let is_free = is_granted(FileExt::try_lock_shared(&file))?;
+            Ok(if is_free { None } else { Some(file) })
+        }
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
         Err(e) => Err(e),
     }
 }
 
 /// See [`System::lock_holder`].
-pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<Holder> {
-    match open_held(real, name) {
+pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<LockHolder> {
+    match open_if_held(real, name) {
         Ok(file) => file.map(|mut file| read_holder(&mut file)),
         // It is unknown whether the lock is held, so it counts as held.
-        Err(why) => Some(Holder {
-            state: HolderState::Unknown,
-            ..Holder::awake(format!("unknown, the lock file cannot be read ({why})"))
+        Err(why) => Some(LockHolder {
+            state: LockHolderState::Unknown,
+            ..LockHolder::running(format!("unknown, the lock file cannot be read ({why})"))
         }),
     }
 }
@@ -123,17 +126,17 @@ pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<Holder> {
 /// The pid of a lock's holder. A pid is only a number in a file, so it is an error if that process
 /// does not have the lock file open.
 fn holder_pid(real: &RealSystem, name: &str) -> io::Result<Option<u32>> {
-    let Some(mut file) = open_held(real, name)? else {
+    let Some(mut file) = open_if_held(real, name)? else {
         return Ok(None);
     };
     let Some(pid) = read_holder(&mut file).pid else {
         return Err(invalid("the holder has not written who it is"));
     };
     let lock = file.metadata()?;
-    let mut open = fs::read_dir(format!("/proc/{pid}/fd"))?
+    let mut open_files = fs::read_dir(format!("/proc/{pid}/fd"))?
         .flatten()
         .filter_map(|fd| fs::metadata(fd.path()).ok());
-    if open.any(|file| is_same_file(&file, &lock)) {
+    if open_files.any(|file| is_same_file(&file, &lock)) {
         Ok(Some(pid))
     } else {
         Err(invalid(&format!("pid {pid} is another program")))
@@ -141,7 +144,7 @@ fn holder_pid(real: &RealSystem, name: &str) -> io::Result<Option<u32>> {
 }
 
 /// Whether a process holds this lock, and does not merely have its file open: proc_pid_fdinfo(5).
-fn holds(pid: u32, lock: &fs::Metadata) -> bool {
+fn process_holds_lock(pid: u32, lock: &fs::Metadata) -> bool {
     let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fdinfo")) else {
         return false;
     };
@@ -174,11 +177,13 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
     // The programs of a killed holder are no longer its children, so they are found by the lock
     // that they have inherited.
     if what == LockSignal::StopPrograms
-        && let Some(mut file) = open_held(real, name)?
-        && read_holder(&mut file).state == HolderState::Gone
+        && let Some(mut file) = open_if_held(real, name)?
+        && read_holder(&mut file).state == LockHolderState::Exited
     {
         let lock = file.metadata()?;
-        return Ok(transport::terminate_matching(|pid| holds(pid, &lock)));
+        return Ok(transport::terminate_matching(|pid| {
+            process_holds_lock(pid, &lock)
+        }));
     }
     let Some(pid) = holder_pid(real, name)? else {
         return Ok(false);
@@ -187,7 +192,7 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
         LockSignal::Reload => Signal::HUP,
         LockSignal::Stop => Signal::TERM,
         LockSignal::StopPrograms => {
-            transport::end_children(pid);
+            transport::terminate_children(pid);
             return Ok(true);
         }
     };
@@ -198,7 +203,7 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
 }
 
 fn lock_path(name: &str) -> io::Result<PathBuf> {
-    let name = files::plain_name(name)?;
+    let name = files::checked_file_name(name)?;
     Ok(PathBuf::from(format!("/run/xen-migrate/{name}.lock")))
 }
 
@@ -212,25 +217,25 @@ fn is_granted(tried: io::Result<()>) -> io::Result<bool> {
 }
 
 /// The holder of a lock, as it has written it into the file: `pid PID PURPOSE since TIME`.
-fn read_holder(file: &mut File) -> Holder {
+fn read_holder(file: &mut File) -> LockHolder {
     let mut text = String::new();
     let read = Read::by_ref(file).take(4096).read_to_string(&mut text);
-    let written = read.ok().and_then(|_| parse_holder(&text));
-    let written = written.map(|(pid, purpose, since)| Holder {
+    let parsed = read.ok().and_then(|_| parse_holder(&text));
+    let written = parsed.map(|(pid, purpose, since)| LockHolder {
         pid: Some(pid),
         since: Some(since.to_string()),
         state: process_state(pid),
-        ..Holder::awake(purpose)
+        ..LockHolder::running(purpose)
     });
     // If the file names no living process, the text may be that of an earlier holder: the present
     // one was stopped before it wrote its own, or `/run` is full. Then the kernel is asked.
-    let is_gone = |holder: &Holder| holder.state == HolderState::Gone;
-    let unnamed = Holder::awake("somebody who has not written who it is");
+    let is_gone = |holder: &LockHolder| holder.state == LockHolderState::Exited;
+    let unnamed = LockHolder::running("somebody who has not written who it is");
     if written.as_ref().is_none_or(is_gone)
         && let Some(pid) = pid_in_proc_locks(file)
-        && process_state(pid) != HolderState::Gone
+        && process_state(pid) != LockHolderState::Exited
     {
-        return Holder {
+        return LockHolder {
             pid: Some(pid),
             state: process_state(pid),
             ..unnamed
@@ -270,11 +275,11 @@ fn parse_holder(text: &str) -> Option<(u32, &str, &str)> {
 /// The state of the process that has taken a lock. A zombie holds no lock any more. A stopped
 /// process (SIGSTOP, or Ctrl-Z at a terminal) keeps its lock, and does nothing until it gets
 /// SIGCONT.
-fn process_state(pid: u32) -> HolderState {
+fn process_state(pid: u32) -> LockHolderState {
     match Process::read(pid).map(|process| process.state) {
-        None | Some('Z' | 'X') => HolderState::Gone,
-        Some('T') => HolderState::Stopped,
-        Some(_) => HolderState::Awake,
+        None | Some('Z' | 'X') => LockHolderState::Exited,
+        Some('T') => LockHolderState::Suspended,
+        Some(_) => LockHolderState::Running,
     }
 }
 

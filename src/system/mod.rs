@@ -26,8 +26,8 @@ mod wire;
 pub(crate) mod workers;
 mod xenstore;
 
-pub use crate::core::lock_holder::{Holder, HolderState};
-use crate::core::pause::{CopyEvent, Steering};
+pub use crate::core::lock_holder::{LockHolder, LockHolderState};
+use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
 pub use console::{Console, To};
@@ -39,7 +39,7 @@ use thiserror::Error;
 
 /// How long a receiver waits for a sender that has lost its power or its link. TCP alone would take
 /// two hours. A sender that lives gives up after two minutes without progress.
-pub const SENDER_SILENCE: Duration = Duration::from_secs(180);
+pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_secs(180);
 
 /// A Dom0, as this program sees and changes it.
 ///
@@ -50,16 +50,16 @@ pub trait System {
 
     /// From now on [`System::run`] ends every program at this time of [`System::clock`] at the
     /// latest. For a process that is killed if it answers too late.
-    fn end_programs_at(&self, deadline: Duration) {
+    fn set_program_deadline(&self, deadline: Duration) {
         let _ = deadline;
     }
 
-    /// Runs programs in parallel, at most `most` at a time. The answers are in the order of the
-    /// calls.
+    /// Runs programs in parallel, at most `max_parallel` at a time. The answers are in the order of
+    /// the calls.
     ///
     /// A simulated system runs one after the other, which is only slower.
-    fn run_all(&self, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {
-        let _ = most;
+    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<Result<Output, CallError>> {
+        let _ = max_parallel;
         calls.iter().map(|call| self.run(call)).collect()
     }
 
@@ -73,7 +73,7 @@ pub trait System {
 
     /// Starts a program that changes nothing, and does not wait for it. It is killed when it breaks
     /// its limit, or when its answer is no longer wanted.
-    fn start(&self, call: &Call) -> Box<dyn Background + '_> {
+    fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {
         Box::new(Some(self.run(call)))
     }
 
@@ -100,7 +100,7 @@ pub trait System {
     /// both streams of xl, and so does the end of the memory stream: xl then destroys its domain of
     /// the domU. Answers that the sender no longer reads are discarded, because an xl that cannot
     /// write its report leaves the domain behind (`xl_migrate.c`, `migrate_receive`). The stream
-    /// also ends when the sender has been silent for [`SENDER_SILENCE`].
+    /// also ends when the sender has been silent for [`SENDER_SILENCE_LIMIT`].
     fn relay(
         &self,
         call: &Call,
@@ -135,7 +135,7 @@ pub trait System {
     }
 
     /// The path by which another program can start this one.
-    fn own_program(&self) -> String {
+    fn own_executable(&self) -> String {
         "xen-drbd".to_string()
     }
 
@@ -188,7 +188,7 @@ pub trait System {
     }
 
     /// The mode and owner of a file. Symbolic links are followed.
-    fn access(&self, path: &Path) -> io::Result<Access> {
+    fn access(&self, path: &Path) -> io::Result<FileAccess> {
         let _ = path;
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -225,13 +225,13 @@ pub trait System {
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError>;
 
     /// Which process holds a lock. A lock file that cannot be read counts as held.
-    fn lock_holder(&self, name: &str) -> Option<Holder>;
+    fn lock_holder(&self, name: &str) -> Option<LockHolder>;
 
     /// Whether SIGINT or SIGTERM was received.
-    fn stopping(&self) -> bool;
+    fn is_stop_requested(&self) -> bool;
 
     /// Whether SIGHUP was received since the last call.
-    fn reloading(&self) -> bool;
+    fn take_reload_request(&self) -> bool;
 
     /// Waits until `until` (of [`System::clock`]), until SIGINT, SIGTERM or SIGHUP is received, or
     /// until `on_line` answers [`Flow::Stop`] to a line of the program. That is one that never ends
@@ -249,7 +249,7 @@ pub trait System {
 
     /// Runs this program in several processes at once, and returns when all have ended.
     ///
-    /// At [`WorkerEvent::Free`], `handler` returns the arguments of the next worker (`argv[0]`
+    /// At [`WorkerEvent::SlotFree`], `handler` returns the arguments of the next worker (`argv[0]`
     /// first), or `None` if no other can start now; it is asked again when a worker has ended. Its
     /// answer to other events is ignored.
     ///
@@ -262,7 +262,7 @@ pub trait System {
 
     /// Tells the service manager the state of this service (`READY=1`, sd_notify(3)), if there is
     /// one.
-    fn notify(&self, state: &str);
+    fn notify_service_manager(&self, state: &str);
 
     /// Writes a line to the system's log, for decisions that must be found later.
     fn log(&self, line: &str);
@@ -270,22 +270,22 @@ pub trait System {
 
 /// The mode and owner of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Access {
+pub struct FileAccess {
     /// The permission bits, `0o600`.
     pub mode: u32,
     /// The owner is neither root nor the user of this process.
-    pub foreign: bool,
+    pub has_foreign_owner: bool,
 }
 
-/// A program of [`System::start`].
+/// A program of [`System::start_in_background`].
 pub trait Background {
     /// The program's result. `None` while it runs, and after the answer has been given.
-    fn answer(&mut self) -> Option<Result<Output, CallError>>;
+    fn try_result(&mut self) -> Option<Result<Output, CallError>>;
 }
 
 /// A program that has ended already.
 impl Background for Option<Result<Output, CallError>> {
-    fn answer(&mut self) -> Option<Result<Output, CallError>> {
+    fn try_result(&mut self) -> Option<Result<Output, CallError>> {
         self.take()
     }
 }
@@ -297,7 +297,7 @@ pub trait LockGuard {}
 #[derive(Debug, Error)]
 pub enum LockError {
     #[error("held by {0}")]
-    Held(Holder),
+    Held(LockHolder),
     /// The lock file could not be created or opened.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -307,23 +307,26 @@ pub enum LockError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SleepEnd {
     /// The time is over.
-    Over,
+    Elapsed,
     /// SIGINT or SIGTERM was received.
-    Stopped,
+    Interrupted,
 }
 
 /// More than the pipes and ssh's windows between two programs can hold, in bytes. If more has been
 /// sent, the other end has read some of it.
-const BUFFERED: u64 = 8 * 1024 * 1024;
+const MAX_BUFFERED_BYTES: u64 = 8 * 1024 * 1024;
 
-/// How long a call may make no progress, after `sent` bytes. `quiet` is its [`Call::quiet_limit`],
-/// and `turn` its [`Call::turn_limit`].
+/// How long a call may make no progress, after `sent` bytes. The limits are its
+/// [`Call::silence_limit`] and its [`Call::queue_limit`].
 pub fn limit_of_silence(
-    quiet: Option<Duration>,
-    turn: Option<Duration>,
+    silence_limit: Option<Duration>,
+    queue_limit: Option<Duration>,
     sent: u64,
 ) -> Option<Duration> {
-    turn.filter(|_| sent < BUFFERED).or(quiet)
+    match queue_limit {
+        Some(limit) if sent < MAX_BUFFERED_BYTES => Some(limit),
+        _ => silence_limit,
+    }
 }
 
 /// A program to run.
@@ -338,22 +341,22 @@ pub struct Call {
     pub limit: Option<Duration>,
     /// [`System::watch`] only: how long it may make no progress. Progress is a line, or 64 KiB
     /// through its transport. Then it is ended as by [`Flow::Stop`].
-    pub quiet_limit: Option<Duration>,
+    pub silence_limit: Option<Duration>,
     /// How long it may wait for its turn at the target, which receives one domU after the other. It
-    /// replaces `quiet_limit` until 8 MiB have gone through the transport. That is more than the
+    /// replaces `silence_limit` until 8 MiB have gone through the transport. That is more than the
     /// buffers hold, so by then the target has begun to read.
-    pub turn_limit: Option<Duration>,
-    pub quiet_after: Option<QuietAfter>,
+    pub queue_limit: Option<Duration>,
+    pub silence_limit_after: Option<SilenceLimitAfterLine>,
     /// The program keeps this lock, which this process must hold, as long as it runs, even if this
     /// process is killed. So do the children that it leaves behind, unless
-    /// [`Call::keeps_lock_alone`] is set.
-    pub keeps_lock: Option<String>,
+    /// [`Call::hides_lock_from_children`] is set.
+    pub inherited_lock: Option<String>,
     /// [`System::run`] only: the program's children do not keep the lock. For `xl create`, whose
     /// monitor runs as long as the domU.
-    pub keeps_lock_alone: bool,
+    pub hides_lock_from_children: bool,
     /// The program is killed when this process dies, because it must not run without the lock that
     /// this process holds. This does not apply to a watched program.
-    pub dies_with_us: bool,
+    pub dies_with_parent: bool,
     /// The program changes something, so it keeps all locks of this process as long as it runs.
     /// Otherwise, if this process were killed, the next holder of the lock could look at the host
     /// before a slow command changes it (tests/walks then finds a domU running twice).
@@ -361,18 +364,18 @@ pub struct Call {
     /// [`System::watch`] only: both outputs go to this file, which is created anew (0600), so the
     /// program does not get SIGPIPE if this process dies. [`Output::stderr`] has the text, and
     /// [`Output::stdout`] is empty.
-    pub log: Option<String>,
+    pub log_file: Option<String>,
     /// [`System::watch`] only: another program that runs as long as this one at most. It is no
     /// error if it cannot be started.
-    pub beside: Option<Box<Call>>,
-    /// For this long after [`Call::beside`] has succeeded, a stop ends only the transport of this
-    /// program. The program itself gets no signal until then.
-    pub spared_after_beside: Duration,
+    pub companion: Option<Box<Call>>,
+    /// For this long after [`Call::companion`] has succeeded, a stop ends only the transport of
+    /// this program. The program itself gets no signal until then.
+    pub grace_after_companion: Duration,
 }
 
-/// Replaces [`Call::quiet_limit`] once the program has printed a line with this text.
+/// Replaces [`Call::silence_limit`] once the program has printed a line with this text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct QuietAfter {
+pub struct SilenceLimitAfterLine {
     pub line: &'static str,
     pub limit: Duration,
 }
@@ -400,26 +403,26 @@ impl Call {
             args: args.into_iter().map(Into::into).collect(),
             stdin: Input::Nothing,
             limit: Some(Duration::from_secs(30)),
-            quiet_limit: None,
-            turn_limit: None,
-            quiet_after: None,
-            keeps_lock: None,
-            keeps_lock_alone: false,
-            dies_with_us: false,
+            silence_limit: None,
+            queue_limit: None,
+            silence_limit_after: None,
+            inherited_lock: None,
+            hides_lock_from_children: false,
+            dies_with_parent: false,
             is_change: false,
-            log: None,
-            beside: None,
-            spared_after_beside: Duration::ZERO,
+            log_file: None,
+            companion: None,
+            grace_after_companion: Duration::ZERO,
         }
     }
 
-    pub fn within(mut self, limit: Duration) -> Call {
+    pub fn with_time_limit(mut self, limit: Duration) -> Call {
         self.limit = Some(limit);
         self
     }
 
     /// See [`Call::is_change`].
-    pub(crate) fn changing(mut self) -> Call {
+    pub(crate) fn marked_as_change(mut self) -> Call {
         self.is_change = true;
         self
     }
@@ -456,7 +459,7 @@ impl fmt::Display for Call {
 /// How a program ended and what it printed. Bytes that are not UTF-8 are replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
-    pub ended: ExitStatus,
+    pub status: ExitStatus,
     pub stdout: String,
     pub stderr: String,
 }
@@ -470,12 +473,12 @@ pub enum ExitStatus {
 
 impl Output {
     /// Whether the exit code was 0.
-    pub fn ok(&self) -> bool {
-        self.ended == ExitStatus::Exit(0)
+    pub fn is_success(&self) -> bool {
+        self.status == ExitStatus::Exit(0)
     }
 
     pub fn code(&self) -> Option<i32> {
-        match self.ended {
+        match self.status {
             ExitStatus::Exit(code) => Some(code),
             ExitStatus::Signal(_) => None,
         }
@@ -498,40 +501,45 @@ pub enum ProgramEvent<'a> {
     Line(&'a str),
     /// So many bytes have gone through its transport so far. Reported before a tick, if the kernel
     /// counts them.
-    Sent(u64),
-    /// The program of [`Call::beside`] has printed so many lines now.
-    LinesBeside(usize),
+    BytesSent(u64),
+    /// The program of [`Call::companion`] has printed so many lines now.
+    CompanionLines(usize),
     /// A second is over, or SIGINT or SIGTERM was received.
     Tick,
 }
 
-/// The receiver of the events about the rounds of a memory stream.
+/// The caller of [`System::send_stream`], which is told about the rounds of the memory stream, and
+/// can hold the stream back.
 pub struct StreamFollower<'a> {
     /// The end of each round waits for the follower, which gets a tick often enough to keep a
     /// deadline.
-    pub steers: bool,
+    pub holds_round_ends: bool,
     /// The end of the whole stream waits for the follower.
-    pub guards_end: bool,
+    pub holds_stream_end: bool,
     /// Takes each event. Only its answer to a tick counts.
-    pub on_event: &'a mut dyn FnMut(CopyEvent) -> Steering,
+    pub on_event: &'a mut dyn FnMut(MemoryCopyEvent) -> StreamControl,
 }
 
 /// Whether a program goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flow {
-    On,
+    Continue,
     Stop,
 }
 
-/// What happens to workers. `who` counts them from 0, in the order in which they were started.
+/// What happens to workers. `worker` numbers them from 0, in the order in which they were started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WorkerEvent<'a> {
     /// Another worker can be started.
-    Free,
+    SlotFree,
     /// A worker printed a line.
-    Line { who: usize, to: To, line: &'a str },
+    Line {
+        worker: usize,
+        to: To,
+        line: &'a str,
+    },
     /// A worker has ended. `code` is `None` if a signal ended it.
-    Ended { who: usize, code: Option<i32> },
+    Ended { worker: usize, code: Option<i32> },
 }
 
 /// A signal to the holder of a lock.
@@ -550,16 +558,16 @@ pub enum LockSignal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamStage {
     /// At its beginning, which has an unknown format: its end will not be recognised.
-    Unknown,
+    UnknownFormat,
     /// All but the last byte has gone to the receiving xl. The domU is suspended on the source, and
     /// has no disks here yet.
-    Complete,
+    MemoryComplete,
     /// The receiving xl has said that it is ready. The source does not know it yet, and would
     /// resume the domU if the migration failed now.
-    Ready,
+    ReceiverReady,
     /// The source permits the domU to run here. The receiving xl does not know it yet, so the domU
     /// has certainly not run here.
-    Go,
+    PermissionToRun,
 }
 
 /// Why there is no output of a program. Each `call` is the command, to be pasted into a shell.
@@ -579,8 +587,8 @@ pub enum CallError {
     /// The program was ended because it printed more than `most` bytes. A part of an answer must
     /// not be taken for the whole.
     #[error("{call}: more than {} MiB of output, ended", .most / 1024 / 1024)]
-    TooMuch { call: String, most: usize },
+    TooMuchOutput { call: String, most: usize },
     /// The program ran, but the kernel does not tell how it ended.
     #[error("{call}: how it ended cannot be seen: {why}")]
-    Lost { call: String, why: String },
+    ExitUnknown { call: String, why: String },
 }

@@ -8,7 +8,7 @@
 
 use crate::system::files;
 use crate::system::real::{RealSystem, now};
-use crate::system::running::{self, MOST_OUTPUT, Running};
+use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
 use crate::system::service;
 use crate::system::{Call, CallError, ExitStatus, Input, Output};
 use rustix::fs::Access;
@@ -28,15 +28,15 @@ use std::time::Duration;
 
 /// The executable of this process, even after an upgrade has replaced the file: a daemon or a
 /// `migrate ALL` keeps starting the version that it began with.
-pub(crate) const OURSELVES: &str = "/proc/self/exe";
+pub(crate) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 /// How often a program is checked when it neither prints anything nor ends. Each check also tells
 /// systemd's watchdog that this process is alive.
-const PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often a program is polled on Linux before 5.3, which has no pidfd and does not report its
 /// end.
-pub(crate) const POLL: Duration = Duration::from_millis(5);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs a program until it ends or breaks its limit, see
 /// [`System::run`](crate::system::System::run).
@@ -45,25 +45,25 @@ pub(crate) const POLL: Duration = Duration::from_millis(5);
 /// monitor. A signal to this process does not end the program either; the caller decides what to do
 /// about it.
 pub(crate) fn run(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
-    if !call.keeps_lock_alone && !call.dies_with_us {
+    if !call.hides_lock_from_children && !call.dies_with_parent {
         return run_command(real, call, command(real, call)?);
     }
     // These calls run through a helper process, which could not report that the program is not
     // installed. So that is checked here.
     find(call, &search_path(real))?;
-    if call.keeps_lock_alone {
-        let keeper = service::keeper(call);
+    if call.hides_lock_from_children {
+        let keeper = service::lock_keeper_call(call);
         let output = run_command(real, &keeper, service::helper_command(real, &keeper)?)?;
         service::keeper_result(call, output)
     } else {
-        let bound = service::helper_command(real, &service::bound(call))?;
+        let bound = service::helper_command(real, &service::parent_bound_call(call))?;
         run_command(real, call, bound)
     }
 }
 
 /// Runs a prepared command until it ends or breaks its limit.
 fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Output, CallError> {
-    let mut program = Running::start(real, call, command)?;
+    let mut program = ChildProgram::start(real, call, command)?;
     let deadline = call.limit.and_then(|limit| now().checked_add(limit));
     let status = loop {
         service::notify_watchdog();
@@ -71,11 +71,12 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
         if let Some(status) = program.status()? {
             break status;
         }
-        let time_left =
-            deadline.map_or(PAUSE, |deadline| deadline.saturating_duration_since(now()));
+        let time_left = deadline.map_or(CHECK_INTERVAL, |deadline| {
+            deadline.saturating_duration_since(now())
+        });
         if time_left.is_zero() || program.has_printed_too_much() {
-            if !program.end(real) {
-                return Err(not_ended(call));
+            if !program.terminate(real) {
+                return Err(unkillable_error(call));
             }
             program.read();
             return Err(match call.limit {
@@ -84,14 +85,14 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
                     limit,
                     detail: program.output_tail(),
                 },
-                _ => too_much(call),
+                _ => too_much_output_error(call),
             });
         }
-        running::wait_for(real, iter::once(&program), time_left.min(PAUSE));
+        running::wait_for(real, iter::once(&program), time_left.min(CHECK_INTERVAL));
     };
     program.read_rest(real);
     if program.has_printed_too_much() {
-        Err(too_much(call))
+        Err(too_much_output_error(call))
     } else {
         Ok(program.output(status))
     }
@@ -101,7 +102,7 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
 pub(crate) fn run_all(
     real: &RealSystem,
     calls: &[Call],
-    most: usize,
+    max_parallel: usize,
 ) -> Vec<Result<Output, CallError>> {
     let next = Mutex::new(calls.iter().enumerate());
     let take = || next.lock().ok()?.next();
@@ -111,7 +112,7 @@ pub(crate) fn run_all(
     };
     let mut answers = thread::scope(|scope| {
         // This thread works as well, so a thread that cannot be started only makes it slower.
-        let threads: Vec<_> = (1..most.min(calls.len()))
+        let threads: Vec<_> = (1..max_parallel.min(calls.len()))
             .filter_map(|_| thread::Builder::new().spawn_scoped(scope, work).ok())
             .collect();
         let mut answers = work();
@@ -150,7 +151,7 @@ pub(crate) fn output(status: process::ExitStatus, out: Vec<u8>, err: Vec<u8>) ->
             .unwrap_or_else(|why| String::from_utf8_lossy(why.as_bytes()).into_owned())
     };
     Output {
-        ended: match (status.code(), status.signal()) {
+        status: match (status.code(), status.signal()) {
             (Some(code), _) => ExitStatus::Exit(code),
             (None, signal) => ExitStatus::Signal(signal.unwrap_or_default()),
         },
@@ -177,7 +178,7 @@ pub(crate) fn command(real: &RealSystem, call: &Call) -> Result<Command, CallErr
         .env_remove("LANGUAGE");
     let input = match &call.stdin {
         Input::Nothing => Stdio::null(),
-        Input::Bytes(bytes) => files::in_memory(bytes)
+        Input::Bytes(bytes) => files::memfd_with(bytes)
             .map_err(|why| not_started(call, &why))?
             .into(),
         // `xl migrate-receive` stays in this process group, as it would without this program.
@@ -195,16 +196,16 @@ pub(crate) fn spawn(
     call: &Call,
     command: &mut Command,
 ) -> Result<Child, CallError> {
-    let _one_at_a_time = starting();
+    let _one_at_a_time = lock_spawning();
     let mut start = || {
-        let _locks = real.locks.kept_by(call)?;
+        let _locks = real.locks.descriptors_for(call)?;
         command.spawn()
     };
     start().map_err(|why| not_started(call, &why))
 }
 
 /// Takes the mutex that is held while a program is started; see the head of this file.
-pub(crate) fn starting() -> impl Drop {
+pub(crate) fn lock_spawning() -> impl Drop {
     static STARTING: Mutex<()> = Mutex::new(());
     STARTING.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -215,13 +216,14 @@ pub(crate) fn exit_status(
     call: &Call,
     child: &mut Child,
 ) -> Result<Option<process::ExitStatus>, CallError> {
-    child.try_wait().map_err(|why| CallError::Lost {
+    child.try_wait().map_err(|why| CallError::ExitUnknown {
         call: call.to_string(),
         why: why.to_string(),
     })
 }
 
-/// A pidfd: it can be read when the program has ended. Linux before 5.3 has none, see [`POLL`].
+/// A pidfd: it can be read when the program has ended. Linux before 5.3 has none, see
+/// [`POLL_INTERVAL`].
 pub(crate) fn exit_fd(child: &Child) -> Option<OwnedFd> {
     rustix::process::pidfd_open(Pid::from_child(child), PidfdFlags::empty()).ok()
 }
@@ -272,16 +274,16 @@ pub(crate) fn not_started(call: &Call, why: &dyn fmt::Display) -> CallError {
 }
 
 /// The error for a program that has broken its limit and still runs.
-pub(crate) fn not_ended(call: &Call) -> CallError {
-    CallError::Lost {
+pub(crate) fn unkillable_error(call: &Call) -> CallError {
+    CallError::ExitUnknown {
         call: call.to_string(),
         why: "it took too long, and not even SIGKILL ends it".to_string(),
     }
 }
 
-pub(crate) fn too_much(call: &Call) -> CallError {
-    CallError::TooMuch {
+pub(crate) fn too_much_output_error(call: &Call) -> CallError {
+    CallError::TooMuchOutput {
         call: call.to_string(),
-        most: MOST_OUTPUT,
+        most: MAX_OUTPUT_BYTES,
     }
 }

@@ -17,7 +17,7 @@ const FRAMES_PER_SECOND: u8 = 10;
 /// Whether the environment has `NO_COLOR`, or a terminal that shows only text (`TERM=dumb`).
 pub(crate) fn wants_plain_text() -> bool {
     let set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());
-    set("NO_COLOR") || !set("TERM") || env::var_os("TERM").is_some_and(|it| it == "dumb")
+    set("NO_COLOR") || !set("TERM") || env::var_os("TERM").is_some_and(|term| term == "dumb")
 }
 
 /// Standard error, if it is a terminal on which lines can be redrawn.
@@ -30,8 +30,8 @@ pub(crate) fn draw_target() -> ProgressDrawTarget {
 }
 
 /// The bar of one migration, in bytes. It is drawn once it belongs to a `MultiProgress`.
-pub(crate) fn bar(name: &str, bytes: u64) -> ProgressBar {
-    hidden(
+pub(crate) fn migration_bar(name: &str, bytes: u64) -> ProgressBar {
+    hidden_bar(
         bytes,
         "{prefix:12!} [{bar:16}] {percent:>3}%  {mib}  {binary_bytes_per_sec}{rest}",
     )
@@ -39,11 +39,11 @@ pub(crate) fn bar(name: &str, bytes: u64) -> ProgressBar {
 }
 
 /// The bar of several migrations together, in thousandths.
-pub(crate) fn total() -> ProgressBar {
-    hidden(1000, "{prefix:12!} [{bar:16}] {percent:>3}%  ETA {eta}")
+pub(crate) fn total_bar() -> ProgressBar {
+    hidden_bar(1000, "{prefix:12!} [{bar:16}] {percent:>3}%  ETA {eta}")
 }
 
-fn hidden(length: u64, template: &str) -> ProgressBar {
+fn hidden_bar(length: u64, template: &str) -> ProgressBar {
     let style =
         ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
     let style = style.progress_chars("##.");
@@ -52,12 +52,12 @@ fn hidden(length: u64, template: &str) -> ProgressBar {
 }
 
 fn mib(state: &ProgressState, out: &mut dyn fmt::Write) {
-    let _ = out.write_str(&copied(state.pos(), state.len().unwrap_or_default()));
+    let _ = out.write_str(&copied_text(state.pos(), state.len().unwrap_or_default()));
 }
 
 /// The figures beside the bar. The guest goes on while its memory is copied, and what it changes is
 /// sent again. How much that will be is unknown.
-fn copied(sent: u64, memory: u64) -> String {
+fn copied_text(sent: u64, memory: u64) -> String {
     let (sent, memory_mib) = (sent >> 20, memory >> 20);
     if sent > memory_mib {
         format!("{} MiB changed meanwhile", sent - memory_mib)
@@ -87,14 +87,14 @@ struct Terminal {
 struct Frame {
     lines: Vec<String>,
     /// The length of each line of the last frame.
-    drawn: Vec<usize>,
+    drawn_lengths: Vec<usize>,
 }
 
 impl Frame {
     /// Erases the last frame and draws the new one. The cursor stays in the line below.
     fn text(&mut self, columns: usize) -> String {
         let rows = self
-            .drawn
+            .drawn_lengths
             .iter()
             .map(|length| length.div_ceil(columns).max(1));
         let mut text = match rows.sum() {
@@ -102,7 +102,7 @@ impl Frame {
             rows => format!("\r\x1b[{rows}A\x1b[J"),
         };
         let lines = std::mem::take(&mut self.lines);
-        self.drawn = lines.iter().map(|line| line.chars().count()).collect();
+        self.drawn_lengths = lines.iter().map(|line| line.chars().count()).collect();
         for line in lines {
             text.push_str(&line);
             text.push('\n');
@@ -288,8 +288,11 @@ mod tests {
 
     #[test]
     fn what_is_sent_again_has_no_end_in_sight() {
-        assert_eq!(copied(60 << 20, 104 << 20), "60/104 MiB");
-        assert_eq!(copied(142 << 20, 104 << 20), "38 MiB changed meanwhile");
+        assert_eq!(copied_text(60 << 20, 104 << 20), "60/104 MiB");
+        assert_eq!(
+            copied_text(142 << 20, 104 << 20),
+            "38 MiB changed meanwhile"
+        );
     }
 
     #[test]

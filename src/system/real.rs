@@ -1,7 +1,7 @@
 //! [`RealSystem`]: the machine itself. The work is done by the other files of this folder.
 
 pub(crate) use crate::system::service::{
-    BROKE_ITS_LIMIT, become_bound, close_inherited_fds_on_exec,
+    EXIT_TIMED_OUT, close_inherited_fds_on_exec, exec_bound_to_parent,
 };
 
 use crate::core::message::Message;
@@ -14,8 +14,8 @@ use crate::system::background::BackgroundProgram;
 use crate::system::signals::{Signals, is_readable};
 use crate::system::xenstore;
 use crate::system::{
-    Access, Background, Call, CallError, Console, Flow, Holder, LockError, LockGuard, LockSignal,
-    Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
+    Background, Call, CallError, Console, FileAccess, Flow, LockError, LockGuard, LockHolder,
+    LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
 };
 use crate::system::{
     files, lock, process, progress_bar, relay, service, wait, watch, wire, workers,
@@ -38,7 +38,7 @@ pub struct RealSystem {
     /// get the same PATH. [`RealSystem::new`] takes it from the environment, and tests replace it.
     pub path: OsString,
     /// The name of this program in the system's log.
-    pub tag: String,
+    pub syslog_tag: String,
     pub language: Language,
     pub(crate) timeouts: Timeouts,
     /// The folder that is put in front of every path.
@@ -46,20 +46,20 @@ pub struct RealSystem {
     pub(crate) signals: Signals,
     pub(crate) locks: lock::Locks,
     pub(crate) started: Instant,
-    /// See [`System::end_programs_at`].
+    /// See [`System::set_program_deadline`].
     pub(crate) deadline: Mutex<Option<Duration>>,
     /// The first error when standard output was written.
     pub(crate) output_error: OnceLock<String>,
 }
 
 impl RealSystem {
-    /// Catches SIGINT, SIGTERM and SIGHUP from now on, see [`System::stopping`] and
-    /// [`System::reloading`]. SIGPIPE is ignored, as in every Rust program; children get the
-    /// default back.
+    /// Catches SIGINT, SIGTERM and SIGHUP from now on, see [`System::is_stop_requested`] and
+    /// [`System::take_reload_request`]. SIGPIPE is ignored, as in every Rust program; children get
+    /// the default back.
     pub fn new(root: Option<PathBuf>) -> RealSystem {
         RealSystem {
             path: env::var_os("PATH").unwrap_or_default(),
-            tag: "xen-migrate".to_string(),
+            syslog_tag: "xen-migrate".to_string(),
             language: Language::english(),
             timeouts: Timeouts::default(),
             root,
@@ -87,7 +87,7 @@ impl RealSystem {
     }
 
     /// The path below the root folder.
-    pub(crate) fn at(&self, path: &Path) -> PathBuf {
+    pub(crate) fn below_root(&self, path: &Path) -> PathBuf {
         match &self.root {
             Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
             None => path.to_path_buf(),
@@ -105,35 +105,37 @@ impl System for RealSystem {
     }
 
     fn real_path(&self, path: &str) -> String {
-        self.at(Path::new(path)).to_string_lossy().into_owned()
+        self.below_root(Path::new(path))
+            .to_string_lossy()
+            .into_owned()
     }
 
     fn run(&self, call: &Call) -> Result<Output, CallError> {
         let Some(deadline) = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) else {
             return process::run(self, call);
         };
-        let left = deadline.saturating_sub(self.clock());
-        if left.is_zero() {
+        let time_left = deadline.saturating_sub(self.clock());
+        if time_left.is_zero() {
             let (call, why) = (call.to_string(), "no time is left".to_string());
             return Err(CallError::NotStarted { call, why });
         }
-        let limit = call.limit.map_or(left, |limit| limit.min(left));
-        process::run(self, &call.clone().within(limit))
+        let limit = call.limit.map_or(time_left, |limit| limit.min(time_left));
+        process::run(self, &call.clone().with_time_limit(limit))
     }
 
-    fn end_programs_at(&self, deadline: Duration) {
+    fn set_program_deadline(&self, deadline: Duration) {
         *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) = Some(deadline);
     }
 
-    fn run_all(&self, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {
-        process::run_all(self, calls, most)
+    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<Result<Output, CallError>> {
+        process::run_all(self, calls, max_parallel)
     }
 
     fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Output, CallError> {
         process::run_beside(self, call, work)
     }
 
-    fn start(&self, call: &Call) -> Box<dyn Background + '_> {
+    fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {
         Box::new(BackgroundProgram::start(self, call))
     }
 
@@ -173,7 +175,7 @@ impl System for RealSystem {
         wire::sender::send(self, ssh, options, strongest, follower)
     }
 
-    fn own_program(&self) -> String {
+    fn own_executable(&self) -> String {
         // After an upgrade the file is gone, and can be reached only through this process in
         // `/proc`.
         let file = env::current_exe().ok().filter(|file| file.exists());
@@ -186,11 +188,11 @@ impl System for RealSystem {
     }
 
     fn read_xenstore(&self, keys: &[String]) -> Option<Vec<String>> {
-        xenstore::read(&self.at(Path::new(xenstore::SOCKET)), keys)
+        xenstore::read(&self.below_root(Path::new(xenstore::SOCKET)), keys)
     }
 
     fn write_xenstore(&self, pairs: &[[String; 2]]) -> bool {
-        xenstore::write(&self.at(Path::new(xenstore::SOCKET)), pairs).is_some()
+        xenstore::write(&self.below_root(Path::new(xenstore::SOCKET)), pairs).is_some()
     }
 
     fn has_aes(&self) -> bool {
@@ -213,14 +215,14 @@ impl System for RealSystem {
         // Without this, a very long time would overflow the clock.
         let until = now() + time.min(Duration::from_secs(365 * 86_400));
         loop {
-            if self.stopping() {
-                return SleepEnd::Stopped;
+            if self.is_stop_requested() {
+                return SleepEnd::Interrupted;
             }
-            let left = until.saturating_duration_since(now());
-            if left.is_zero() {
-                return SleepEnd::Over;
+            let time_left = until.saturating_duration_since(now());
+            if time_left.is_zero() {
+                return SleepEnd::Elapsed;
             }
-            self.signals.wait(left);
+            self.signals.wait(time_left);
         }
     }
 
@@ -232,31 +234,34 @@ impl System for RealSystem {
         // `/proc/PID/fd/N` does not count as a file of the kernel, because it can be a link to
         // anything, also to a terminal or a pipe.
         let is_descriptor = path.parent().is_some_and(|folder| folder.ends_with("fd"));
-        files::read(&self.at(path), path.starts_with("/proc") && !is_descriptor)
+        files::read(
+            &self.below_root(path),
+            path.starts_with("/proc") && !is_descriptor,
+        )
     }
 
-    fn access(&self, path: &Path) -> io::Result<Access> {
-        files::access(&self.at(path))
+    fn access(&self, path: &Path) -> io::Result<FileAccess> {
+        files::access(&self.below_root(path))
     }
 
     fn resolve(&self, path: &Path) -> io::Result<String> {
-        files::resolve(&self.at(path), self.root.as_deref())
+        files::resolve(&self.below_root(path), self.root.as_deref())
     }
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        files::read_part(&self.at(path), offset, length)
+        files::read_part(&self.below_root(path), offset, length)
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
-        files::list(&self.at(folder))
+        files::list(&self.below_root(folder))
     }
 
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
-        files::replace(&files::OpenedFolder::made(self, path)?, text)
+        files::replace(&files::FileInFolder::creating_folder(self, path)?, text)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        match files::OpenedFolder::new(self, path) {
+        match files::FileInFolder::new(self, path) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(()),
             file => file?.remove(),
         }
@@ -266,16 +271,16 @@ impl System for RealSystem {
         lock::take(self, name, purpose)
     }
 
-    fn lock_holder(&self, name: &str) -> Option<Holder> {
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
         lock::holder(self, name)
     }
 
-    fn stopping(&self) -> bool {
-        self.signals.stopping()
+    fn is_stop_requested(&self) -> bool {
+        self.signals.is_stop_requested()
     }
 
-    fn reloading(&self) -> bool {
-        self.signals.reloading()
+    fn take_reload_request(&self) -> bool {
+        self.signals.take_reload_request()
     }
 
     fn wait(
@@ -299,7 +304,7 @@ impl System for RealSystem {
         lock::send_signal(self, lock, what)
     }
 
-    fn notify(&self, state: &str) {
+    fn notify_service_manager(&self, state: &str) {
         service::notify(state);
     }
 
@@ -309,11 +314,11 @@ impl System for RealSystem {
         // <30> is facility daemon (3), severity info (6). With a line break, text from a peer could
         // forge another line.
         let line = line.replace(char::is_control, " ");
-        let text = format!("<30>{}[{}]: {line}", self.tag, std::process::id());
+        let text = format!("<30>{}[{}]: {line}", self.syslog_tag, std::process::id());
         if let Ok(socket) = UnixDatagram::unbound() {
             // If the log's queue is full, the line is lost rather than the migration delayed.
             let _ = socket.set_nonblocking(true);
-            let _ = socket.send_to(text.as_bytes(), self.at(Path::new("/dev/log")));
+            let _ = socket.send_to(text.as_bytes(), self.below_root(Path::new("/dev/log")));
         }
     }
 }
@@ -327,7 +332,7 @@ impl Console for RealSystem {
     }
 
     /// Formats a local time: `03:12` today, `Dec 18 03:12` before.
-    fn time(&self, at: Moment) -> String {
+    fn format_time(&self, at: Moment) -> String {
         let local = |seconds: u64| {
             let seconds = i64::try_from(seconds).ok()?;
             let time = jiff::Timestamp::from_second(seconds).ok()?;
@@ -352,19 +357,19 @@ impl Console for RealSystem {
         self.signals.is_hung_up() || poll(&mut fds, Some(&Timespec::default())) == Ok(1)
     }
 
-    fn is_attended(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
     fn confirm(&self, question: &Message) -> Option<bool> {
-        if !self.is_attended() {
+        if !self.is_interactive() {
             return None;
         }
         self.print_message(To::Err, question);
         // Wait for the input before reading it, because Ctrl-C would not interrupt the read.
         let stdin = io::stdin();
         loop {
-            if self.stopping() || self.signals.is_hung_up() {
+            if self.is_stop_requested() || self.signals.is_hung_up() {
                 return Some(false);
             }
             if is_readable(iter::once(stdin.as_fd()), Duration::ZERO) == Ok(true) {
@@ -391,10 +396,10 @@ impl Console for RealSystem {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timeouts {
     /// The time from SIGTERM to SIGKILL for a program that broke its limit.
-    pub(crate) term: Duration,
+    pub(crate) after_sigterm: Duration,
     /// The time from SIGKILL until the program is given up, because it hangs in the kernel (state
     /// D).
-    pub(crate) kill: Duration,
+    pub(crate) after_sigkill: Duration,
     /// How long output is read after the end of a program. One of its children may keep the pipe
     /// open much longer (xl's monitor of a domU).
     pub(crate) late_output: Duration,
@@ -404,24 +409,24 @@ pub(crate) struct Timeouts {
     /// domU, and says so.
     pub(crate) resume: Duration,
     /// The time from SIGTERM to SIGKILL for a watched program.
-    pub(crate) watched_term: Duration,
+    pub(crate) watched_after_sigterm: Duration,
     /// How long taking a lock is tried before the lock counts as held.
     pub(crate) lock: Duration,
     /// How long a relay waits for the sender.
-    pub(crate) sender: Duration,
+    pub(crate) sender_silence: Duration,
 }
 
 impl Default for Timeouts {
     fn default() -> Timeouts {
         Timeouts {
-            term: Duration::from_secs(2),
-            kill: Duration::from_secs(5),
+            after_sigterm: Duration::from_secs(2),
+            after_sigkill: Duration::from_secs(5),
             late_output: Duration::from_secs(1),
             tick: Duration::from_secs(1),
             resume: Duration::from_secs(20),
-            watched_term: Duration::from_secs(10),
+            watched_after_sigterm: Duration::from_secs(10),
             lock: Duration::from_millis(200),
-            sender: super::SENDER_SILENCE,
+            sender_silence: super::SENDER_SILENCE_LIMIT,
         }
     }
 }

@@ -4,9 +4,9 @@
 //! Only the headers of the memory stream are read. The kernel moves the memory itself from one pipe
 //! to the other (splice(2)).
 
-use crate::core::migration::stream::{Mark, Stream};
-use crate::core::protocol::STOPPED;
-use crate::core::wire::receipts::{PER_RECEIPT, RECEIPT};
+use crate::core::migration::stream::{StreamMark, StreamParser};
+use crate::core::protocol::STOPPED_AS_ASKED;
+use crate::core::wire::receipts::{BYTES_PER_RECEIPT, RECEIPT};
 use crate::system::process;
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// The size of the pipe to xl, and how much is moved at once. A pipe has 64 KiB, so without this
 /// either side would wait for the other more often.
-const PIPE: usize = 1024 * 1024;
+const PIPE_SIZE: usize = 1024 * 1024;
 
 type Gate<'a> = dyn FnMut(StreamStage) -> Flow + 'a;
 
@@ -56,7 +56,7 @@ pub(crate) fn relay_frames_between(
     let (input, bad_frame) =
         receiver::decode(frames).map_err(|why| process::not_started(call, &why))?;
     let answers = Answers {
-        receipts: Some(0),
+        receipts_sent: Some(0),
         ..Answers::to(answers)
     };
     let mut output = relay(real, call, input, answers, gate)?;
@@ -66,6 +66,7 @@ pub(crate) fn relay_frames_between(
     Ok(output)
 }
 
+/// Starts xl, and copies the memory stream to it and its answers back until it has ended.
 fn relay(
     real: &RealSystem,
     call: &Call,
@@ -86,10 +87,13 @@ fn relay(
         // another domU first, the sender has to wait.
         let is_senders_turn = memory
             .as_ref()
-            .is_some_and(|stream| stream.room != Room::Wanted);
-        let patience = real.timeouts.sender.saturating_sub(now() - last_heard);
+            .is_some_and(|stream| stream.room != PipeRoom::Awaited);
+        let silence_left = real
+            .timeouts
+            .sender_silence
+            .saturating_sub(now() - last_heard);
         let fds = [
-            memory.as_ref().map(MemoryStream::waits_for),
+            memory.as_ref().map(MemoryStream::poll_target),
             answers
                 .from
                 .as_ref()
@@ -97,21 +101,20 @@ fn relay(
             exit.as_ref().map(|exit| (exit.as_fd(), PollFlags::IN)),
         ];
         let [has_memory, has_answer, has_ended] =
-            wait_for(fds, is_senders_turn.then_some(patience));
+            wait_for(fds, is_senders_turn.then_some(silence_left));
         if has_answer && answers.copy(gate) == Flow::Stop {
             memory = None;
         }
         if has_memory
-            && memory
-                .as_mut()
-                .is_some_and(|stream| stream.copy(gate).is_none())
+            && let Some(stream) = &mut memory
+            && stream.copy(gate).is_none()
         {
             // This closes xl's standard input.
             memory = None;
         }
         if has_memory || has_answer {
             last_heard = now();
-        } else if is_senders_turn && patience.is_zero() {
+        } else if is_senders_turn && silence_left.is_zero() {
             real.log("migrate2: the sender has gone silent, ending the migration");
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
@@ -121,13 +124,13 @@ fn relay(
         let is_copying = memory
             .as_ref()
             .is_some_and(|stream| stream.progress == StreamProgress::Copying);
-        if real.stopping() && is_copying && answers.next != ReceiverAnswer::Report {
+        if real.is_stop_requested() && is_copying && answers.next != ReceiverAnswer::Report {
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
             is_cancelled = true;
         }
         if let Some(memory) = &memory {
-            answers.confirm(memory.passed);
+            answers.send_due_receipts(memory.bytes_to_xl);
         }
         if (has_ended || exit.is_none())
             && let Some(status) = process::exit_status(call, &mut child)?
@@ -147,7 +150,7 @@ fn relay(
     }
     let mut output = process::output(status, Vec::new(), Vec::new());
     if is_cancelled {
-        output.stderr = STOPPED.to_string();
+        output.stderr = STOPPED_AS_ASKED.to_string();
     }
     Ok(output)
 }
@@ -164,7 +167,7 @@ fn wait_for<const N: usize>(
     // The last entry is xl's pidfd. Without one nothing tells that xl has ended, so the caller has
     // to poll.
     let timeout = match fds.last() {
-        Some(None) => Some(process::POLL),
+        Some(None) => Some(process::POLL_INTERVAL),
         _ => limit,
     };
     let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
@@ -182,23 +185,23 @@ fn wait_for<const N: usize>(
 struct MemoryStream {
     from: File,
     xl: ChildStdin,
-    stream: Stream,
+    stream: StreamParser,
     progress: StreamProgress,
-    room: Room,
+    room: PipeRoom,
     /// How many bytes have gone to xl.
-    passed: u64,
+    bytes_to_xl: u64,
 }
 
 /// Whether the pipe to xl has room for at least a page. Headers are not written before that is
 /// known, because a write that blocks would keep this thread from reading xl's answers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Room {
+enum PipeRoom {
     /// Not checked since the last write.
     Unknown,
     /// There is something to write, and the relay waits for room.
-    Wanted,
+    Awaited,
     /// poll(2) has reported room.
-    Seen,
+    Available,
 }
 
 /// How far the memory stream has come.
@@ -217,50 +220,50 @@ enum StreamProgress {
 impl MemoryStream {
     fn new(from: File, xl: ChildStdin) -> MemoryStream {
         // It also works with a smaller pipe.
-        let _ = fcntl_setpipe_size(&xl, PIPE);
+        let _ = fcntl_setpipe_size(&xl, PIPE_SIZE);
         MemoryStream {
             from,
             xl,
-            stream: Stream::default(),
+            stream: StreamParser::default(),
             progress: StreamProgress::Copying,
-            room: Room::Unknown,
-            passed: 0,
+            room: PipeRoom::Unknown,
+            bytes_to_xl: 0,
         }
     }
 
-    fn waits_for(&self) -> (BorrowedFd<'_>, PollFlags) {
+    fn poll_target(&self) -> (BorrowedFd<'_>, PollFlags) {
         match self.room {
-            Room::Wanted => (self.xl.as_fd(), PollFlags::OUT),
-            Room::Unknown | Room::Seen => (self.from.as_fd(), PollFlags::IN),
+            PipeRoom::Awaited => (self.xl.as_fd(), PollFlags::OUT),
+            PipeRoom::Unknown | PipeRoom::Available => (self.from.as_fd(), PollFlags::IN),
         }
     }
 
-    /// Moves the next part of the stream, once the descriptor of [`MemoryStream::waits_for`] is
+    /// Moves the next part of the stream, once the descriptor of [`MemoryStream::poll_target`] is
     /// ready. `None`: the stream ends here.
     fn copy(&mut self, gate: &mut Gate<'_>) -> Option<()> {
-        if self.room == Room::Wanted {
-            self.room = Room::Seen;
+        if self.room == PipeRoom::Awaited {
+            self.room = PipeRoom::Available;
             return Some(());
         }
         let mut buffer = [0; 4096];
-        let mut most = buffer.len();
-        let body = self.stream.body();
+        let mut max_length = buffer.len();
+        let body = self.stream.bytes_until_header();
         if self.progress == StreamProgress::Copying && body > 0 {
-            let count = usize::try_from(body).map_or(PIPE, |body| body.min(PIPE));
-            most = most.min(count);
+            let count = usize::try_from(body).map_or(PIPE_SIZE, |body| body.min(PIPE_SIZE));
+            max_length = max_length.min(count);
             let flags = SpliceFlags::MOVE | SpliceFlags::NONBLOCK;
             match splice(&self.from, None, &self.xl, None, count, flags) {
                 Ok(0) => return None,
                 Ok(count) => {
-                    self.room = Room::Unknown;
+                    self.room = PipeRoom::Unknown;
                     self.stream.skip(count as u64);
-                    self.passed += count as u64;
+                    self.bytes_to_xl += count as u64;
                     return Some(());
                 }
                 Err(Errno::INTR) => return Some(()),
                 // There is something to move, so the pipe to xl is full.
                 Err(Errno::AGAIN) => {
-                    self.room = Room::Wanted;
+                    self.room = PipeRoom::Awaited;
                     return Some(());
                 }
                 // The kernel cannot splice from this kind of input, so the bytes are copied below.
@@ -268,12 +271,12 @@ impl MemoryStream {
                 Err(_) => return None,
             }
         }
-        if self.room == Room::Unknown {
-            self.room = Room::Wanted;
+        if self.room == PipeRoom::Unknown {
+            self.room = PipeRoom::Awaited;
             return Some(());
         }
-        self.room = Room::Unknown;
-        match self.from.read(&mut buffer[..most]) {
+        self.room = PipeRoom::Unknown;
+        match self.from.read(&mut buffer[..max_length]) {
             Ok(count @ 1..) => self.copy_bytes(&buffer[..count], gate),
             Err(why) if why.kind() == io::ErrorKind::Interrupted => Some(()),
             Ok(0) | Err(_) => None,
@@ -283,11 +286,11 @@ impl MemoryStream {
     /// Writes bytes to xl, and asks the gate at each stage that they reach. `None`: the gate has
     /// said stop, or the write has failed.
     fn copy_bytes(&mut self, mut rest: &[u8], gate: &mut Gate<'_>) -> Option<()> {
-        let mut may_go_on = |stage| (gate(stage) == Flow::On).then_some(());
+        let mut may_go_on = |stage| (gate(stage) == Flow::Continue).then_some(());
         while !rest.is_empty() {
             if self.progress == StreamProgress::Complete {
                 self.progress = StreamProgress::Permitted;
-                may_go_on(StreamStage::Go)?;
+                may_go_on(StreamStage::PermissionToRun)?;
             }
             let (length, mark) = match self.progress {
                 StreamProgress::LastByte => (1, None),
@@ -295,11 +298,11 @@ impl MemoryStream {
             };
             let (now, later) = rest.split_at(length);
             self.xl.write_all(now).ok()?;
-            self.passed += length as u64;
+            self.bytes_to_xl += length as u64;
             match mark {
-                Some(Mark::Unknown) => may_go_on(StreamStage::Unknown)?,
-                Some(Mark::Complete) => {
-                    may_go_on(StreamStage::Complete)?;
+                Some(StreamMark::UnknownFormat) => may_go_on(StreamStage::UnknownFormat)?,
+                Some(StreamMark::Complete) => {
+                    may_go_on(StreamStage::MemoryComplete)?;
                     self.progress = StreamProgress::LastByte;
                 }
                 None if self.progress == StreamProgress::LastByte => {
@@ -333,7 +336,7 @@ struct Answers {
     to: File,
     next: ReceiverAnswer,
     /// How many receipts were sent. `None`: the source expects none.
-    receipts: Option<u64>,
+    receipts_sent: Option<u64>,
 }
 
 impl Answers {
@@ -342,15 +345,15 @@ impl Answers {
             from: None,
             to,
             next: ReceiverAnswer::Banner,
-            receipts: None,
+            receipts_sent: None,
         }
     }
 
     /// Sends the receipts that are due when so many bytes have gone to xl.
-    fn confirm(&mut self, passed: u64) {
-        while let Some(sent) = &mut self.receipts
+    fn send_due_receipts(&mut self, passed: u64) {
+        while let Some(sent) = &mut self.receipts_sent
             && self.next == ReceiverAnswer::Ready
-            && *sent < passed / PER_RECEIPT
+            && *sent < passed / BYTES_PER_RECEIPT
         {
             *sent += 1;
             if self.to.write_all(&[RECEIPT]).is_err() {
@@ -364,10 +367,10 @@ impl Answers {
         let mut buffer = [0; 4096];
         let count = match self.from.as_mut().map(|from| from.read(&mut buffer)) {
             Some(Ok(count @ 1..)) => count,
-            Some(Err(why)) if why.kind() == io::ErrorKind::Interrupted => return Flow::On,
+            Some(Err(why)) if why.kind() == io::ErrorKind::Interrupted => return Flow::Continue,
             _ => {
                 self.from = None;
-                return Flow::On;
+                return Flow::Continue;
             }
         };
         let mut rest = &buffer[..count];
@@ -382,7 +385,7 @@ impl Answers {
             rest = later;
         }
         if self.next == ReceiverAnswer::Ready && !rest.is_empty() {
-            if gate(StreamStage::Ready) == Flow::Stop {
+            if gate(StreamStage::ReceiverReady) == Flow::Stop {
                 self.next = ReceiverAnswer::Discarded;
                 return Flow::Stop;
             }
@@ -391,6 +394,6 @@ impl Answers {
         if self.next == ReceiverAnswer::Report && self.to.write_all(rest).is_err() {
             self.next = ReceiverAnswer::Discarded;
         }
-        Flow::On
+        Flow::Continue
     }
 }

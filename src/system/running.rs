@@ -2,8 +2,8 @@
 //!
 //! All programs but the receiving `xl` (`relay.rs`) are followed with this, one or several at once.
 
-use crate::system::files::OpenedFolder;
-use crate::system::process::{self, POLL};
+use crate::system::files::FileInFolder;
+use crate::system::process::{self, POLL_INTERVAL};
 use crate::system::real::{RealSystem, now};
 use crate::system::signals::is_readable;
 use crate::system::{Call, CallError, Input, Output};
@@ -21,32 +21,32 @@ use std::time::Duration;
 
 /// The most output that is kept, in bytes. A program that prints more is ended, or only the end of
 /// its text is kept. `drbdsetup` or `xl list` on a large host print some hundred KiB.
-pub(crate) const MOST_OUTPUT: usize = 16 * 1024 * 1024;
+pub(crate) const MAX_OUTPUT_BYTES: usize = 16 * 1024 * 1024;
 
 /// The length at which a text without a line end counts as a line.
 const LONGEST_LINE: usize = 64 * 1024;
 
 /// A program that was started, and what it has printed so far.
-pub(crate) struct Running {
+pub(crate) struct ChildProgram {
     call: Call,
     child: Child,
     /// See [`process::exit_fd`].
-    exit: Option<OwnedFd>,
-    pub(crate) out: Printed,
+    exit_fd: Option<OwnedFd>,
+    pub(crate) out: CapturedOutput,
     /// Standard error, or both outputs if they go to a log.
-    pub(crate) err: Printed,
+    pub(crate) err: CapturedOutput,
     log: Option<LogFile>,
 }
 
-impl Running {
+impl ChildProgram {
     /// Starts a program. Its outputs are read, unless it has the streams of this process.
     pub(crate) fn start(
         real: &RealSystem,
         call: &Call,
         mut command: Command,
-    ) -> Result<Running, CallError> {
+    ) -> Result<ChildProgram, CallError> {
         let mut log = None;
-        if let Some(path) = &call.log {
+        if let Some(path) = &call.log_file {
             let created = LogFile::create(real, path, &mut command);
             let why = |why| process::not_started(call, &format!("{path}: {why}"));
             log = Some(created.map_err(why)?);
@@ -54,11 +54,11 @@ impl Running {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
         }
         let mut child = process::spawn(real, call, &mut command)?;
-        Ok(Running {
+        Ok(ChildProgram {
             call: call.clone(),
-            exit: process::exit_fd(&child),
-            out: Printed::to(child.stdout.take().map(OwnedFd::from)),
-            err: Printed::to(child.stderr.take().map(OwnedFd::from)),
+            exit_fd: process::exit_fd(&child),
+            out: CapturedOutput::from_pipe(child.stdout.take().map(OwnedFd::from)),
+            err: CapturedOutput::from_pipe(child.stderr.take().map(OwnedFd::from)),
             child,
             log,
         })
@@ -78,7 +78,7 @@ impl Running {
     }
 
     pub(crate) fn has_printed_too_much(&self) -> bool {
-        self.out.text.len() + self.err.text.len() > MOST_OUTPUT
+        self.out.text.len() + self.err.text.len() > MAX_OUTPUT_BYTES
     }
 
     /// How it has ended, if it has.
@@ -91,9 +91,9 @@ impl Running {
     pub(crate) fn read_rest(&mut self, real: &RealSystem) {
         let until = now() + real.timeouts.late_output;
         while !self.read() && !self.has_printed_too_much() && now() < until {
-            let left = until.saturating_duration_since(now());
-            let outputs = [&self.out.from, &self.err.from].into_iter().flatten();
-            real.signals.wait_for(outputs.map(AsFd::as_fd), left);
+            let time_left = until.saturating_duration_since(now());
+            let outputs = [&self.out.pipe, &self.err.pipe].into_iter().flatten();
+            real.signals.wait_for(outputs.map(AsFd::as_fd), time_left);
         }
     }
 
@@ -113,27 +113,31 @@ impl Running {
 
     /// Sends the program a signal. Its pid cannot belong to another process before its end was
     /// seen.
-    pub(crate) fn send(&self, signal: Signal) {
+    pub(crate) fn send_signal(&self, signal: Signal) {
         let _ = rustix::process::kill_process(Pid::from_child(&self.child), signal);
     }
 
     /// Ends it by SIGTERM, or by SIGKILL if that does not help. False: it hangs in the kernel
     /// (state D) and cannot be ended.
-    pub(crate) fn end(&mut self, real: &RealSystem) -> bool {
+    pub(crate) fn terminate(&mut self, real: &RealSystem) -> bool {
         for (signal, time) in [
-            (Signal::TERM, real.timeouts.term),
-            (Signal::KILL, real.timeouts.kill),
+            (Signal::TERM, real.timeouts.after_sigterm),
+            (Signal::KILL, real.timeouts.after_sigkill),
         ] {
-            self.send(signal);
+            self.send_signal(signal);
             let until = now() + time;
             while now() < until {
                 if !matches!(self.status(), Ok(None)) {
                     return true;
                 }
                 // What it prints now may not be read, and does not end the wait.
-                let exit = self.exit.iter().map(AsFd::as_fd);
-                let left = until.saturating_duration_since(now());
-                let at_most = if self.exit.is_some() { left } else { POLL };
+                let exit = self.exit_fd.iter().map(AsFd::as_fd);
+                let time_left = until.saturating_duration_since(now());
+                let at_most = if self.exit_fd.is_some() {
+                    time_left
+                } else {
+                    POLL_INTERVAL
+                };
                 real.signals.wait_for(exit, at_most);
             }
         }
@@ -144,39 +148,39 @@ impl Running {
 /// Waits until one of these prints something or ends, a signal arrives, or the time is over.
 pub(crate) fn wait_for<'a>(
     real: &'a RealSystem,
-    programs: impl Iterator<Item = &'a Running> + Clone,
+    programs: impl Iterator<Item = &'a ChildProgram> + Clone,
     at_most: Duration,
 ) {
     // Without a pidfd, or without inotify for a log, nothing would end the wait. Then it is short.
-    let can_wake_us = |program: &Running| {
-        program.exit.is_some() && program.log.as_ref().is_none_or(|log| log.changes.is_some())
+    let can_wake_us = |program: &ChildProgram| {
+        program.exit_fd.is_some() && program.log.as_ref().is_none_or(|log| log.changes.is_some())
     };
     let at_most = if programs.clone().all(can_wake_us) {
         at_most
     } else {
-        at_most.min(POLL)
+        at_most.min(POLL_INTERVAL)
     };
     let fds = programs.flat_map(|program| {
         let changes = program.log.as_ref().map(|log| &log.changes);
-        let fds = [&program.exit, &program.out.from, &program.err.from];
+        let fds = [&program.exit_fd, &program.out.pipe, &program.err.pipe];
         fds.into_iter().chain(changes).flatten().map(AsFd::as_fd)
     });
     real.signals.wait_for(fds, at_most);
 }
 
 /// What a program has printed to one of its outputs.
-pub(crate) struct Printed {
+pub(crate) struct CapturedOutput {
     /// The pipe. `None` if it is closed, or the output was no pipe.
-    from: Option<OwnedFd>,
+    pipe: Option<OwnedFd>,
     pub(crate) text: Vec<u8>,
     /// How much of the text was returned as lines.
     returned: usize,
 }
 
-impl Printed {
-    fn to(from: Option<OwnedFd>) -> Printed {
-        Printed {
-            from,
+impl CapturedOutput {
+    fn from_pipe(from: Option<OwnedFd>) -> CapturedOutput {
+        CapturedOutput {
+            pipe: from,
             text: Vec::new(),
             returned: 0,
         }
@@ -184,9 +188,10 @@ impl Printed {
 
     /// Reads what is there, without waiting. True: the pipe is closed.
     fn read(&mut self) -> bool {
-        while let Some(from) = &self.from {
-            // The program may write faster than this reads, so reading also stops at `MOST_OUTPUT`.
-            if self.text.len() > MOST_OUTPUT
+        while let Some(from) = &self.pipe {
+            // The program may write faster than this reads, so reading also stops at
+            // `MAX_OUTPUT_BYTES`.
+            if self.text.len() > MAX_OUTPUT_BYTES
                 || is_readable([from.as_fd()].into_iter(), Duration::ZERO) != Ok(true)
             {
                 return false;
@@ -194,7 +199,7 @@ impl Printed {
             self.text.reserve(64 * 1024);
             match rustix::io::read(from, spare_capacity(&mut self.text)) {
                 Ok(1..) | Err(Errno::INTR | Errno::AGAIN) => {}
-                Ok(0) | Err(_) => self.from = None,
+                Ok(0) | Err(_) => self.pipe = None,
             }
         }
         true
@@ -203,7 +208,7 @@ impl Printed {
     /// Returns the complete lines that are new since the last call, and with `is_ended` also an
     /// unfinished last one. A carriage return ends a line too: xl and ssh show progress that way.
     /// Of the text that was returned, at least the last `kept` bytes stay; the rest may be dropped.
-    pub(crate) fn lines(&mut self, is_ended: bool, kept: usize) -> Vec<String> {
+    pub(crate) fn take_new_lines(&mut self, is_ended: bool, kept: usize) -> Vec<String> {
         let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
         let new = &self.text[self.returned..];
         let length = match new.iter().rposition(is_end) {
@@ -239,7 +244,7 @@ struct LogFile {
 
 impl LogFile {
     fn create(real: &RealSystem, path: &str, command: &mut Command) -> io::Result<LogFile> {
-        let file = OpenedFolder::made(real, Path::new(path))?.renew()?;
+        let file = FileInFolder::creating_folder(real, Path::new(path))?.recreate()?;
         command.stdout(file.try_clone()?).stderr(file.try_clone()?);
         let watch = || {
             let changes = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).ok()?;
@@ -275,10 +280,10 @@ mod tests {
 
     #[test]
     fn lines_end_with_either_return_and_may_come_in_pieces() {
-        let mut printed = Printed::to(None);
+        let mut printed = CapturedOutput::from_pipe(None);
         let mut add = |text: &[u8], is_ended| {
             printed.text.extend_from_slice(text);
-            printed.lines(is_ended, 10)
+            printed.take_new_lines(is_ended, 10)
         };
         assert_eq!(add(b"one\r\ntw", false), ["one", ""]);
         assert_eq!(add(b"o\n\n 10%\r 20%", false), ["two", "", " 10%"]);

@@ -46,7 +46,7 @@ pub(crate) fn own_command(real: &RealSystem, argv: &[String]) -> io::Result<(Cal
     let (name, args) = argv
         .split_first()
         .ok_or_else(|| io::Error::other("no name to be started under"))?;
-    let call = Call::new(process::OURSELVES, args.iter().cloned());
+    let call = Call::new(process::OWN_EXECUTABLE, args.iter().cloned());
     let mut command = process::command(real, &call).map_err(io::Error::other)?;
     command.arg0(name);
     Ok((call, command))
@@ -57,26 +57,26 @@ pub(crate) fn own_command(real: &RealSystem, argv: &[String]) -> io::Result<(Cal
 /// this process.
 ///
 /// The helper ends the program at the call's limit, and gets a little more time itself.
-pub(crate) fn keeper(call: &Call) -> Call {
+pub(crate) fn lock_keeper_call(call: &Call) -> Call {
     let limit = call.limit.map_or(0, |limit| limit.as_millis());
     Call {
-        limit: call.limit.map(|limit| limit + KEEPER_EXTRA),
-        ..helper("keep", limit.to_string(), call)
+        limit: call.limit.map(|limit| limit + KEEPER_EXTRA_TIME),
+        ..helper_call("keep", limit.to_string(), call)
     }
 }
 
 /// Runs the program through a helper process (`xen-drbd-auto bound`) that asks the kernel to kill
 /// it with this process, and then becomes the program. Otherwise the program would go on without
 /// its lock if this process alone were killed.
-pub(crate) fn bound(call: &Call) -> Call {
-    helper("bound", std::process::id().to_string(), call)
+pub(crate) fn parent_bound_call(call: &Call) -> Call {
+    helper_call("bound", std::process::id().to_string(), call)
 }
 
-fn helper(verb: &str, arg: String, call: &Call) -> Call {
+fn helper_call(verb: &str, arg: String, call: &Call) -> Call {
     let mut args = vec![verb.to_string(), arg, call.program.clone()];
     args.extend_from_slice(&call.args);
     Call {
-        program: process::OURSELVES.to_string(),
+        program: process::OWN_EXECUTABLE.to_string(),
         args,
         ..call.clone()
     }
@@ -95,7 +95,7 @@ pub(crate) fn helper_command(real: &RealSystem, helper: &Call) -> Result<Command
     clippy::disallowed_methods,
     reason = "it starts no process: this one, which System::run has started, becomes the program"
 )]
-pub(crate) fn become_bound(parent: u32, program: &str, args: &[String]) -> io::Error {
+pub(crate) fn exec_bound_to_parent(parent: u32, program: &str, args: &[String]) -> io::Error {
     if let Err(why) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
         return why.into();
     }
@@ -108,16 +108,16 @@ pub(crate) fn become_bound(parent: u32, program: &str, args: &[String]) -> io::E
 
 /// The time that the helper gets beyond the call's limit: for SIGTERM, SIGKILL and the time between
 /// them.
-const KEEPER_EXTRA: Duration = Duration::from_secs(20);
+const KEEPER_EXTRA_TIME: Duration = Duration::from_secs(20);
 
 /// The exit code of `keep` when the program broke its limit. `xl` itself exits with at most 30
 /// (`libxl_types.idl`, `error`).
-pub(crate) const BROKE_ITS_LIMIT: i32 = 124;
+pub(crate) const EXIT_TIMED_OUT: i32 = 124;
 
 /// What `keep` has reported about the program of this call.
 pub(crate) fn keeper_result(call: &Call, output: Output) -> Result<Output, CallError> {
-    match (output.ended, call.limit) {
-        (ExitStatus::Exit(BROKE_ITS_LIMIT), Some(limit)) => Err(CallError::TimedOut {
+    match (output.status, call.limit) {
+        (ExitStatus::Exit(EXIT_TIMED_OUT), Some(limit)) => Err(CallError::TimedOut {
             call: call.to_string(),
             limit,
             detail: format!("{}{}", output.stdout, output.stderr),
@@ -131,12 +131,12 @@ pub(crate) fn keeper_result(call: &Call, output: Output) -> Result<Output, CallE
 /// watchdog waits. A program that hangs is ended at its own limit.
 pub(crate) fn notify_watchdog() {
     let [usec, pid] = ["WATCHDOG_USEC", "WATCHDOG_PID"].map(|name| env::var(name).ok());
-    if usec.is_some() && is_watched(pid.as_deref(), std::process::id()) {
+    if usec.is_some() && is_watchdog_for(pid.as_deref(), std::process::id()) {
         notify("WATCHDOG=1");
     }
 }
 
-fn is_watched(pid: Option<&str>, own_pid: u32) -> bool {
+fn is_watchdog_for(pid: Option<&str>, own_pid: u32) -> bool {
     pid.is_none_or(|pid| pid.parse() == Ok(own_pid))
 }
 
@@ -172,7 +172,7 @@ mod tests {
             (Some("8"), false),
             (Some(""), false),
         ] {
-            assert_eq!(is_watched(pid, 7), watched, "{pid:?}");
+            assert_eq!(is_watchdog_for(pid, 7), watched, "{pid:?}");
         }
     }
 }

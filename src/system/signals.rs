@@ -59,12 +59,12 @@ impl Signals {
         }
     }
 
-    pub(crate) fn stopping(&self) -> bool {
+    pub(crate) fn is_stop_requested(&self) -> bool {
         self.stop.load(Ordering::SeqCst)
     }
 
     /// Whether SIGHUP was received since the last call.
-    pub(crate) fn reloading(&self) -> bool {
+    pub(crate) fn take_reload_request(&self) -> bool {
         self.reload.swap(false, Ordering::SeqCst)
     }
 
@@ -74,8 +74,8 @@ impl Signals {
     }
 
     /// Whether any of the signals was received. This does not reset the flag of SIGHUP.
-    pub(crate) fn is_called(&self) -> bool {
-        self.stopping() || self.reload.load(Ordering::SeqCst)
+    pub(crate) fn has_received_any(&self) -> bool {
+        self.is_stop_requested() || self.reload.load(Ordering::SeqCst)
     }
 
     /// Waits until one of these can be read or is closed, a signal arrives, or the time is over.
@@ -105,7 +105,7 @@ impl Signals {
 
     /// Sets the flag of SIGTERM.
     #[cfg(test)]
-    pub(crate) fn pretend(&self) {
+    pub(crate) fn simulate_sigterm(&self) {
         self.stop.store(true, Ordering::SeqCst);
     }
 }

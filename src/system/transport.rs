@@ -2,8 +2,8 @@
 //! (proc(5)).
 //!
 //! `xl migrate` runs `sh -c "exec ssh HOST xl migrate-receive"` (`xl_migrate.c`), one process whose
-//! name becomes `ssh`, or [`SENDER`] if the stream passes through this program. It has other
-//! children at the same time: `libxl-save-helper`, and hotplug scripts at the end.
+//! name becomes `ssh`, or [`SENDER_PROCESS_NAME`] if the stream passes through this program. It has
+//! other children at the same time: `libxl-save-helper`, and hotplug scripts at the end.
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal};
@@ -12,7 +12,7 @@ use std::fs;
 
 /// The name of the process between xl and its ssh. It is not `xen-migrate`, because `killall
 /// xen-migrate` must leave it to that process whether it is safe to cancel.
-pub(crate) const SENDER: &CStr = c"xen-drbd-send";
+pub(crate) const SENDER_PROCESS_NAME: &CStr = c"xen-drbd-send";
 
 /// The transport of one watched program, once it has been found.
 pub(crate) struct Transport {
@@ -33,9 +33,9 @@ impl Transport {
     ///
     /// Once a child is found, only one with the name of a transport replaces it. After the memory
     /// has been copied, a new child may be a hotplug script that releases the disks.
-    pub(crate) fn inspect(&mut self) {
+    pub(crate) fn find_process(&mut self) {
         if !self.found.as_ref().is_some_and(Process::is_transport) {
-            let new = transport(children(self.program));
+            let new = pick_transport(children(self.program));
             if self.found.is_none() || new.as_ref().is_some_and(Process::is_transport) {
                 self.found = new;
             }
@@ -44,8 +44,8 @@ impl Transport {
 
     /// How many bytes it has read so far, from the program and the little that the peer answers.
     /// `None`: there is no transport, or the kernel does not count (`CONFIG_TASK_IO_ACCOUNTING`).
-    pub(crate) fn sent(&self) -> Option<u64> {
-        let transport = self.found.as_ref().filter(|found| found.is_there())?;
+    pub(crate) fn bytes_read(&self) -> Option<u64> {
+        let transport = self.found.as_ref().filter(|found| found.still_exists())?;
         let text = fs::read_to_string(format!("/proc/{}/io", transport.pid)).ok()?;
         text.lines()
             .find_map(|line| line.strip_prefix("rchar: "))?
@@ -54,21 +54,21 @@ impl Transport {
             .ok()
     }
 
-    pub(crate) fn was_seen(&self) -> bool {
+    pub(crate) fn was_found(&self) -> bool {
         self.found.is_some()
     }
 
-    pub(crate) fn send(&self, signal: Signal) {
+    pub(crate) fn send_signal(&self, signal: Signal) {
         if let Some(transport) = &self.found {
-            transport.send(signal);
+            transport.send_signal(signal);
         }
     }
 }
 
 /// Sends SIGTERM to every child of a process.
-pub(crate) fn end_children(parent: u32) {
+pub(crate) fn terminate_children(parent: u32) {
     for child in children(parent) {
-        child.send(Signal::TERM);
+        child.send_signal(Signal::TERM);
     }
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn terminate_matching(is_wanted: impl Fn(u32) -> bool) -> bool {
     let mut wanted = processes();
     wanted.retain(|process| is_wanted(process.pid));
     for process in &wanted {
-        process.send(Signal::TERM);
+        process.send_signal(Signal::TERM);
     }
     !wanted.is_empty()
 }
@@ -120,27 +120,27 @@ impl Process {
     }
 
     fn is_transport(&self) -> bool {
-        self.name == "ssh" || self.name.as_bytes() == SENDER.to_bytes()
+        self.name == "ssh" || self.name.as_bytes() == SENDER_PROCESS_NAME.to_bytes()
     }
 
     /// Whether the process still runs, and has the same parent.
-    fn is_there(&self) -> bool {
+    fn still_exists(&self) -> bool {
         Process::read(self.pid)
             .is_some_and(|now| now.parent == self.parent && now.started == self.started)
     }
 
     /// Sends a signal, if the process is still there.
-    fn send(&self, signal: Signal) {
+    fn send_signal(&self, signal: Signal) {
         let Some(pid) = self.pid.try_into().ok().and_then(Pid::from_raw) else {
             return;
         };
         // With a pidfd (Linux 5.3) the signal reaches exactly the process that was checked. Without
         // one, the pid would have to be freed and used again between two lines to go wrong.
         match rustix::process::pidfd_open(pid, PidfdFlags::empty()) {
-            Ok(pidfd) if self.is_there() => {
+            Ok(pidfd) if self.still_exists() => {
                 let _ = rustix::process::pidfd_send_signal(pidfd, signal);
             }
-            Err(Errno::NOSYS) if self.is_there() => {
+            Err(Errno::NOSYS) if self.still_exists() => {
                 let _ = rustix::process::kill_process(pid, signal);
             }
             _ => {}
@@ -181,7 +181,7 @@ fn processes() -> Vec<Process> {
 }
 
 /// The child with the name of a transport, or else the one that was started first and can be one.
-fn transport(children: Vec<Process>) -> Option<Process> {
+fn pick_transport(children: Vec<Process>) -> Option<Process> {
     // `libxl-save-helper` is never the transport. The kernel cuts its name after 15 characters.
     let children = children.into_iter();
     let children = children.filter(|child| child.name != "libxl-save-help");
@@ -236,12 +236,12 @@ mod tests {
             child(7, "rsh", 20),
             child(6, "block", 20),
         ];
-        let pid = |children: &[Process]| transport(children.to_vec()).map(|child| child.pid);
+        let pid = |children: &[Process]| pick_transport(children.to_vec()).map(|child| child.pid);
         assert_eq!(pid(&children), Some(6));
         assert_eq!(pid(&children[1..2]), None);
         children.push(child(10, "ssh", 40));
         assert_eq!(pid(&children), Some(10));
-        children[4].name = SENDER.to_string_lossy().into_owned();
+        children[4].name = SENDER_PROCESS_NAME.to_string_lossy().into_owned();
         assert_eq!(pid(&children), Some(10));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::system::process;
 use crate::system::real::RealSystem;
-use crate::system::running::{self, Running};
+use crate::system::running::{self, ChildProgram};
 use crate::system::{Call, CallError, Flow, System};
 use std::time::Duration;
 
@@ -13,33 +13,33 @@ pub(crate) fn wait(
     until: Duration,
     on_line: &mut dyn FnMut(&str) -> Flow,
 ) -> Result<(), CallError> {
-    let start = |call| Running::start(real, call, process::command(real, call)?);
+    let start = |call| ChildProgram::start(real, call, process::command(real, call)?);
     let mut program = call.map(start).transpose()?;
-    let waited = loop {
-        let left = until.saturating_sub(real.clock());
-        if real.signals.is_called() || left.is_zero() {
+    let result = loop {
+        let time_left = until.saturating_sub(real.clock());
+        if real.signals.has_received_any() || time_left.is_zero() {
             break Ok(());
         }
-        running::wait_for(real, program.iter(), left);
+        running::wait_for(real, program.iter(), time_left);
         let Some(program) = &mut program else {
             continue;
         };
         let has_ended = !matches!(program.status(), Ok(None));
         program.read();
         program.err.text.clear();
-        let mut lines = program.out.lines(has_ended, 0).into_iter();
+        let mut lines = program.out.take_new_lines(has_ended, 0).into_iter();
         if lines.any(|line| on_line(line.trim_end()) == Flow::Stop) {
             break Ok(());
         }
         if has_ended {
             let why = "it should not have ended".to_string();
             let call = call.map_or(String::new(), Call::to_string);
-            break Err(CallError::Lost { call, why });
+            break Err(CallError::ExitUnknown { call, why });
         }
     };
     if let Some(program) = &mut program {
         // It only reports changes: if it cannot be ended, it does no harm.
-        program.end(real);
+        program.terminate(real);
     }
-    waited
+    result
 }

@@ -6,7 +6,7 @@
 
 use crate::system::process;
 use crate::system::real::{RealSystem, Timeouts, now};
-use crate::system::running::{self, MOST_OUTPUT, Running};
+use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
 use crate::system::service;
 use crate::system::transport::Transport;
 use crate::system::{Call, CallError, Flow, Output, ProgramEvent, System, limit_of_silence};
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// The least bytes through the transport that count as progress. Keepalives and progress messages
 /// are not memory.
-const LEAST_PROGRESS: u64 = 64 * 1024;
+const MIN_PROGRESS_BYTES: u64 = 64 * 1024;
 
 /// See [`System::watch`].
 pub(crate) fn watch(
@@ -24,35 +24,35 @@ pub(crate) fn watch(
     call: &Call,
     on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
 ) -> Result<Output, CallError> {
-    let program = Running::start(real, call, process::command(real, call)?)?;
-    let mut beside = call
-        .beside
+    let program = ChildProgram::start(real, call, process::command(real, call)?)?;
+    let mut companion = call
+        .companion
         .as_ref()
-        .and_then(|call| Beside::start(real, call));
-    let mut watched = Watched {
+        .and_then(|call| CompanionProgram::start(real, call));
+    let mut watched = WatchedProgram {
         call,
         transport: Transport::of(program.pid()),
         program,
         on_event,
-        flow: Flow::On,
+        flow: Flow::Continue,
         started: now(),
         last_progress: (now(), 0),
-        quiet_limit: call.quiet_limit,
-        steps: 0,
-        next_step: None,
-        spared_until: None,
+        silence_limit: call.silence_limit,
+        kill_steps_taken: 0,
+        next_kill_step: None,
+        grace_until: None,
     };
     let mut next_tick = now() + real.timeouts.tick;
-    let mut was_stopping = real.stopping();
+    let mut was_stopping = real.is_stop_requested();
     let status = loop {
         // Reports what the other program has printed, and drops it once it has ended.
-        beside.take_if(|beside| !beside.follow(&mut watched));
+        companion.take_if(|companion| !companion.follow(&mut watched));
         watched.program.read();
         watched.emit_lines(false);
         if let Some(status) = watched.program.status()? {
             break status;
         }
-        let stopping = real.stopping();
+        let stopping = real.is_stop_requested();
         if now() >= next_tick || stopping != was_stopping {
             watched.tick();
             next_tick = now() + real.timeouts.tick;
@@ -60,63 +60,63 @@ pub(crate) fn watch(
         }
         let next_step = watched.end_if_due(real.timeouts)?;
         let next = next_step.map_or(next_tick, |step| step.min(next_tick));
-        let left = next.saturating_duration_since(now());
-        let others = beside.iter().map(|beside| &beside.program);
-        running::wait_for(real, iter::once(&watched.program).chain(others), left);
+        let time_left = next.saturating_duration_since(now());
+        let others = companion.iter().map(|companion| &companion.program);
+        running::wait_for(real, iter::once(&watched.program).chain(others), time_left);
     };
     watched.program.read_rest(real);
     watched.emit_lines(true);
     Ok(watched.program.output(status))
 }
 
-/// The program of [`Call::beside`], which is ended when this is dropped.
-struct Beside<'a> {
+/// The program of [`Call::companion`], which is ended when this is dropped.
+struct CompanionProgram<'a> {
     real: &'a RealSystem,
-    program: Running,
+    program: ChildProgram,
     lines: usize,
 }
 
-impl<'a> Beside<'a> {
-    fn start(real: &'a RealSystem, call: &Call) -> Option<Beside<'a>> {
-        let command = if call.dies_with_us {
-            service::helper_command(real, &service::bound(call))
+impl<'a> CompanionProgram<'a> {
+    fn start(real: &'a RealSystem, call: &Call) -> Option<CompanionProgram<'a>> {
+        let command = if call.dies_with_parent {
+            service::helper_command(real, &service::parent_bound_call(call))
         } else {
             process::command(real, call)
         };
-        Some(Beside {
+        Some(CompanionProgram {
             real,
-            program: Running::start(real, call, command.ok()?).ok()?,
+            program: ChildProgram::start(real, call, command.ok()?).ok()?,
             lines: 0,
         })
     }
 
     /// Reports what this program has printed. Returns false once it has ended.
-    fn follow(&mut self, watched: &mut Watched<'_>) -> bool {
+    fn follow(&mut self, watched: &mut WatchedProgram<'_>) -> bool {
         let status = self.program.status();
         if matches!(status, Ok(Some(status)) if status.success()) {
-            watched.spared_until = Some(now() + watched.call.spared_after_beside);
+            watched.grace_until = Some(now() + watched.call.grace_after_companion);
         }
         self.program.read();
-        for _ in self.program.out.lines(false, 0) {
+        for _ in self.program.out.take_new_lines(false, 0) {
             self.lines += 1;
-            watched.emit(ProgramEvent::LinesBeside(self.lines));
+            watched.emit(ProgramEvent::CompanionLines(self.lines));
         }
         matches!(status, Ok(None))
     }
 }
 
-impl Drop for Beside<'_> {
+impl Drop for CompanionProgram<'_> {
     fn drop(&mut self) {
         if matches!(self.program.status(), Ok(None)) {
-            self.program.end(self.real);
+            self.program.terminate(self.real);
         }
     }
 }
 
 /// A watched program, with its progress and its limits.
-struct Watched<'a> {
+struct WatchedProgram<'a> {
     call: &'a Call,
-    program: Running,
+    program: ChildProgram,
     transport: Transport,
     on_event: &'a mut dyn FnMut(ProgramEvent<'_>) -> Flow,
     /// Whether the caller has asked to stop the program. That cannot be taken back.
@@ -124,40 +124,41 @@ struct Watched<'a> {
     started: Instant,
     /// When it last made progress, and how much had gone through the transport then.
     last_progress: (Instant, u64),
-    quiet_limit: Option<Duration>,
+    silence_limit: Option<Duration>,
     /// How many steps were taken to end it: SIGTERM and SIGKILL to its transport, then to the
     /// program itself. Its output is still read meanwhile.
-    steps: usize,
+    kill_steps_taken: usize,
     /// When the next step is due, once the first was taken.
-    next_step: Option<Instant>,
-    /// See [`Call::spared_after_beside`].
-    spared_until: Option<Instant>,
+    next_kill_step: Option<Instant>,
+    /// See [`Call::grace_after_companion`].
+    grace_until: Option<Instant>,
 }
 
-impl Watched<'_> {
+impl WatchedProgram<'_> {
     fn emit_lines(&mut self, has_ended: bool) {
-        let Running { out, err, .. } = &mut self.program;
-        let lines = [out, err].map(|printed| printed.lines(has_ended, MOST_OUTPUT / 4));
+        let ChildProgram { out, err, .. } = &mut self.program;
+        let lines =
+            [out, err].map(|printed| printed.take_new_lines(has_ended, MAX_OUTPUT_BYTES / 4));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
             self.last_progress.0 = now();
             if let Some(after) = self
                 .call
-                .quiet_after
+                .silence_limit_after
                 .filter(|quiet| line.contains(quiet.line))
             {
-                self.quiet_limit = Some(after.limit);
+                self.silence_limit = Some(after.limit);
             }
             self.emit(ProgramEvent::Line(line));
         }
     }
 
     fn tick(&mut self) {
-        self.transport.inspect();
-        if let Some(sent) = self.transport.sent() {
+        self.transport.find_process();
+        if let Some(sent) = self.transport.bytes_read() {
             if is_progress(sent, self.last_progress.1) {
                 self.last_progress = (now(), sent);
             }
-            self.emit(ProgramEvent::Sent(sent));
+            self.emit(ProgramEvent::BytesSent(sent));
         }
         self.emit(ProgramEvent::Tick);
     }
@@ -171,7 +172,7 @@ impl Watched<'_> {
     /// Takes the next step to end the program if it is due: the first one when the caller stops it
     /// or it breaks one of its limits. Returns when the next one is due.
     fn end_if_due(&mut self, timeouts: Timeouts) -> Result<Option<Instant>, CallError> {
-        let due = match self.next_step {
+        let due = match self.next_kill_step {
             None if self.flow == Flow::Stop => Some(now()),
             None => self.deadline(),
             step => step,
@@ -181,46 +182,47 @@ impl Watched<'_> {
         }
         // Steps 0 and 1 signal the transport, and steps 2 and 3 the program. Without a transport,
         // the first two are skipped.
-        if self.steps == 0 {
-            self.transport.inspect();
-            if !self.transport.was_seen() {
-                self.steps = 2;
+        if self.kill_steps_taken == 0 {
+            self.transport.find_process();
+            if !self.transport.was_found() {
+                self.kill_steps_taken = 2;
             }
         }
-        if self.steps == 2 && self.spared_until.is_some_and(|until| now() < until) {
-            self.next_step = self.spared_until;
-            return Ok(self.next_step);
+        if self.kill_steps_taken == 2 && self.grace_until.is_some_and(|until| now() < until) {
+            self.next_kill_step = self.grace_until;
+            return Ok(self.next_kill_step);
         }
         let steps = [
             (Signal::TERM, timeouts.resume / 2),
             (Signal::KILL, timeouts.resume / 2),
-            (Signal::TERM, timeouts.watched_term),
-            (Signal::KILL, timeouts.kill),
+            (Signal::TERM, timeouts.watched_after_sigterm),
+            (Signal::KILL, timeouts.after_sigkill),
         ];
-        let Some((signal, time)) = steps.get(self.steps) else {
-            return Err(process::not_ended(self.call));
+        let Some((signal, time)) = steps.get(self.kill_steps_taken) else {
+            return Err(process::unkillable_error(self.call));
         };
-        match self.steps {
-            0 | 1 => self.transport.send(*signal),
-            _ => self.program.send(*signal),
+        match self.kill_steps_taken {
+            0 | 1 => self.transport.send_signal(*signal),
+            _ => self.program.send_signal(*signal),
         }
-        self.steps += 1;
-        self.next_step = Some(now() + *time);
-        Ok(self.next_step)
+        self.kill_steps_taken += 1;
+        self.next_kill_step = Some(now() + *time);
+        Ok(self.next_kill_step)
     }
 
     /// When it breaks one of its limits, if nothing happens until then.
     fn deadline(&self) -> Option<Instant> {
-        let (call, (last, sent)) = (self.call, self.last_progress);
-        let quiet = limit_of_silence(self.quiet_limit, call.turn_limit, sent);
-        let limits = [(call.limit, self.started), (quiet, last)].into_iter();
-        let limits = limits.filter_map(|(limit, since)| since.checked_add(limit?));
-        limits.min()
+        let call = self.call;
+        let (progress_at, sent) = self.last_progress;
+        let silence_limit = limit_of_silence(self.silence_limit, call.queue_limit, sent);
+        let total_deadline = call.limit.and_then(|limit| self.started.checked_add(limit));
+        let silence_deadline = silence_limit.and_then(|limit| progress_at.checked_add(limit));
+        total_deadline.into_iter().chain(silence_deadline).min()
     }
 }
 
 fn is_progress(sent: u64, last: u64) -> bool {
-    sent >= last.saturating_add(LEAST_PROGRESS)
+    sent >= last.saturating_add(MIN_PROGRESS_BYTES)
 }
 
 #[cfg(test)]
@@ -231,12 +233,12 @@ mod tests {
     fn only_memory_is_progress_through_the_transport() {
         let mut last = 0;
         for (sent, progress) in [
-            (LEAST_PROGRESS - 1, false),
-            (LEAST_PROGRESS, true),
+            (MIN_PROGRESS_BYTES - 1, false),
+            (MIN_PROGRESS_BYTES, true),
             // Keepalives add up, but slowly.
-            (LEAST_PROGRESS + 1, false),
-            (2 * LEAST_PROGRESS - 1, false),
-            (2 * LEAST_PROGRESS, true),
+            (MIN_PROGRESS_BYTES + 1, false),
+            (2 * MIN_PROGRESS_BYTES - 1, false),
+            (2 * MIN_PROGRESS_BYTES, true),
         ] {
             assert_eq!(is_progress(sent, last), progress, "{sent}");
             if progress {

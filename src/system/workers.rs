@@ -5,7 +5,7 @@
 //! group: Ctrl-C reaches only this process, which passes it on once.
 
 use crate::system::real::RealSystem;
-use crate::system::running::{self, Running};
+use crate::system::running::{self, ChildProgram};
 use crate::system::service;
 use crate::system::{System, To, WorkerEvent};
 use rustix::process::Signal;
@@ -17,7 +17,7 @@ type Handler<'a> = dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>> + 'a;
 /// One running worker.
 struct WorkerProcess {
     who: usize,
-    program: Running,
+    program: ChildProgram,
     /// The worker was sent SIGTERM.
     is_stopping: bool,
 }
@@ -27,11 +27,11 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
     let mut workers: Vec<WorkerProcess> = Vec::new();
     let mut started = 0;
     loop {
-        while let Some(argv) = handler(WorkerEvent::Free) {
+        while let Some(argv) = handler(WorkerEvent::SlotFree) {
             let who = started;
             started += 1;
             let program = service::own_command(real, &argv).and_then(|(call, command)| {
-                Running::start(real, &call, command).map_err(io::Error::other)
+                ChildProgram::start(real, &call, command).map_err(io::Error::other)
             });
             match program {
                 Ok(program) => workers.push(WorkerProcess {
@@ -42,8 +42,15 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
                 Err(why) => {
                     let line = &format!("{} could not be started: {why}", argv.join(" "));
                     let to = To::Err;
-                    handler(WorkerEvent::Line { who, to, line });
-                    handler(WorkerEvent::Ended { who, code: Some(1) });
+                    handler(WorkerEvent::Line {
+                        worker: who,
+                        to,
+                        line,
+                    });
+                    handler(WorkerEvent::Ended {
+                        worker: who,
+                        code: Some(1),
+                    });
                 }
             }
         }
@@ -64,9 +71,9 @@ impl WorkerProcess {
     /// SIGTERM once if this process is stopping. Returns whether it still runs.
     fn follow(&mut self, real: &RealSystem, handler: &mut Handler<'_>) -> bool {
         let (who, program) = (self.who, &mut self.program);
-        if real.stopping() && !self.is_stopping {
+        if real.is_stop_requested() && !self.is_stopping {
             self.is_stopping = true;
-            program.send(Signal::TERM);
+            program.send_signal(Signal::TERM);
         }
         let status = program.status();
         let has_ended = !matches!(status, Ok(None));
@@ -76,14 +83,18 @@ impl WorkerProcess {
             program.read();
         }
         for (printed, to) in [(&mut program.out, To::Out), (&mut program.err, To::Err)] {
-            for line in printed.lines(has_ended, 0) {
+            for line in printed.take_new_lines(has_ended, 0) {
                 let line = &line;
-                handler(WorkerEvent::Line { who, to, line });
+                handler(WorkerEvent::Line {
+                    worker: who,
+                    to,
+                    line,
+                });
             }
         }
         if has_ended {
             let code = status.ok().flatten().and_then(|status| status.code());
-            handler(WorkerEvent::Ended { who, code });
+            handler(WorkerEvent::Ended { worker: who, code });
         }
         !has_ended
     }

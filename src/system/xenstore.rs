@@ -16,9 +16,9 @@ const TRANSACTION_END: u32 = 7;
 const WRITE: u32 = 11;
 
 /// The longest payload (`XENSTORE_PAYLOAD_MAX`).
-const LONGEST: usize = 4096;
+const MAX_PAYLOAD: usize = 4096;
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The values of all keys.
 pub(crate) fn read(socket: &Path, keys: &[String]) -> Option<Vec<String>> {
@@ -52,7 +52,7 @@ struct Connection {
 impl Connection {
     fn in_transaction(socket: &Path) -> Option<Connection> {
         let stream = UnixStream::connect(socket).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).ok()?;
+        stream.set_read_timeout(Some(READ_TIMEOUT)).ok()?;
         let mut store = Connection {
             stream,
             transaction: 0,
@@ -74,7 +74,7 @@ impl Connection {
         self.stream.read_exact(header.as_flattened_mut()).ok()?;
         let [answer_kind, _, _, length] = header.map(u32::from_ne_bytes);
         // xenstored reports an error with an answer of another kind.
-        if answer_kind != kind || length as usize > LONGEST {
+        if answer_kind != kind || length as usize > MAX_PAYLOAD {
             return None;
         }
         let mut answer = vec![0; length as usize];
@@ -149,7 +149,7 @@ mod tests {
         assert_eq!(with(&[(READ, "w")]).unwrap(), ["web", "w"]);
         assert_eq!(with(&[(ERROR, "ENOENT")]), None);
         assert_eq!(with(&[(READ, "two\nlines")]), None);
-        assert_eq!(with(&[(READ, &"w".repeat(LONGEST + 1))]), None);
+        assert_eq!(with(&[(READ, &"w".repeat(MAX_PAYLOAD + 1))]), None);
         assert_eq!(with(&[]), None);
     }
 }

@@ -57,7 +57,7 @@ pub(crate) fn migrate(
 pub(crate) fn watch_for_suspend(id: u32) -> Call {
     let key = format!("/local/domain/{id}/control/shutdown");
     let mut call = Call::new("xenstore-watch", ["-n", "2", &key]);
-    call.dies_with_us = true;
+    call.dies_with_parent = true;
     call
 }
 

@@ -6,22 +6,22 @@
 
 use crate::core::xen::Toolstack;
 use crate::system::System;
-use crate::xen::Info;
+use crate::xen::XenInfo;
 use std::path::Path;
 
 /// How many MiB of what Linux calls available are not counted. xl itself would shrink Domain-0 to
 /// 128 MiB, whatever it uses.
-const RESERVE: u64 = 128;
+const RESERVE_MIB: u64 = 128;
 
 /// What Domain-0 keeps at least, in MiB.
-const FLOOR: u64 = 256;
+const DOM0_MIN_MIB: u64 = 256;
 
-/// How many MiB Domain-0 can give up. `dom0` is the memory that it has now.
+/// How many MiB Domain-0 can give up. `dom0_mib` is the memory that it has now.
 pub(crate) fn spare_memory(
     system: &dyn System,
     toolstack: Toolstack,
-    info: &Info,
-    dom0: u64,
+    info: &XenInfo,
+    dom0_mib: u64,
 ) -> u64 {
     let text = |path: &str| {
         let bytes = system.read(Path::new(path)).ok()?;
@@ -30,16 +30,16 @@ pub(crate) fn spare_memory(
     let floor = match toolstack {
         Toolstack::Xl => {
             let conf = text("/etc/xen/xl.conf").unwrap_or_default();
-            xl_balloons(&conf, info.command_line.as_deref()).then_some(FLOOR)
+            xl_balloons(&conf, info.command_line.as_deref()).then_some(DOM0_MIN_MIB)
         }
         Toolstack::Xm => text("/etc/xen/xend-config.sxp").and_then(|conf| xend_floor(&conf)),
     };
     let Some(floor) = floor else {
         return 0;
     };
-    let available = text("/proc/meminfo").and_then(|meminfo| available(&meminfo));
-    let unused = available.unwrap_or(0).saturating_sub(RESERVE);
-    unused.min(dom0.saturating_sub(floor))
+    let available = text("/proc/meminfo").and_then(|meminfo| available_mib(&meminfo));
+    let unused = available.unwrap_or(0).saturating_sub(RESERVE_MIB);
+    unused.min(dom0_mib.saturating_sub(floor))
 }
 
 /// Whether xl takes memory from Domain-0, by `autoballoon` in xl.conf. By default it does unless
@@ -75,7 +75,7 @@ fn xend_floor(conf: &str) -> Option<u64> {
         return None;
     }
     let least: u64 = setting("dom0-min-mem")?.parse().ok()?;
-    (least > 0).then_some(least.max(FLOOR))
+    (least > 0).then_some(least.max(DOM0_MIN_MIB))
 }
 
 /// The lines without their comments.
@@ -85,7 +85,7 @@ fn settings(conf: &str) -> impl DoubleEndedIterator<Item = &str> {
 }
 
 /// The MiB that Linux calls available. Before 3.14 there is no `MemAvailable`.
-fn available(meminfo: &str) -> Option<u64> {
+fn available_mib(meminfo: &str) -> Option<u64> {
     let kib = |key: &str| {
         let line = meminfo.lines().find_map(|line| line.strip_prefix(key))?;
         line.split_whitespace().next()?.parse::<u64>().ok()
@@ -119,9 +119,9 @@ mod tests {
 
     #[test]
     fn only_memory_that_dom0_does_not_use_counts() {
-        let info = Info {
+        let info = XenInfo {
             command_line: Some(String::new()),
-            ..Info::default()
+            ..XenInfo::default()
         };
         let spare = |meminfo: &str| {
             let system = FakeSystem::new().file("/proc/meminfo", meminfo);

@@ -2,7 +2,7 @@
 
 use crate::core::xen::{BlockDevice, Toolstack};
 use crate::system::System;
-use crate::xen::{XenError, block_devices, long};
+use crate::xen::{XenError, block_devices, stored_config};
 
 /// The block devices of a domain, without closed ones that are not DRBD disks. The state is that of
 /// the guest's side, and a healthy guest may leave a CD drive closed.
@@ -15,7 +15,7 @@ pub(crate) fn vital_block_devices(
     if !devices.iter().any(BlockDevice::is_closed) {
         return Ok(devices);
     }
-    for disk in long(system, toolstack, id)?.disks {
+    for disk in stored_config(system, toolstack, id)?.disks {
         let may_be_closed = disk.cdrom || disk.drbd_use().is_ok_and(|used| !used.is_drbd());
         if may_be_closed && let Some(number) = device_number(&disk.vdev) {
             devices.retain(|device| !device.is_closed() || device.vdev != number.to_string());

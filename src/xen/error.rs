@@ -58,11 +58,11 @@ impl ConfigError {
 
     /// Adds the cause if it is a character that an editor has left in the file (CRLF, a byte order
     /// mark), which the toolstack does not name. Takes out passwords that the toolstack has quoted.
-    pub fn explained(self, path: &str, bytes: &[u8]) -> ConfigError {
+    pub fn with_cause_and_no_secrets(self, path: &str, bytes: &[u8]) -> ConfigError {
         let ConfigError::Refused(mut printed) = self else {
             return self;
         };
-        for secret in secrets(&plain_text::read(bytes)) {
+        for secret in secrets(&plain_text::normalized_text(bytes)) {
             for line in &mut printed {
                 let (file, text) = line.split_at(if line.starts_with(path) {
                     path.len()
@@ -72,7 +72,7 @@ impl ConfigError {
                 *line = format!("{file}{}", text.replace(&secret, "***"));
             }
         }
-        if let Some(fault) = plain_text::oddity(bytes) {
+        if let Some(fault) = plain_text::first_fault_for_xl(bytes) {
             printed.insert(0, format!("{path}:{fault}"));
         }
         ConfigError::Refused(printed)
@@ -115,18 +115,18 @@ impl From<CallError> for XenError {
 /// up to 4.6, 1 since 4.7, 3 with `xm` since 3.4, 1 before that, 255 with xend's XenAPI server, and
 /// `xl block-list` exits 0. Exit codes from 126 come from `keep` or a shell: 128 and a signal, or a
 /// program that could not be started.
-pub(crate) fn judge(ts: Toolstack, call: &Call, output: &Output) -> XenError {
+pub(crate) fn classify_failure(ts: Toolstack, call: &Call, output: &Output) -> XenError {
     let stderr = &output.stderr;
-    let why = migrate_log::why(stderr).unwrap_or_else(|| tail(stderr));
-    let text = format!("{call}: {}: {why}", output.ended);
+    let why = migrate_log::migration_failure_reason(stderr).unwrap_or_else(|| tail(stderr));
+    let text = format!("{call}: {}: {why}", output.status);
     // With the XenAPI server `xm list` prints that there is no such domain on standard output.
     let xm_knows_none = ts == Toolstack::Xm
         && (output.stdout.starts_with("Error: no domain") || output.code() == Some(3));
     if is_query_failure(stderr) {
         XenError::NoToolstack(text)
-    } else if names_no_domain(stderr) || xm_knows_none {
+    } else if says_no_such_domain(stderr) || xm_knows_none {
         XenError::UnknownDomain(text)
-    } else if matches!(output.ended, ExitStatus::Exit(..126)) {
+    } else if matches!(output.status, ExitStatus::Exit(..126)) {
         XenError::Failed(text)
     } else {
         XenError::Unclear(text)
@@ -134,7 +134,7 @@ pub(crate) fn judge(ts: Toolstack, call: &Call, output: &Output) -> XenError {
 }
 
 /// Whether a message of any version says that the domain does not exist.
-pub(crate) fn names_no_domain(stderr: &str) -> bool {
+pub(crate) fn says_no_such_domain(stderr: &str) -> bool {
     stderr.lines().any(|line| {
         line.contains(" is an invalid domain identifier")
             || line.contains("maybe this domain does not exist")
@@ -184,11 +184,11 @@ mod tests {
 
     fn judged(ts: Toolstack, code: i32, stdout: &str, stderr: &str) -> XenError {
         let output = Output {
-            ended: ExitStatus::Exit(code),
+            status: ExitStatus::Exit(code),
             stdout: stdout.into(),
             stderr: stderr.into(),
         };
-        judge(ts, &Call::new(ts.program(), ["list", "nosuch"]), &output)
+        classify_failure(ts, &Call::new(ts.program(), ["list", "nosuch"]), &output)
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
         let path = "/etc/xen/web.cfg";
         let text = "/etc/xen/web.cfg:2: config parsing error near `\"dummy123\"': syntax error\n";
         let error = ConfigError::refused(path, text)
-            .explained(path, b"name='web'\nvncpasswd \"dummy123\"\n");
+            .with_cause_and_no_secrets(path, b"name='web'\nvncpasswd \"dummy123\"\n");
         assert_eq!(
             error.to_string(),
             "/etc/xen/web.cfg:2: config parsing error near `\"***\"': syntax error"
@@ -245,7 +245,7 @@ mod tests {
             "Error: Device 51712 does not exist.\n",
             "Failed to read config file: /x: No such file or directory\n",
         ] {
-            assert!(!names_no_domain(text), "{text}");
+            assert!(!says_no_such_domain(text), "{text}");
         }
     }
 

@@ -11,11 +11,11 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use crate::core::protocol::{REFUSAL, without_source_location};
+use crate::core::protocol::{REFUSAL_PREFIX, without_source_location};
 use crate::system::shortened;
 
 /// The line with which xl says that the domU runs on the target. Next, it destroys the old domain.
-pub(crate) const TARGET_RUNS: &str = "migration sender: Target reports successful startup.";
+pub(crate) const TARGET_RUNS_LINE: &str = "migration sender: Target reports successful startup.";
 
 /// Whether xl reports a success.
 pub(crate) fn is_success(stderr: &str) -> bool {
@@ -24,27 +24,27 @@ pub(crate) fn is_success(stderr: &str) -> bool {
 
 /// Whether this line means that the target may start the domU from now on: it has all of the
 /// memory, and the source knows it.
-pub(crate) fn hands_over(line: &str) -> bool {
+pub(crate) fn is_handover_line(line: &str) -> bool {
     line.contains("migration sender: Target has acknowledged transfer.")
         || line.contains("migration sender: Giving target permission to start.")
 }
 
 /// Whether this line means that the target has unpaused the domU. The target's own line comes
 /// first, unless ssh holds it up.
-pub(crate) fn runs_on_target(line: &str) -> bool {
+pub(crate) fn is_target_running_line(line: &str) -> bool {
     line.contains("migration target: Domain started success")
         || line.contains("migration sender: Target reports successful startup.")
 }
 
 /// Whether the target's sshd closed the connection before the login, so that no xl was started
 /// there.
-pub(crate) fn was_turned_away(stderr: &str) -> bool {
+pub(crate) fn was_rejected_by_sshd(stderr: &str) -> bool {
     let hung_up = ["Connection closed by", "Connection reset by"];
     stderr.contains("banner") && hung_up.iter().any(|text| stderr.contains(text))
 }
 
 /// One reason for a failure, and the messages of xl, xm or ssh that show it.
-struct Reason {
+struct KnownFailure {
     /// What the messages mean. Empty where they say it themselves.
     meaning: &'static str,
     /// A part of each message.
@@ -53,16 +53,16 @@ struct Reason {
 
 /// The known reasons. The first part that is found counts, so a cause comes before its
 /// consequences.
-const REASONS: &[Reason] = &[
-    Reason {
+const REASONS: &[KnownFailure] = &[
+    KnownFailure {
         meaning: "connection lost after the target was told to start",
         parts: &["Domain state is now undefined"],
     },
-    Reason {
+    KnownFailure {
         meaning: "is (xend-relocation-server yes) in its xend-config.sxp?",
         parts: &["can't connect: Connection refused"],
     },
-    Reason {
+    KnownFailure {
         meaning: "",
         parts: &[
             "can't connect:",
@@ -80,19 +80,19 @@ const REASONS: &[Reason] = &[
             "Connection reset by",
         ],
     },
-    Reason {
+    KnownFailure {
         meaning: "use xm, or stop xend",
         parts: &["xend is running, which may cause"],
     },
-    Reason {
+    KnownFailure {
         meaning: "a forced command refused on the target, or its shell prints something",
         parts: &["unexpected data instead of"],
     },
-    Reason {
+    KnownFailure {
         meaning: "the target could not allocate the domU's memory",
         parts: &["Failed to populate p"],
     },
-    Reason {
+    KnownFailure {
         meaning: "there is not enough free memory",
         parts: &[
             "can't allocate low memory",
@@ -102,62 +102,62 @@ const REASONS: &[Reason] = &[
             "I need",
         ],
     },
-    Reason {
+    KnownFailure {
         meaning: "DRBD did not let the disk become Primary (the reason is in /var/log/xen/xen-hotplug.log)",
         parts: &["block-drbd failed", "block-drbd add"],
     },
-    Reason {
+    KnownFailure {
         meaning: "drbd-utils since 9.31 has none",
         parts: &["block-drbd: No such file"],
     },
-    Reason {
+    KnownFailure {
         meaning: "",
         parts: &["already exists ", "Domain with name \""],
     },
-    Reason {
+    KnownFailure {
         meaning: "the reason is in /var/log/xen",
         parts: &["failed; error detected"],
     },
-    Reason {
+    KnownFailure {
         meaning: "",
         parts: &["could not be connected", "failed to stat"],
     },
-    Reason {
+    KnownFailure {
         meaning: "qemu did not start; the reason is in /var/log/xen/qemu-dm-*.log there",
         parts: &["device model: spawn failed"],
     },
-    Reason {
+    KnownFailure {
         meaning: "the CPU of the target lacks what the domU booted with",
         parts: &["Failed to set CPUID policy"],
     },
-    Reason {
+    KnownFailure {
         meaning: "Xen cannot migrate a domU with a PCI device, or a PV domU without shadow paging",
         parts: &["Failed to enable logdirty"],
     },
-    Reason {
+    KnownFailure {
         meaning: "the guest did not suspend",
         parts: &[
             "did not respond to suspend request",
             "failed to suspend at sender",
         ],
     },
-    Reason {
+    KnownFailure {
         meaning: "",
         parts: &["No config file stored", "is an invalid domain identifier"],
     },
-    Reason {
+    KnownFailure {
         meaning: "the other host did not start xl",
         parts: &["reading banner from migration receiver stream"],
     },
-    Reason {
+    KnownFailure {
         meaning: "the target could not start the domU",
         parts: &["Target reports startup failure"],
     },
-    Reason {
+    KnownFailure {
         meaning: "the connection to the target ended while memory was copied",
         parts: &["truncated reading ipc msg header"],
     },
-    Reason {
+    KnownFailure {
         meaning: "xl does not know that option",
         parts: &["' not supported."],
     },
@@ -165,9 +165,9 @@ const REASONS: &[Reason] = &[
 
 /// The reason of a failure: its meaning, and the message in brackets. `None` if no message looks
 /// like a reason.
-pub fn why(stderr: &str) -> Option<String> {
+pub fn migration_failure_reason(stderr: &str) -> Option<String> {
     // A refusal of `migrate2` on the target comes first: all messages of xl follow from it.
-    let refused = messages(stderr).find_map(|message| message.split_once(REFUSAL));
+    let refused = messages(stderr).find_map(|message| message.split_once(REFUSAL_PREFIX));
     if let Some((_, reason)) = refused.filter(|_| !stderr.contains("Domain state is now undefined"))
     {
         return Some(format!("the target refused: {}", shortened(reason, 300)));
@@ -177,7 +177,7 @@ pub fn why(stderr: &str) -> Option<String> {
         return Some(format!("disk {}", shortened(reason, 500)));
     }
     let find = |text: &str| messages(stderr).find(|message| message.contains(text));
-    for Reason { meaning, parts } in REASONS {
+    for KnownFailure { meaning, parts } in REASONS {
         if let Some(message) = parts.iter().find_map(|part| find(part)) {
             let message = shortened(message, 300);
             if meaning.is_empty() {

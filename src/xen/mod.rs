@@ -20,21 +20,23 @@ pub(crate) mod tests;
 pub(crate) use crate::xen::balloon::spare_memory;
 pub(crate) use crate::xen::disks::vital_block_devices;
 pub(crate) use crate::xen::error::{ConfigError, XenError};
-pub use crate::xen::migrate_log::why;
-pub(crate) use crate::xen::migrate_log::{hands_over, is_success, runs_on_target, was_turned_away};
-pub(crate) use crate::xen::monitor::{
-    MonitorState, crash_after_arrival, is_restarting, is_unwatched, is_watched, monitor_pids,
-    monitor_state,
+pub use crate::xen::migrate_log::migration_failure_reason;
+pub(crate) use crate::xen::migrate_log::{
+    is_handover_line, is_success, is_target_running_line, was_rejected_by_sshd,
 };
-pub use crate::xen::parse::Long;
-pub(crate) use crate::xen::parse::info::Info;
+pub(crate) use crate::xen::monitor::{
+    MonitorState, crash_after_arrival, has_lost_monitor, has_waiting_monitor, is_restarting,
+    monitor_pids, monitor_state,
+};
+pub use crate::xen::parse::StoredDomainConfig;
+pub(crate) use crate::xen::parse::info::XenInfo;
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::names::DomuName;
 use crate::core::xen::{BlockDevice, Domain, Toolstack};
 use crate::system::{Call, CallError, Output, System};
-use crate::xen::parse::Misread;
-use crate::xen::parse::list::Listing;
+use crate::xen::parse::UnparsedOutput;
+use crate::xen::parse::list::DomainListing;
 use std::path::Path;
 use std::time::Duration;
 
@@ -48,8 +50,11 @@ const CREATE_LIMIT: Duration = Duration::from_secs(300);
 const CREATE_LIMIT_PER_GIB: Duration = Duration::from_secs(4);
 
 /// The toolstack of this host. With `wanted` no other is tried.
-pub fn find(system: &dyn System, wanted: Option<Toolstack>) -> Result<Toolstack, XenError> {
-    first_answer(wanted, |ts| info(system, ts)).map(|(ts, _)| ts)
+pub fn detect_toolstack(
+    system: &dyn System,
+    wanted: Option<Toolstack>,
+) -> Result<Toolstack, XenError> {
+    query_first_toolstack(wanted, |ts| info(system, ts)).map(|(ts, _)| ts)
 }
 
 /// The first toolstack whose query succeeds, and the answer.
@@ -58,7 +63,7 @@ pub fn find(system: &dyn System, wanted: Option<Toolstack>) -> Result<Toolstack,
 /// `xl list` works up to 4.4, but 4.2 to 4.4 refuse every other command (`xl.c`, `main`), and 4.1
 /// does not even check. An xend that runs and does not answer in time is an error: it may have
 /// domains, so `xl` must not be used.
-pub(crate) fn first_answer<T>(
+pub(crate) fn query_first_toolstack<T>(
     wanted: Option<Toolstack>,
     query: impl Fn(Toolstack) -> Result<T, XenError>,
 ) -> Result<(Toolstack, T), XenError> {
@@ -79,18 +84,18 @@ pub(crate) fn first_answer<T>(
     )))
 }
 
-pub fn info(system: &dyn System, ts: Toolstack) -> Result<Info, XenError> {
+pub fn info(system: &dyn System, ts: Toolstack) -> Result<XenInfo, XenError> {
     parse_info(ts, system.run(&argv::info(ts)))
 }
 
-/// Parses the [`Info`] from the output of [`argv::info`].
-pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<Info, XenError> {
+/// Parses the [`XenInfo`] from the output of [`argv::info`].
+pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<XenInfo, XenError> {
     let call = argv::info(ts);
     let output = successful_output(ts, &call, answer)?;
     parse::info::info(&output.stdout).map_err(|misread| {
         // `xl info` exits 0 even if it cannot reach the hypervisor, with a message on standard
         // error.
-        match error::judge(ts, &call, &output) {
+        match error::classify_failure(ts, &call, &output) {
             error @ XenError::NoToolstack(_) => error,
             _ => not_understood(&call, misread),
         }
@@ -121,26 +126,37 @@ pub fn domains(system: &dyn System, ts: Toolstack) -> Result<Vec<Domain>, XenErr
 
 /// Parses the [`domains`] from the output of [`argv::list`].
 pub(crate) fn parse_domains(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
-    Ok(listing(ts, answer)?.domains)
+    Ok(parse_listing(ts, answer)?.domains)
 }
 
-/// The uuid of a domain, from its stored configuration. `xl` 4.2 to 4.4 (`xen` is the version) may
-/// print a random one there, so it comes from `xl vm-list`.
-pub fn uuid(system: &dyn System, ts: Toolstack, xen: &str, long: &Long) -> Option<String> {
-    let is_old = ["4.2.", "4.3.", "4.4."].iter().any(|v| xen.starts_with(v));
+/// The uuid of a domain, from its stored configuration. `xl` 4.2 to 4.4 may print a random one
+/// there, so it comes from `xl vm-list`.
+pub fn uuid(
+    system: &dyn System,
+    ts: Toolstack,
+    xen_version: &str,
+    stored: &StoredDomainConfig,
+) -> Option<String> {
+    let is_old = ["4.2.", "4.3.", "4.4."]
+        .iter()
+        .any(|v| xen_version.starts_with(v));
     if ts == Toolstack::Xm || !is_old {
-        return long.uuid.clone();
+        return stored.uuid.clone();
     }
-    let output = ask(system, ts, &Call::new("xl", ["vm-list"])).ok()?;
-    parse::list::uuid(&output.stdout, long.id?)
+    let output = run_checked(system, ts, &Call::new("xl", ["vm-list"])).ok()?;
+    parse::list::uuid(&output.stdout, stored.id?)
 }
 
-/// The stored configuration of one domain.
-pub fn long(system: &dyn System, ts: Toolstack, id: u32) -> Result<Long, XenError> {
+/// The stored configuration of one domain, from `xl list -l` or `xm list --long`.
+pub fn stored_config(
+    system: &dyn System,
+    ts: Toolstack,
+    id: u32,
+) -> Result<StoredDomainConfig, XenError> {
     let call = argv::list_long(ts, Some(&id.to_string()));
-    let mut found = longs(ts, &call, system.run(&call))?;
+    let mut found = parse_stored_configs(ts, &call, system.run(&call))?;
     match (found.pop(), found.is_empty()) {
-        (Some(long), true) if long.id == Some(id) => Ok(long),
+        (Some(stored), true) if stored.id == Some(id) => Ok(stored),
         // `xl list -l` prints `[]` and exits 0 if it cannot read the configuration. `xm` first
         // looks for a domain with this name, even if it is a number.
         _ => Err(not_understood(&call, format!("no configuration of {id}"))),
@@ -151,17 +167,24 @@ pub fn long(system: &dyn System, ts: Toolstack, id: u32) -> Result<Long, XenErro
 ///
 /// `xl` leaves out a domain whose configuration it cannot read, and up to 4.4 Domain-0, so compare
 /// the ids with [`domains`]. `xm` also prints managed domains that are halted, without an id.
-pub(crate) fn parse_all_longs(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
+pub(crate) fn parse_all_stored_configs(
+    ts: Toolstack,
+    answer: ToolAnswer,
+) -> Result<Vec<StoredDomainConfig>, XenError> {
     let call = argv::list_long(ts, None);
-    let found = longs(ts, &call, answer)?;
-    if ts == Toolstack::Xl || found.iter().any(|long| long.id == Some(0)) {
+    let found = parse_stored_configs(ts, &call, answer)?;
+    if ts == Toolstack::Xl || found.iter().any(|stored| stored.id == Some(0)) {
         Ok(found)
     } else {
         Err(not_understood(&call, "the list is without Domain-0".into()))
     }
 }
 
-fn longs(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Vec<Long>, XenError> {
+fn parse_stored_configs(
+    ts: Toolstack,
+    call: &Call,
+    answer: ToolAnswer,
+) -> Result<Vec<StoredDomainConfig>, XenError> {
     let output = successful_output(ts, call, answer)?;
     let read = match ts {
         Toolstack::Xl => parse::json::domains(&output.stdout),
@@ -175,16 +198,16 @@ fn longs(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Vec<Long>, Xe
 ///
 /// `xl block-list` always exits 0: for an unknown id it prints only its header, and it leaves out a
 /// disk whose state it cannot read (`xl_block.c`, `main_blocklist`). So an empty list proves
-/// nothing; compare it with the disks of [`long`].
+/// nothing; compare it with the disks of [`stored_config`].
 pub(crate) fn block_devices(
     system: &dyn System,
     ts: Toolstack,
     id: u32,
 ) -> Result<Vec<BlockDevice>, XenError> {
-    let call = on_domain(ts, "block-list", id);
-    let output = ask(system, ts, &call)?;
-    if error::names_no_domain(&output.stderr) {
-        return Err(error::judge(ts, &call, &output));
+    let call = domain_call(ts, "block-list", id);
+    let output = run_checked(system, ts, &call)?;
+    if error::says_no_such_domain(&output.stderr) {
+        return Err(error::classify_failure(ts, &call, &output));
     }
     parse::block::block_list(ts, &output.stdout).map_err(|misread| not_understood(&call, misread))
 }
@@ -211,8 +234,8 @@ pub(crate) fn parse_config_output(
 ) -> Result<DomuConfig, ConfigError> {
     let call = argv::create_dry_run(ts, path);
     let output = answer.map_err(XenError::from)?;
-    if !output.ok() {
-        let error = error::judge(ts, &call, &output);
+    if !output.is_success() {
+        let error = error::classify_failure(ts, &call, &output);
         return Err(match error {
             XenError::Failed(_) => ConfigError::refused(path, &output.stderr),
             error => error.into(),
@@ -232,7 +255,7 @@ pub(crate) fn parse_config_output(
 
 /// The command that starts a domain from a config file, which must be a full path (`xl` does not
 /// look in `/etc/xen`, and `xm` looks there first) without `=` (both programs take such a word for
-/// an assignment). Read its output with [`created`].
+/// an assignment). Read its output with [`parse_create_output`].
 ///
 /// Exit 0 does not prove that the domU works: with `phy:` on a Secondary resource `xl` reports
 /// nothing, and the disk is dead (measured). After a failure the toolstack destroys the domain, but
@@ -241,7 +264,7 @@ pub(crate) fn parse_config_output(
 ///
 /// The caller must hold `lock`. It stays locked until the toolstack has ended, even if this process
 /// is killed, so the domU cannot be started a second time meanwhile.
-pub fn creation(
+pub fn create_call(
     ts: Toolstack,
     config: &str,
     memory_mib: u64,
@@ -254,15 +277,19 @@ pub fn creation(
     }
     let gib = u32::try_from(memory_mib / 1024).unwrap_or(u32::MAX);
     let limit = CREATE_LIMIT + CREATE_LIMIT_PER_GIB * gib;
-    let mut call = Call::new(ts.program(), ["create", config]).within(limit);
-    call.keeps_lock = Some(lock.to_string());
-    call.keeps_lock_alone = true;
+    let mut call = Call::new(ts.program(), ["create", config]).with_time_limit(limit);
+    call.inherited_lock = Some(lock.to_string());
+    call.hides_lock_from_children = true;
     Ok(call)
 }
 
-/// What the command of [`creation`] has printed. `xl` prints to standard error, `xm` to standard
+/// What the command of [`create_call`] has printed. `xl` prints to standard error, `xm` to standard
 /// output.
-pub fn created(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<String, XenError> {
+pub fn parse_create_output(
+    ts: Toolstack,
+    call: &Call,
+    answer: ToolAnswer,
+) -> Result<String, XenError> {
     let output = successful_output(ts, call, answer)?;
     let text = [output.stdout.trim(), output.stderr.trim()].join("\n");
     Ok(text.trim().to_string())
@@ -280,16 +307,17 @@ pub fn destroy(
     id: u32,
     name: &str,
 ) -> Result<Option<Domain>, XenError> {
-    if !is_there(system, ts, id, name)? {
+    if !domain_still_exists(system, ts, id, name)? {
         return Ok(None);
     }
     // libxl detaches the devices one by one, each with a timeout of its own.
-    let call = on_domain(ts, "destroy", id).within(Duration::from_secs(60));
-    let done = ask(system, ts, &call.changing());
+    let call = domain_call(ts, "destroy", id).with_time_limit(Duration::from_secs(60));
+    let destroy_result = run_checked(system, ts, &call.marked_as_change());
     let mut after = domains(system, ts)?.into_iter();
     match after.find(|domain| domain.id == id) {
+        // The domain is gone, so an error of the command does not matter.
         None => Ok(None),
-        lingering => done.map(|_| lingering),
+        Some(lingering) => destroy_result.map(|_| Some(lingering)),
     }
 }
 
@@ -303,14 +331,14 @@ pub(crate) fn shut_down(
 ) -> Result<(), XenError> {
     let call = match ts {
         Toolstack::Xl => Call::new("xl", ["shutdown", "-F", &id.to_string()]),
-        Toolstack::Xm => on_domain(ts, "shutdown", id),
+        Toolstack::Xm => domain_call(ts, "shutdown", id),
     };
-    change(system, ts, id, name, call)
+    change_domain(system, ts, id, name, call)
 }
 
 /// Unpauses a domain, if it still has this name. `xl unpause` does not report whether it worked.
 pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
-    change(system, ts, id, name, on_domain(ts, "unpause", id))
+    change_domain(system, ts, id, name, domain_call(ts, "unpause", id))
 }
 
 /// Resumes a suspended domain, if it still has this name. `xm` has no command for this.
@@ -319,17 +347,19 @@ pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Resul
 /// does it: afterwards `xl` lets the domain go on. With Xen 4.17 this takes 60 s, because `xl`
 /// first waits for a guest to suspend that is suspended already.
 ///
-/// Afterwards the domain may have no monitor (see [`is_unwatched`]), which the caller should
+/// Afterwards the domain may have no monitor (see [`has_lost_monitor`]), which the caller should
 /// report.
-pub(crate) fn wake(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
+pub(crate) fn resume_suspended(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
     let ts = Toolstack::Xl;
     check_name(system, ts, id, name)?;
-    system.run(&on_domain(ts, "resume", id).changing())?;
+    system.run(&domain_call(ts, "resume", id).marked_as_change())?;
     let mut domains = domains(system, ts)?.into_iter();
     if domains.any(|domain| domain.id == id && domain.state.is_suspended()) {
         let save = Call::new("xl", ["save", "-c", &id.to_string(), "/dev/null"]);
-        let save = save.within(Duration::from_secs(600)).changing();
-        ask(system, ts, &save)?;
+        let save = save
+            .with_time_limit(Duration::from_secs(600))
+            .marked_as_change();
+        run_checked(system, ts, &save)?;
     }
     Ok(())
 }
@@ -343,11 +373,11 @@ pub fn rename(
     to: &DomuName,
 ) -> Result<(), XenError> {
     let words = ["rename", &id.to_string(), to.as_str()];
-    change(system, ts, id, from, Call::new(ts.program(), words))
+    change_domain(system, ts, id, from, Call::new(ts.program(), words))
 }
 
 /// Runs a command that changes a domain, if the domain still has this name.
-fn change(
+fn change_domain(
     system: &dyn System,
     ts: Toolstack,
     id: u32,
@@ -355,15 +385,15 @@ fn change(
     call: Call,
 ) -> Result<(), XenError> {
     check_name(system, ts, id, name)?;
-    ask(system, ts, &call.changing()).map(drop)
+    run_checked(system, ts, &call.marked_as_change()).map(drop)
 }
 
-fn on_domain(ts: Toolstack, command: &str, id: u32) -> Call {
+fn domain_call(ts: Toolstack, command: &str, id: u32) -> Call {
     Call::new(ts.program(), [command, &id.to_string()])
 }
 
 fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
-    if is_there(system, ts, id, name)? {
+    if domain_still_exists(system, ts, id, name)? {
         Ok(())
     } else {
         Err(XenError::Failed(format!(
@@ -374,8 +404,13 @@ fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result
 
 /// Whether the domain with this id still has this name. Commands address a domain by its id, so it
 /// is an error if that now belongs to another domain. False: neither the id nor the name exists.
-fn is_there(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<bool, XenError> {
-    let Listing { domains, halted } = listing(ts, system.run(&argv::list(ts)))?;
+fn domain_still_exists(
+    system: &dyn System,
+    ts: Toolstack,
+    id: u32,
+    name: &str,
+) -> Result<bool, XenError> {
+    let DomainListing { domains, halted } = parse_listing(ts, system.run(&argv::list(ts)))?;
     let domain_named = |name: &str| domains.iter().find(|domain| domain.name == name);
     let word = id.to_string();
     let found = match domains.iter().find(|domain| domain.id == id) {
@@ -398,14 +433,14 @@ fn is_there(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<b
     )))
 }
 
-fn listing(ts: Toolstack, answer: ToolAnswer) -> Result<Listing, XenError> {
+fn parse_listing(ts: Toolstack, answer: ToolAnswer) -> Result<DomainListing, XenError> {
     let call = argv::list(ts);
     let output = successful_output(ts, &call, answer)?;
     parse::list::list(ts, &output.stdout).map_err(|misread| not_understood(&call, misread))
 }
 
 /// Runs a command of the toolstack. Any exit code but 0 is an error.
-fn ask(system: &dyn System, ts: Toolstack, call: &Call) -> Result<Output, XenError> {
+fn run_checked(system: &dyn System, ts: Toolstack, call: &Call) -> Result<Output, XenError> {
     successful_output(ts, call, system.run(call))
 }
 
@@ -413,14 +448,14 @@ type ToolAnswer = Result<Output, CallError>;
 
 fn successful_output(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Output, XenError> {
     let output = answer?;
-    if output.ok() {
+    if output.is_success() {
         Ok(output)
     } else {
-        Err(error::judge(ts, call, &output))
+        Err(error::classify_failure(ts, call, &output))
     }
 }
 
 /// The error for output that was not understood. A domain may exist that was not seen.
-fn not_understood(call: &Call, what: Misread) -> XenError {
+fn not_understood(call: &Call, what: UnparsedOutput) -> XenError {
     XenError::Unclear(format!("{call}: not understood: {what}"))
 }

@@ -9,7 +9,7 @@ use crate::system::System;
 use std::path::Path;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
-pub(crate) fn is_unwatched(system: &dyn System, domain: &Domain) -> bool {
+pub(crate) fn has_lost_monitor(system: &dyn System, domain: &Domain) -> bool {
     let pids = logged_pids(system, domain);
     !pids.is_empty() && !pids.into_iter().any(|pid| is_xl(system, pid))
 }
@@ -34,7 +34,7 @@ fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
 /// Whether the domain that last arrived under this name has ended with a crash, or by its
 /// watchdog. Each arrival begins a new log.
 pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
-    let log = text(system, &format!("/var/log/xen/xl-{name}--incoming.log"));
+    let log = read_or_empty(system, &format!("/var/log/xen/xl-{name}--incoming.log"));
     let (_, rest) = log.split_once("(domid ")?;
     let (domid, rest) = rest.split_once(") to die [pid ")?;
     let (pid, rest) = rest.split_once(']')?;
@@ -58,7 +58,7 @@ pub(crate) enum MonitorState {
     /// shows a restart by `on_poweroff="restart"` or by `rename-restart`.
     Restarting,
     /// The monitor's domain has shut down, and is not to be restarted.
-    Other,
+    Finishing,
 }
 
 /// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a
@@ -72,19 +72,19 @@ pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
 
 /// Whether a monitor waits for a domain of this domU. After a boot, the pid in the log may be that
 /// of another `xl`, so the log must also be that process's standard error.
-pub(crate) fn is_watched(system: &dyn System, name: &str) -> bool {
+pub(crate) fn has_waiting_monitor(system: &dyn System, name: &str) -> bool {
     logs(system, name).iter().any(|log| {
         let Some((pid, MonitorState::Waiting)) = last_state(log) else {
             return false;
         };
-        is_xl(system, pid) && text(system, &format!("/proc/{pid}/fd/2")).starts_with(log)
+        is_xl(system, pid) && read_or_empty(system, &format!("/proc/{pid}/fd/2")).starts_with(log)
     })
 }
 
 /// What this `xl` is doing. `None`: it is no monitor, or its log cannot be read. The log is its
 /// standard error, so it is found without the domU's name, and after it has been rotated.
 pub(crate) fn monitor_state(system: &dyn System, pid: u32) -> Option<MonitorState> {
-    let (writer, state) = last_state(&text(system, &format!("/proc/{pid}/fd/2")))?;
+    let (writer, state) = last_state(&read_or_empty(system, &format!("/proc/{pid}/fd/2")))?;
     (writer == pid).then_some(state)
 }
 
@@ -98,7 +98,7 @@ fn last_state(log: &str) -> Option<(u32, MonitorState)> {
     let state = match action {
         None => MonitorState::Waiting,
         Some(line) if line.ends_with("restart") => MonitorState::Restarting,
-        Some(_) => MonitorState::Other,
+        Some(_) => MonitorState::Finishing,
     };
     Some((pid.parse().ok()?, state))
 }
@@ -106,14 +106,15 @@ fn last_state(log: &str) -> Option<(u32, MonitorState)> {
 /// The two logs that a monitor may have. When a domU arrived by a migration, `xl` opened the log
 /// while it was called `web--incoming`.
 fn logs(system: &dyn System, name: &str) -> [String; 2] {
-    ["", "--incoming"].map(|suffix| text(system, &format!("/var/log/xen/xl-{name}{suffix}.log")))
+    ["", "--incoming"]
+        .map(|suffix| read_or_empty(system, &format!("/var/log/xen/xl-{name}{suffix}.log")))
 }
 
 fn is_xl(system: &dyn System, pid: u32) -> bool {
-    text(system, &format!("/proc/{pid}/comm")).trim_end() == "xl"
+    read_or_empty(system, &format!("/proc/{pid}/comm")).trim_end() == "xl"
 }
 
-fn text(system: &dyn System, path: &str) -> String {
+fn read_or_empty(system: &dyn System, path: &str) -> String {
     let bytes = system.read(Path::new(path)).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
 }
@@ -135,7 +136,7 @@ mod tests {
             (&restarts, 12, Some(MonitorState::Restarting)),
             (&restarts, 1, None),
             (&waits_again, 12, Some(MonitorState::Waiting)),
-            (&ends, 12, Some(MonitorState::Other)),
+            (&ends, 12, Some(MonitorState::Finishing)),
             ("", 12, None),
         ] {
             let system = FakeSystem::new().file(&format!("/proc/{pid}/fd/2"), log);
@@ -152,7 +153,7 @@ mod tests {
                 .file("/var/log/xen/xl-web.log", ours)
                 .file("/proc/12/comm", "xl\n")
                 .file("/proc/12/fd/2", written);
-            assert_eq!(is_watched(&system, "web"), expected);
+            assert_eq!(has_waiting_monitor(&system, "web"), expected);
         }
     }
 
@@ -201,7 +202,7 @@ mod tests {
                 .fold(FakeSystem::new(), |system, (path, text)| {
                     system.file(path, text)
                 });
-            assert_eq!(is_unwatched(&system, &domain), unwatched, "{files:?}");
+            assert_eq!(has_lost_monitor(&system, &domain), unwatched, "{files:?}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads and sets the cap of a domain, with `xl sched-credit2` or `xl sched-credit`.
 
-use super::{XenError, ask};
+use super::{XenError, run_checked};
 use crate::core::pause::cap::Scheduler;
 use crate::core::xen::Toolstack;
 use crate::system::{Call, System};
@@ -17,8 +17,11 @@ fn call(scheduler: Scheduler, id: u32) -> Call {
 }
 
 /// The scheduler of the domain's CPU pool, and its cap. `None`: `xl` says that the pool has neither
-/// of the two. Each command fails for any other scheduler.
-pub(crate) fn find(system: &dyn System, id: u32) -> Result<Option<(Scheduler, u32)>, XenError> {
+/// of the two. Both commands are tried, because each fails for any scheduler but its own.
+pub(crate) fn scheduler_and_cap(
+    system: &dyn System,
+    id: u32,
+) -> Result<Option<(Scheduler, u32)>, XenError> {
     for scheduler in [Scheduler::Credit2, Scheduler::Credit] {
         match cap(system, scheduler, id) {
             Ok(cap) => return Ok(Some((scheduler, cap))),
@@ -31,7 +34,7 @@ pub(crate) fn find(system: &dyn System, id: u32) -> Result<Option<(Scheduler, u3
 
 pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<u32, XenError> {
     let call = call(scheduler, id);
-    let output = ask(system, Toolstack::Xl, &call)?;
+    let output = run_checked(system, Toolstack::Xl, &call)?;
     parse(&output.stdout).ok_or_else(|| XenError::Unclear(format!("{call}: shows no cap")))
 }
 
@@ -55,8 +58,8 @@ pub(crate) fn set_cap(
     call.args.extend(["-c".to_string(), cap.to_string()]);
     // A command that sets a cap dies with this process. Otherwise it could take effect after
     // another process has cleaned up.
-    call.dies_with_us = cap != 0;
-    ask(system, Toolstack::Xl, &call).map(drop)
+    call.dies_with_parent = cap != 0;
+    run_checked(system, Toolstack::Xl, &call).map(drop)
 }
 
 #[cfg(test)]

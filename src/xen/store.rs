@@ -1,8 +1,8 @@
-//! The block backends in xenstore, through Xen's `xenstore-*` programs. Where a paused guest waits
-//! for the result, xenstored's socket is tried first, which is faster.
+//! Reads and writes the block backends in xenstore, through Xen's `xenstore-*` programs. Where a
+//! paused guest waits for the result, xenstored's socket is tried first, which is faster.
 
 use crate::core::message::Message;
-use crate::core::start::hotplug::{DRBD_MAJOR, Mode};
+use crate::core::start::hotplug::{DRBD_MAJOR, DiskAccessMode};
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ pub(crate) struct Backend {
     pub domid: u32,
     /// The disk as the config has it: `web`, `web/1`, `/dev/drbd1`.
     pub target: String,
-    pub mode: Mode,
+    pub mode: DiskAccessMode,
     /// xend has made it for a `drbd:` disk.
-    pub by_xend: bool,
+    pub is_xend_drbd_disk: bool,
 }
 
 /// A backend with its state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ListedBackend {
+pub(crate) struct BackendWithState {
     pub backend: Backend,
     /// The DRBD device that is attached to it.
     pub minor: Option<u32>,
@@ -43,16 +43,16 @@ pub(crate) fn domid(path: &str) -> Option<u32> {
 
 fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> {
     let mode = match mode {
-        "r" => Mode::Read,
-        "w!" => Mode::SharedWrite,
-        _ => Mode::Write,
+        "r" => DiskAccessMode::Read,
+        "w!" => DiskAccessMode::SharedWrite,
+        _ => DiskAccessMode::Write,
     };
     Some(Backend {
         path: path.to_string(),
         domid: domid(path)?,
         target: target.to_string(),
         mode,
-        by_xend: kind == "drbd",
+        is_xend_drbd_disk: kind == "drbd",
     })
 }
 
@@ -89,7 +89,9 @@ pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<Stri
     if output.stderr.contains("couldn't read path") {
         return Ok(None);
     }
-    Ok(Some(checked(&call, output)?.trim_end().to_string()))
+    Ok(Some(
+        stdout_if_success(&call, output)?.trim_end().to_string(),
+    ))
 }
 
 /// Whether the domain is an HVM guest. A hotplug script can ask that, because libxl writes the type
@@ -100,7 +102,7 @@ pub(crate) fn is_hvm(system: &dyn System, domid: u32) -> bool {
 }
 
 /// The backends of all domains.
-pub(crate) fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
+pub(crate) fn list(system: &dyn System) -> Result<Vec<BackendWithState>, Message> {
     for _ in 1..LIST_ATTEMPTS {
         if let Ok(backends) = list_once(system) {
             return Ok(backends);
@@ -109,18 +111,18 @@ pub(crate) fn list(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
     list_once(system)
 }
 
-fn list_once(system: &dyn System) -> Result<Vec<ListedBackend>, Message> {
+fn list_once(system: &dyn System) -> Result<Vec<BackendWithState>, Message> {
     let call = Call::new("xenstore-ls", ["-f", "backend/vbd"]);
     let output = system.run(&call)?;
     // The directory goes with the last backend.
     if output.stderr.contains("(backend/vbd): No such file") {
         return Ok(vec![]);
     }
-    Ok(parse_list(&checked(&call, output)?))
+    Ok(parse_list(&stdout_if_success(&call, output)?))
 }
 
 /// Parses the output of `xenstore-ls`, whose lines are `PATH/KEY = "VALUE"`.
-fn parse_list(text: &str) -> Vec<ListedBackend> {
+fn parse_list(text: &str) -> Vec<BackendWithState> {
     let mut folders: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
     for line in text.lines() {
         if let Some((path, value)) = line.split_once(" = ")
@@ -132,11 +134,11 @@ fn parse_list(text: &str) -> Vec<ListedBackend> {
     }
     let folders = folders.iter();
     folders
-        .filter_map(|(path, keys)| listed(path, keys))
+        .filter_map(|(path, keys)| backend_with_state(path, keys))
         .collect()
 }
 
-fn listed(path: &str, keys: &BTreeMap<&str, &str>) -> Option<ListedBackend> {
+fn backend_with_state(path: &str, keys: &BTreeMap<&str, &str>) -> Option<BackendWithState> {
     let [target, mode, kind, device, online, script] = [
         "params",
         "mode",
@@ -148,10 +150,10 @@ fn listed(path: &str, keys: &BTreeMap<&str, &str>) -> Option<ListedBackend> {
     .map(|key| keys.get(key).copied().unwrap_or_default());
     let backend = backend(path, target, mode, kind)?;
     let minor = device.strip_prefix(&format!("{DRBD_MAJOR:x}:"));
-    Some(ListedBackend {
+    Some(BackendWithState {
         minor: minor.and_then(|minor| u32::from_str_radix(minor, 16).ok()),
         is_online: online != "0",
-        has_block_drbd: backend.by_xend || script.ends_with("block-drbd"),
+        has_block_drbd: backend.is_xend_drbd_disk || script.ends_with("block-drbd"),
         backend,
     })
 }
@@ -182,16 +184,16 @@ pub(crate) fn report_error(system: &dyn System, path: &str, line: &str) -> Resul
 }
 
 fn run(system: &dyn System, call: &Call) -> Result<String, Message> {
-    checked(call, system.run(call)?)
+    stdout_if_success(call, system.run(call)?)
 }
 
-fn checked(call: &Call, output: Output) -> Result<String, Message> {
-    if output.ok() {
+fn stdout_if_success(call: &Call, output: Output) -> Result<String, Message> {
+    if output.is_success() {
         return Ok(output.stdout);
     }
     let (program, error) = (&call.program, output.stderr.trim());
     Err(Message::plain(format!(
         "{program}: {}: {error}",
-        output.ended
+        output.status
     )))
 }

@@ -44,7 +44,7 @@ impl Deref for Script {
 impl Drop for Script {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            assert_eq!(self.system.asked(), self.commands);
+            assert_eq!(self.system.command_lines(), self.commands);
         }
     }
 }
@@ -71,7 +71,7 @@ fn xm_list() -> &'static str {
 #[test]
 fn xm_rules_where_xend_answers() {
     assert_eq!(
-        find(&*script(vec![("xm info", Says(0, xm_info(), ""))]), None).unwrap(),
+        detect_toolstack(&*script(vec![("xm info", Says(0, xm_info(), ""))]), None).unwrap(),
         Xm
     );
 }
@@ -88,7 +88,7 @@ fn xl_rules_where_there_is_no_xm_or_no_xend() {
         ),
     ] {
         assert_eq!(
-            find(
+            detect_toolstack(
                 &*script(vec![("xm info", xm), ("xl info", Says(0, xl_info(), ""))]),
                 None
             )
@@ -100,14 +100,14 @@ fn xl_rules_where_there_is_no_xm_or_no_xend() {
 
 #[test]
 fn an_xend_that_hangs_is_not_passed_over() {
-    let error = find(&*script(vec![("xm info", TooLate)]), None).unwrap_err();
+    let error = detect_toolstack(&*script(vec![("xm info", TooLate)]), None).unwrap_err();
     assert!(matches!(error, XenError::Unclear(_)), "{error}");
 }
 
 #[test]
 fn without_a_toolstack_both_are_quoted() {
     let xl = recorded("xl-4.17-list-not-root.stderr.txt");
-    let error = find(
+    let error = detect_toolstack(
         &*script(vec![("xm info", NotThere), ("xl info", Says(1, "", xl))]),
         None,
     )
@@ -124,14 +124,14 @@ fn without_a_toolstack_both_are_quoted() {
 #[test]
 fn a_wish_is_only_looked_at() {
     assert_eq!(
-        find(
+        detect_toolstack(
             &*script(vec![("xl info", Says(0, xl_info(), ""))]),
             Some(Xl)
         )
         .unwrap(),
         Xl
     );
-    let error = find(
+    let error = detect_toolstack(
         &*script(vec![("xm info", Says(1, "", xend_down()))]),
         Some(Xm),
     )
@@ -160,7 +160,7 @@ fn an_old_xl_tells_the_uuid_in_a_list_of_its_own() {
     let known = "bc908e51-7967-4f22-aaba-ff61b1b5b265";
     let list = || Says(0, recorded("xl-4.17-vm-list.txt"), "");
     let system = script(vec![("xl vm-list", list()), ("xl vm-list", list())]);
-    let long = |id| Long {
+    let long = |id| StoredDomainConfig {
         name: "vm1".into(),
         id: Some(id),
         uuid: Some("made-up".into()),
@@ -187,7 +187,7 @@ fn an_empty_answer_is_not_an_empty_host() {
         error.to_string().starts_with("xl list: not understood"),
         "{error}"
     );
-    let error = parse_all_longs(
+    let error = parse_all_stored_configs(
         Xm,
         script(vec![("xm list --long", Says(0, "", ""))]).run(&argv::list_long(Xm, None)),
     )
@@ -199,12 +199,12 @@ fn an_empty_answer_is_not_an_empty_host() {
 fn one_long_answer() {
     let vm1 = recorded("xl-4.17-list-long-pv-phy.json");
     assert_eq!(
-        long(&*script(vec![("xl list -l 1", Says(0, vm1, ""))]), Xl, 1)
+        stored_config(&*script(vec![("xl list -l 1", Says(0, vm1, ""))]), Xl, 1)
             .unwrap()
             .name,
         "vm1"
     );
-    let none = long(
+    let none = stored_config(
         &*script(vec![("xl list -l 1", Says(0, "[\n\n]\n\n", ""))]),
         Xl,
         1,
@@ -212,7 +212,7 @@ fn one_long_answer() {
     .unwrap_err();
     assert!(matches!(none, XenError::Unclear(_)), "{none}");
     let absent = recorded("xl-4.17-list-unknown-name.stderr.txt");
-    let absent = long(
+    let absent = stored_config(
         &*script(vec![("xl list -l 99", Says(1, "", absent))]),
         Xl,
         99,
@@ -221,7 +221,7 @@ fn one_long_answer() {
     assert!(matches!(absent, XenError::UnknownDomain(_)), "{absent}");
     let web = recorded("xm-4.1-list-long-one.sxp.txt");
     assert_eq!(
-        long(
+        stored_config(
             &*script(vec![("xm list --long 7", Says(0, web, ""))]),
             Xm,
             7
@@ -235,7 +235,8 @@ fn one_long_answer() {
 #[test]
 fn a_configuration_that_cannot_be_read_is_not_an_absent_domain() {
     for empty in ["[]\n\n", "[\n\n]\n\n"] {
-        let error = long(&*script(vec![("xl list -l 1", Says(0, empty, ""))]), Xl, 1).unwrap_err();
+        let error =
+            stored_config(&*script(vec![("xl list -l 1", Says(0, empty, ""))]), Xl, 1).unwrap_err();
         assert!(matches!(error, XenError::Unclear(_)), "{empty:?}: {error}");
     }
 }
@@ -243,7 +244,7 @@ fn a_configuration_that_cannot_be_read_is_not_an_absent_domain() {
 #[test]
 fn xm_may_answer_with_a_domain_of_that_name() {
     let web = recorded("xm-4.1-list-long-one.sxp.txt");
-    let error = long(
+    let error = stored_config(
         &*script(vec![("xm list --long 12", Says(0, web, ""))]),
         Xm,
         12,
@@ -290,8 +291,8 @@ fn block_list_exits_0_for_an_unknown_domain() {
 }
 
 fn create(system: &dyn System, ts: Toolstack, config: &str) -> Result<String, XenError> {
-    let call = creation(ts, config, 512, "domu-web")?;
-    created(ts, &call, system.run(&call))
+    let call = create_call(ts, config, 512, "domu-web")?;
+    parse_create_output(ts, &call, system.run(&call))
 }
 
 #[test]
@@ -401,7 +402,7 @@ fn a_domain_that_is_still_suspended_after_xl_resume_is_woken_otherwise() {
             ("xl list", Says(0, suspended, "")),
             ("xl save -c 5 /dev/null", Says(0, "", "")),
         ]);
-        wake(&*system, 5, "mail--migratedaway").unwrap();
+        resume_suspended(&*system, 5, "mail--migratedaway").unwrap();
     }
 }
 
@@ -536,7 +537,7 @@ fn the_smaller_commands_check_as_well() {
 #[test]
 fn an_unknown_domain_of_xm() {
     let text = recorded("xm-4.1-unknown-domain.stderr.txt");
-    let error = long(
+    let error = stored_config(
         &*script(vec![("xm list --long 99", Says(3, "", text))]),
         Xm,
         99,

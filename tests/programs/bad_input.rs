@@ -9,7 +9,7 @@ use sim::{Action, DiskForm, Lab, Quirk, Ran, When};
 use std::io;
 use xen_drbd::applets;
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::migrate_tab::MOST_ENTRIES;
+use xen_drbd::core::migrate_tab::MAX_ENTRIES;
 use xen_drbd::core::protocol;
 use xen_drbd::core::xen::Toolstack;
 use xen_drbd::host::context::Environment;
@@ -176,7 +176,7 @@ fn the_picture_stands_still_while_time_passes_and_sees_every_change() {
 #[test]
 fn a_table_or_state_file_above_the_limit_is_refused_with_the_limit() {
     let entries = |rest: &str| -> String {
-        (0..=MOST_ENTRIES)
+        (0..=MAX_ENTRIES)
             .map(|n| format!("guest-{n} {rest}\n"))
             .collect()
     };
@@ -195,7 +195,7 @@ fn a_table_or_state_file_above_the_limit_is_refused_with_the_limit() {
 #[test]
 fn a_full_state_file_is_read_and_does_not_grow() {
     let lab = pair();
-    let text: String = (0..MOST_ENTRIES)
+    let text: String = (0..MAX_ENTRIES)
         .map(|n| format!("guest-{n} away dom0-beta 2026-01-01T00:00:00Z\n"))
         .collect();
     lab.put(A, STATE_FILE, &text);

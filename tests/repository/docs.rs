@@ -136,7 +136,7 @@ fn every_verb_has_its_row() {
 #[test]
 fn every_exit_code_has_its_row() {
     let text = read(Path::new("docs/reference.md"));
-    for code in (0..100).filter(|code| Exit::of_code(*code).code() == *code) {
+    for code in (0..100).filter(|code| Exit::from_code(*code).code() == *code) {
         assert!(
             text.contains(&format!("\n| {code} | ")),
             "no row for exit code {code}"

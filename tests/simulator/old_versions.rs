@@ -236,7 +236,7 @@ fn events_are_streamed_to_the_one_who_watches() {
             {
                 return xen_drbd::system::Flow::Stop;
             }
-            xen_drbd::system::Flow::On
+            xen_drbd::system::Flow::Continue
         });
         assert!(ended.is_ok());
         assert!(seen.contains(&"exists -".to_string()));

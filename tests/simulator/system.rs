@@ -50,15 +50,15 @@ fn tool(system: &SimSystem<'_>, argv: &[String], environment: &Environment) -> i
             let transport = "ssh -i /root/.ssh/xen-migrate-dom0-alpha -o IdentitiesOnly=yes -o ServerAliveInterval=5 -- dom0-beta";
             let mut call = Call::new("xl", ["migrate", "-s", transport, "web", "xen-migrate/1"]);
             call.limit = None;
-            call.keeps_lock = Some("web".into());
-            call.log = Some("/run/xen-drbd-auto/web.log".into());
+            call.inherited_lock = Some("web".into());
+            call.log_file = Some("/run/xen-drbd-auto/web.log".into());
             let mut lines = 0;
             let ended = system.watch(&call, &mut |sign| {
                 lines += usize::from(matches!(sign, ProgramEvent::Line(_)));
-                Flow::On
+                Flow::Continue
             });
             let Ok(output) = ended else { return 1 };
-            assert!(lines > 5 || !output.ok());
+            assert!(lines > 5 || !output.is_success());
             system
                 .replace(Path::new("/etc/xen/migrate-status.txt"), b"web away\n")
                 .unwrap();
@@ -270,7 +270,7 @@ fn limits_and_stops_end_a_program() {
             system.run(&Call::new("xl", ["list"])),
             Err(CallError::TimedOut { .. })
         ));
-        assert!(system.run(&Call::new("xl", ["list"])).unwrap().ok());
+        assert!(system.run(&Call::new("xl", ["list"])).unwrap().is_success());
         assert!(matches!(
             system.run(&Call::new("nosuch", ["x"])),
             Err(CallError::NotFound(_))
@@ -282,14 +282,14 @@ fn limits_and_stops_end_a_program() {
         };
         let output = system
             .watch(&call, &mut |sign| {
-                if matches!(sign, ProgramEvent::Sent(_)) {
+                if matches!(sign, ProgramEvent::BytesSent(_)) {
                     Flow::Stop
                 } else {
-                    Flow::On
+                    Flow::Continue
                 }
             })
             .unwrap();
-        assert_eq!(output.ended, ExitStatus::Exit(1));
+        assert_eq!(output.status, ExitStatus::Exit(1));
         assert!(
             output.stderr.ends_with("Invalid argument\n")
                 && output.stderr.contains("resuming at sender"),
@@ -315,8 +315,8 @@ fn a_silent_target_breaks_the_quiet_limit_and_the_guest_goes_on() {
     lab.set_applets(|system, _, _| {
         let mut call = Call::new("xl", ["migrate", "web", "dom0-beta"]);
         call.limit = None;
-        call.quiet_limit = Some(Duration::from_secs(60));
-        let output = system.watch(&call, &mut |_| Flow::On).unwrap();
+        call.silence_limit = Some(Duration::from_secs(60));
+        let output = system.watch(&call, &mut |_| Flow::Continue).unwrap();
         assert!(
             output.stderr.contains("resuming at sender"),
             "{}",
@@ -336,7 +336,7 @@ fn locks_are_told_by_their_purpose_and_naps_end_with_sigterm() {
             let _held = system.lock("web", "migrate web to beta").unwrap();
             assert_eq!(
                 system.sleep(Duration::from_secs(300)),
-                xen_drbd::system::SleepEnd::Stopped
+                xen_drbd::system::SleepEnd::Interrupted
             );
             0
         }

@@ -1,4 +1,5 @@
-//! The migration key of this host. An existing one is never replaced.
+//! Creates and checks the migration key of this host, for `setup`. An existing one is never
+//! replaced.
 
 use crate::applets::rename;
 use crate::core::advice::Advice;
@@ -12,20 +13,20 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The public half of the migration key, which is created if it is missing.
-pub(super) fn public_half(
+pub(super) fn ensure_public_key(
     context: Context<'_>,
     us: &HostName,
     kind: &str,
 ) -> Result<String, Failure> {
     let system = context.system;
-    let path = ssh::key(us);
+    let path = ssh::key_path(us);
     let public_path = format!("{path}.pub");
     if !ssh::has_key(system, us) {
         rename::warn_of_old_key(context, us);
         create_key(context, us, kind, &public_path)?;
     }
     let renew = Advice::Fix(format!("ssh-keygen -y -f {path} > {public_path}"));
-    let wrong = |text| failed(text).advise(renew.clone());
+    let wrong = |text| failed(text).with_advice(renew.clone());
     let bytes = system.read(Path::new(&public_path));
     let bytes = bytes.map_err(|why| wrong(msg!("{}: {}", public_path, why)))?;
     let text = String::from_utf8_lossy(&bytes).trim().to_string();
@@ -46,7 +47,7 @@ pub(super) fn public_half(
     // reason.
     let file = system.real_path(&path);
     let derived = system.run(&Call::new("ssh-keygen", ["-y", "-P", "", "-f", &file]));
-    let derived = derived.ok().filter(|output| output.ok());
+    let derived = derived.ok().filter(|output| output.is_success());
     let derived = derived.map_or(String::new(), |output| output.stdout);
     let mut derived = derived.split_whitespace();
     if let (Some(kind), Some(blob)) = (derived.next(), derived.next())
@@ -70,13 +71,13 @@ fn create_key(
     public_path: &str,
 ) -> Result<(), Failure> {
     let system = context.system;
-    let path = ssh::key(us);
+    let path = ssh::key_path(us);
     if system.read(Path::new(public_path)).is_ok() {
         let text = msg!("{} has no private half ({})", public_path, path);
         let move_away = format!("mv {public_path} {public_path}.old");
         return Err(failed(text)
-            .advise(Advice::If(msg!("that is lost"), move_away))
-            .advise(Advice::Do(msg!("Then try again."))));
+            .with_advice(Advice::If(msg!("that is lost"), move_away))
+            .with_advice(Advice::Do(msg!("Then try again."))));
     }
     let file = system.real_path(&path);
     let comment = format!("xen-migrate@{us}");
@@ -84,9 +85,9 @@ fn create_key(
     if kind == "rsa" {
         words.extend(["-b", "3072"]);
     }
-    let call = Call::new("ssh-keygen", words).within(Duration::from_secs(120));
+    let call = Call::new("ssh-keygen", words).with_time_limit(Duration::from_secs(120));
     let output = system.run(&call).map_err(|e| failed(e.to_string()))?;
-    if !output.ok() {
+    if !output.is_success() {
         let printed = [output.stdout.trim(), output.stderr.trim()].join(" ");
         return Err(failed(msg!(
             "ssh-keygen: {}\n  Check that the directory /root/.ssh exists (mode 0700).",

@@ -6,7 +6,7 @@ mod on_peer;
 mod way_back;
 
 use crate::applets::{ping, rename};
-use crate::cli::xen_migrate::{Setup, program as plain_path};
+use crate::cli::xen_migrate::{SetupArgs, program as plain_path};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::{self, LoginObstacle};
@@ -16,7 +16,7 @@ use crate::core::rename::HostRename;
 use crate::host::context::Context;
 use crate::host::store::status_file;
 use crate::msg;
-use crate::peer::addresses::{self, NoSource};
+use crate::peer::addresses::{self, SourceAddressError};
 use crate::peer::root_login::RootLogin;
 use crate::peer::{PeerError, PeerFault, RemoteHost, failed_login, ssh};
 use crate::system::To;
@@ -26,7 +26,7 @@ const PROGRAM: &str = "/usr/local/bin/xen-migrate";
 
 /// The program in the forced command on the peer: `--program`, or the path on this host, because
 /// both are usually installed alike.
-fn program(args: &Setup) -> String {
+fn program_on_peer(args: &SetupArgs) -> String {
     args.program.clone().unwrap_or_else(program_here)
 }
 
@@ -43,7 +43,7 @@ fn program_here() -> String {
 }
 
 /// This command, for a person to repeat it.
-fn again(args: &Setup) -> String {
+fn command_to_repeat(args: &SetupArgs) -> String {
     let mut command = OwnCommand::Setup(args.host.as_str()).to_string();
     for (option, value) in [("from", &args.from), ("program", &args.program)] {
         if let Some(value) = value {
@@ -53,7 +53,7 @@ fn again(args: &Setup) -> String {
     command
 }
 
-pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     if let Some(old) = &args.renamed_from {
         return rename::run(
             context,
@@ -64,21 +64,21 @@ pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
         );
     }
     let (system, peer) = (context.system, &args.host);
-    let us = ping::this_host(system, peer)?;
-    status_file::begin(system).map_err(failed)?;
-    let public = key::public_half(context, &us, &args.key_type)?;
+    let us = ping::own_name_unless_peer(system, peer)?;
+    status_file::ensure_duplicate(system).map_err(failed)?;
+    let public = key::ensure_public_key(context, &us, &args.key_type)?;
     let answer = RemoteHost::new(system, &us, peer).ping();
     // With --from or --program the operator wants a certain line, so the one on the peer is
     // compared with it even if the key works already.
     let is_new_line = args.install && (args.from.is_some() || args.program.is_some());
     match answer {
-        Ok(_) if !is_new_line => confirm(context, args, &us),
-        Err(error) if error.fault == PeerFault::Unreachable(ssh::Trouble::NoSuchHost) => {
-            Err(ping::with_meant_host(system, peer, error))
+        Ok(_) if !is_new_line => report_working_key(context, args, &us),
+        Err(error) if error.fault == PeerFault::Unreachable(ssh::SshFailure::NoSuchHost) => {
+            Err(ping::failure_with_name_suggestion(system, peer, error))
         }
         Err(error) if !args.install => {
             let line = line_for_peer(context, args, &us, &public)?;
-            Err(leave_to_operator(context, args, &us, &line, &error))
+            Err(print_manual_steps(context, args, &us, &line, &error))
         }
         _ => install(context, args, &us, &public),
     }
@@ -86,31 +86,36 @@ pub(crate) fn run(context: Context<'_>, args: &Setup) -> CommandResult {
 
 /// Reports a key that works already. With `--install` it also installs the peer's key here, which
 /// may still be missing.
-fn confirm(context: Context<'_>, args: &Setup, us: &HostName) -> CommandResult {
+fn report_working_key(context: Context<'_>, args: &SetupArgs, us: &HostName) -> CommandResult {
     let peer = &args.host;
     let text = msg!("Key already installed on {}.", peer);
     context.console.print_message(To::Out, &text);
     ping::run(context, peer)?;
     if args.install {
-        way_back::install(context, args, &RootLogin::to(context.system, peer), us);
+        way_back::install(
+            context,
+            args,
+            &RootLogin::find_route(context.system, peer),
+            us,
+        );
     }
     Ok(Exit::Done)
 }
 
 /// Installs and tests the keys for both directions.
-fn install(context: Context<'_>, args: &Setup, us: &HostName, public: &str) -> CommandResult {
+fn install(context: Context<'_>, args: &SetupArgs, us: &HostName, public: &str) -> CommandResult {
     let peer = &args.host;
     let line = line_for_peer(context, args, us, public)?;
-    let root = RootLogin::to(context.system, peer);
+    let root = RootLogin::find_route(context.system, peer);
     on_peer::install(context, args, &root, &line, public)?;
-    ping::announce(context, us);
+    ping::print_ping_line(context, us);
     let answer = RemoteHost::new(context.system, us, peer).ping();
     if let Err(error) = &answer
-        && error.is_denial()
+        && error.is_key_denied()
     {
         return Err(still_denied(context, &root, us, peer, &line, error));
     }
-    ping::report(context, us, peer, answer)?;
+    ping::report_answer(context, us, peer, answer)?;
     way_back::install(context, args, &root, us);
     Ok(Exit::Done)
 }
@@ -118,7 +123,7 @@ fn install(context: Context<'_>, args: &Setup, us: &HostName, public: &str) -> C
 /// This host's line for authorized_keys on the peer.
 fn line_for_peer(
     context: Context<'_>,
-    args: &Setup,
+    args: &SetupArgs,
     us: &HostName,
     public: &str,
 ) -> CommandResult<String> {
@@ -126,20 +131,20 @@ fn line_for_peer(
         Some(addresses) => addresses.clone(),
         None => our_addresses(context, &args.host)?,
     };
-    let command = format!("{} migrate2 --peer {us}", program(args));
+    let command = format!("{} migrate2 --peer {us}", program_on_peer(args));
     Ok(format!(
         "from=\"{from}\",restrict,command=\"{command}\" {public}"
     ))
 }
 
 fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String> {
-    match addresses::sources(context.system, peer) {
+    match addresses::source_addresses(context.system, peer) {
         Ok(sources) => Ok(join(sources, ",")),
-        Err(NoSource::NoAddress(name)) => {
+        Err(SourceAddressError::UnresolvedName(name)) => {
             let failure = Failure::new(Exit::Unreachable, msg!("{} has no address", name));
-            Err(failure.advise(ssh::no_such_host(peer)))
+            Err(failure.with_advice(ssh::no_such_host(peer)))
         }
-        Err(NoSource::Other(why)) => Err(failed(msg!(
+        Err(SourceAddressError::Other(why)) => Err(failed(msg!(
             "unknown from which address this host connects to {}: {}\n  Name it: {} --from ADDRESS",
             peer,
             why,
@@ -149,37 +154,40 @@ fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String>
 }
 
 /// Shows what the operator has to do for a key that does not work, without `--install`.
-fn leave_to_operator(
+fn print_manual_steps(
     context: Context<'_>,
-    args: &Setup,
+    args: &SetupArgs,
     us: &HostName,
     line: &str,
     error: &PeerError,
 ) -> Failure {
     let (system, peer) = (context.system, &args.host);
     let mut cause = failed_login::wrong_port(system, peer, error);
-    if error.is_denial() {
+    if error.is_key_denied() {
         let facts = failed_login::facts(&RemoteHost::new(system, us, peer));
         if let Some(obstacle) = login::obstacle(&facts) {
-            return blocked(context, peer, line, error, &obstacle);
+            return obstacle_failure(context, peer, line, error, &obstacle);
         }
-        cause = Some(login::unexplained(peer, facts.source));
+        cause = Some(login::note_for_unexplained_denial(
+            peer,
+            facts.source_address,
+        ));
     }
     let heading = msg!("Add this line to /root/.ssh/authorized_keys on {}:\n", peer);
     show_line(context, &heading, line);
     let others = msg!(
         "\nOr let xen-migrate add it, with root's own ssh:\n  {} --install\n\
          {} needs {}, and its own key here:\n  on {}: {}\n",
-        again(args),
+        command_to_repeat(args),
         peer,
-        program(args),
+        program_on_peer(args),
         peer,
         OwnCommand::Setup(us.as_str())
     );
     context.console.print_message(To::Out, &others);
     cause
         .into_iter()
-        .fold(not_accepted(peer, error), Failure::explain)
+        .fold(not_accepted(peer, error), Failure::with_cause)
 }
 
 fn not_accepted(peer: &HostName, error: &PeerError) -> Failure {
@@ -210,26 +218,27 @@ fn still_denied(
     let mut facts = failed_login::facts(&RemoteHost::new(context.system, us, peer));
     facts.sshd_there = root.sshd_settings();
     match login::obstacle(&facts) {
-        Some(obstacle) => blocked(context, peer, line, error, &obstacle),
-        None => Failure::new(Exit::Unreachable, error.message())
-            .explain(login::unexplained(peer, facts.source)),
+        Some(obstacle) => obstacle_failure(context, peer, line, error, &obstacle),
+        None => Failure::new(Exit::Unreachable, error.message()).with_cause(
+            login::note_for_unexplained_denial(peer, facts.source_address),
+        ),
     }
 }
 
 /// The failure for a known obstacle. It also prints the key's line if the operator needs it to
 /// remove the obstacle.
-fn blocked(
+fn obstacle_failure(
     context: Context<'_>,
     peer: &HostName,
     line: &str,
     error: &PeerError,
     obstacle: &LoginObstacle,
 ) -> Failure {
-    if obstacle.needs_line() {
+    if obstacle.needs_authorized_keys_line() {
         let heading = msg!("The key's line for {}:\n", peer);
         show_line(context, &heading, line);
     }
-    Failure::new(Exit::Unreachable, error.message()).explain(obstacle.note(peer))
+    Failure::new(Exit::Unreachable, error.message()).with_cause(obstacle.note(peer))
 }
 
 fn show_line(context: Context<'_>, heading: &Message, line: &str) {

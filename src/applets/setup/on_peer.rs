@@ -1,7 +1,7 @@
-//! Installs this host's key on the peer.
+//! The first half of `setup --install`: adds this host's key to authorized_keys on the peer.
 
-use super::again;
-use crate::cli::xen_migrate::Setup;
+use super::command_to_repeat;
+use crate::cli::xen_migrate::SetupArgs;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
 use crate::host::context::Context;
@@ -25,14 +25,14 @@ const OTHER_OPTIONS: i32 = 43;
 /// (termios(3)). So only its exit code tells the result.
 pub(super) fn install(
     context: Context<'_>,
-    args: &Setup,
+    args: &SetupArgs,
     root: &RootLogin<'_>,
     line: &str,
     public: &str,
 ) -> Result<(), Failure> {
     let system = context.system;
     let peer = &args.host;
-    let again = again(args);
+    let again = command_to_repeat(args);
     if line.contains('\'') {
         return Err(failed(msg!(
             "the key's comment has a quote in it\n  Add the line by hand: {}",
@@ -48,7 +48,7 @@ pub(super) fn install(
          if grep -v '^[[:space:]]*#' authorized_keys | grep -F -e '{key}' >&2; then exit {OTHER_OPTIONS}; fi; \
          {{ [ ! -s authorized_keys ] || [ -z \"$(tail -c1 authorized_keys)\" ] || echo; printf '%s\\n' \"$line\"; }} >> authorized_keys"
     );
-    let mut call = root.call(&script).within(Duration::from_secs(300));
+    let mut call = root.call(&script).with_time_limit(Duration::from_secs(300));
     call.stdin = Input::Inherited;
     let output = system
         .run(&call)
@@ -69,7 +69,7 @@ pub(super) fn install(
                 Some(_) => (Exit::Failed, format!("on {peer} the line could not be written to /root/.ssh/authorized_keys")),
             };
             let text =
-                format!("{what} ({}, see above)\n  Add the line by hand: {again}", output.ended);
+                format!("{what} ({}, see above)\n  Add the line by hand: {again}", output.status);
             return Err(Failure::new(exit, text));
         }
     }

@@ -1,8 +1,8 @@
-//! Creates the peer's key and installs it here. This needs a login as root on the peer without a
-//! password.
+//! The second half of `setup --install`: creates the peer's key and installs it here, so that the
+//! peer can log in too. This needs a login as root on the peer without a password.
 
-use super::{program, program_here};
-use crate::cli::xen_migrate::{Setup, addresses};
+use super::{program_here, program_on_peer};
+use crate::cli::xen_migrate::{SetupArgs, addresses};
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::login::{self, AUTHORIZED_KEYS};
@@ -18,44 +18,46 @@ use std::io;
 use std::path::Path;
 
 /// Why the peer cannot log in here, or may not.
-enum NoWayBack {
+enum PeerKeyError {
     /// Root could not run xen-migrate on the peer.
-    NotAsked,
+    PeerCommandFailed,
     NotWritten(io::Error),
     /// The line is in place, and does not work.
     Denied(String),
 }
 
 /// Installs the peer's key, or prints what is left to do.
-pub(super) fn install(context: Context<'_>, args: &Setup, root: &RootLogin<'_>, us: &HostName) {
+pub(super) fn install(context: Context<'_>, args: &SetupArgs, root: &RootLogin<'_>, us: &HostName) {
     let peer = &args.host;
     let Err(why) = install_key_of_peer(context, args, root, us) else {
         return;
     };
     let mut text = msg!("{} cannot log in here yet.", peer);
     // On the peer, this command shows the line that is missing here.
-    let mut advice = vec![OwnCommand::Setup(us.as_str()).fix().on(peer)];
+    let mut advice = vec![OwnCommand::Setup(us.as_str()).as_fix().on(peer)];
     match why {
-        NoWayBack::NotAsked => {
+        PeerKeyError::PeerCommandFailed => {
             text = msg!("Whether {} can log in here is not known.", peer);
-            advice = vec![OwnCommand::Ping(us.as_str()).see().on(peer)];
+            advice = vec![OwnCommand::Ping(us.as_str()).as_see().on(peer)];
         }
-        NoWayBack::NotWritten(why) => text += msg!("\n  {}: {}", AUTHORIZED_KEYS, why),
-        NoWayBack::Denied(line) => {
+        PeerKeyError::NotWritten(why) => text += msg!("\n  {}: {}", AUTHORIZED_KEYS, why),
+        PeerKeyError::Denied(line) => {
             if let Some(note) = obstacle_here(context.system, us, line) {
                 text += msg!("\n  {}", note.what);
                 advice = note.advice;
             }
         }
     }
-    context.console.advise(To::Err, &text, &advice, 2);
+    context
+        .console
+        .print_with_advice(To::Err, &text, &advice, 2);
 }
 
 /// What in the settings of this host's sshd keeps the peer's line from working.
 fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Note> {
-    let obstacle = login::obstacle_in(&failed_login::sshd_here(system)?)?;
+    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
     let mut note = obstacle.note(us);
-    if obstacle.needs_line() {
+    if obstacle.needs_authorized_keys_line() {
         note.advice.push(Advice::Do(Message::command(line)));
     }
     Some(note)
@@ -65,28 +67,30 @@ fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Not
 /// already.
 fn install_key_of_peer(
     context: Context<'_>,
-    args: &Setup,
+    args: &SetupArgs,
     root: &RootLogin<'_>,
     us: &HostName,
-) -> Result<(), NoWayBack> {
+) -> Result<(), PeerKeyError> {
     let (system, peer) = (context.system, &args.host);
     let ask = |verb: &str| {
-        let output = root.ask(&format!("{} {verb} {us}", program(args)));
-        output.ok_or(NoWayBack::NotAsked)
+        let output = root.run_without_prompt(&format!("{} {verb} {us}", program_on_peer(args)));
+        output.ok_or(PeerKeyError::PeerCommandFailed)
     };
-    if ask("ping")?.ok() {
+    if ask("ping")?.is_success() {
         return Ok(());
     }
     send_host_key(system, root, us);
     let printed = ask("setup")?.stdout;
-    let line = printed.lines().find_map(|line| line_for_here(line, peer));
-    let line = line.ok_or(NoWayBack::NotAsked)?;
+    let line = printed
+        .lines()
+        .find_map(|line| rebuild_authorized_line(line, peer));
+    let line = line.ok_or(PeerKeyError::PeerCommandFailed)?;
     // sshd follows a symbolic link, which must stay one.
     let file = system.resolve(Path::new(AUTHORIZED_KEYS));
     let file = file.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string());
-    add_lines(system, &file, "", std::slice::from_ref(&line)).map_err(NoWayBack::NotWritten)?;
-    if !ask("ping")?.ok() {
-        return Err(NoWayBack::Denied(line));
+    add_lines(system, &file, "", std::slice::from_ref(&line)).map_err(PeerKeyError::NotWritten)?;
+    if !ask("ping")?.is_success() {
+        return Err(PeerKeyError::Denied(line));
     }
     let text = msg!("Key of {} installed here.", peer);
     context.console.print_message(To::Out, &text);
@@ -98,7 +102,7 @@ fn send_host_key(system: &dyn System, root: &RootLogin<'_>, us: &HostName) {
     let host_key = system.read(Path::new("/etc/ssh/ssh_host_ed25519_key.pub"));
     if let Some((kind, key)) = plain_key(&String::from_utf8_lossy(&host_key.unwrap_or_default())) {
         let line = format!("{us} {kind} {key}");
-        root.ask(&format!(
+        root.run_without_prompt(&format!(
             "ssh-keygen -F {us} >&2 || echo '{line}' >>\"$HOME/.ssh/known_hosts\""
         ));
     }
@@ -115,7 +119,7 @@ fn plain_key(public: &str) -> Option<(&str, &str)> {
 
 /// Rebuilds the line that `setup` prints on the peer from its addresses, name and key, so that the
 /// peer cannot choose what its key may run here.
-fn line_for_here(line: &str, peer: &HostName) -> Option<String> {
+fn rebuild_authorized_line(line: &str, peer: &HostName) -> Option<String> {
     let (from, rest) = line.strip_prefix("from=\"")?.split_once('"')?;
     let from = addresses(from).ok()?;
     let (command, public) = rest.rsplit_once("\" ")?;
@@ -137,7 +141,7 @@ mod tests {
     fn the_peer_may_name_several_addresses_but_no_pattern() {
         let rebuilt = |from: &str| {
             let line = format!("from=\"{from}\",restrict,command=\"x --peer b\" ssh-ed25519 AAAA");
-            line_for_here(&line, &"b".parse().unwrap())
+            rebuild_authorized_line(&line, &"b".parse().unwrap())
         };
         let line = rebuilt("2001:db8::2,192.0.2.2").unwrap();
         assert!(line.starts_with("from=\"2001:db8::2,192.0.2.2\",restrict,"));

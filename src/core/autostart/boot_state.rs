@@ -1,4 +1,5 @@
-//! The decisions since boot, for `status`, `explain` and the next start.
+//! The boot state: what `xen-drbd-auto` has decided about each domU since the boot. `status` and
+//! `explain` show it, and the next round continues from it.
 
 use super::stored_entry::StoredEntry;
 use crate::core::advice::Note;
@@ -6,7 +7,7 @@ use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, join};
 use crate::core::start::Decision;
-use crate::core::start::LeftAlone;
+use crate::core::start::NoStartReason;
 use crate::core::status_file::Moment;
 use crate::core::stored_note::{as_lines, from_text};
 use crate::core::table_cell::TableCell;
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of entries that are kept for each domU. Repeated decisions share one entry, so this
 /// is enough even for a domU that waits for a year.
-const MOST_ENTRIES: usize = 50;
+const MAX_ENTRIES: usize = 50;
 
 /// The decisions since the boot, as stored in `diary.json` in `/run`. They are lost when the host
 /// reboots.
@@ -31,7 +32,8 @@ pub struct BootState {
     /// Resources whose options a claim has changed, and which it may have promoted, with their
     /// domU. The claim restores them at its end. After a crash, the next round does it.
     #[serde(default)]
-    pub guarded: BTreeMap<ResourceName, DomuName>,
+    #[serde(rename = "guarded")]
+    pub options_to_restore: BTreeMap<ResourceName, DomuName>,
     /// Whether the last `start` had `--trust-quorum`. The daemon uses the same setting.
     #[serde(default)]
     pub trust_quorum: bool,
@@ -40,7 +42,8 @@ pub struct BootState {
     pub jobs: u8,
     /// A round over all domUs was interrupted, so some domUs may have no decision yet.
     #[serde(default)]
-    pub unfinished: bool,
+    #[serde(rename = "unfinished")]
+    pub has_unfinished_round: bool,
     /// When the daemon checks again at the latest; `None` if no daemon is waiting.
     #[serde(default)]
     #[serde(rename = "next_look")]
@@ -48,11 +51,13 @@ pub struct BootState {
     /// When an admin stopped the daemon. The domUs that were waiting then are not started until the
     /// next `start`.
     #[serde(default)]
-    pub stopped: Option<Moment>,
+    #[serde(rename = "stopped")]
+    pub daemon_stopped_at: Option<Moment>,
     /// Configs whose domU may be rebooting on another host: its disks were Primary there less than
-    /// [`REBOOTS_WITHIN`] seconds ago.
+    /// [`REBOOT_GRACE_SECONDS`] ago.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub rebooting: BTreeSet<String>,
+    #[serde(rename = "rebooting")]
+    pub maybe_rebooting: BTreeSet<String>,
     /// Resources that are being resynced while a host counts as dead. The proof that it has stayed
     /// away has to be renewed when the resync has ended (see [`crate::core::absence`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -75,7 +80,7 @@ impl DomuDecisions {
     }
 
     /// Whether the domU still waits to be started.
-    pub fn waits(&self) -> bool {
+    pub fn is_waiting(&self) -> bool {
         self.entries.last().is_some_and(|last| !last.is_final())
     }
 }
@@ -90,7 +95,7 @@ pub struct DecisionEntry {
     /// How often it was made.
     pub times: u32,
     /// How many seconds the decision has stayed the same. A pause between two checks counts for at
-    /// most [`LONGEST_PAUSE`], because the clock may have been set forward.
+    /// most [`MAX_CHECK_INTERVAL_SECONDS`], because the clock may have been set forward.
     pub stood: u64,
     pub outcome: StartOutcome,
 }
@@ -105,8 +110,8 @@ pub enum StartOutcome {
     #[serde(deserialize_with = "from_text")]
     Started(Message),
     /// The start was rolled back for this reason, and is tried again later.
-    #[serde(with = "as_lines")]
-    SteppedBack(Note),
+    #[serde(rename = "steppedback", with = "as_lines")]
+    RolledBack(Note),
     /// `xen-migrate failover` has started the domU, for this reason.
     #[serde(deserialize_with = "from_text")]
     Forced(Message),
@@ -115,27 +120,31 @@ pub enum StartOutcome {
 /// How many seconds a peer must have been Primary before this host assumes that it runs the domU.
 /// Until then it may be in the middle of a claim that is rolled back. Afterwards, free disks mean
 /// that somebody has shut the domU down, and it is not started here.
-pub(crate) const PRIMARY_FOR_GOOD: u64 = 60;
+pub(crate) const PEER_PRIMARY_SETTLE_SECONDS: u64 = 60;
 
 /// For how many seconds the daemon goes on checking a domU that is left to another host, but is not
 /// known to run well there.
-const WATCH_ODD_STATE_FOR: u64 = 600;
+const WATCH_UNCLEAR_DOMU_SECONDS: u64 = 600;
 
 /// How many seconds the disks of a domU must be Secondary everywhere after another host had them
 /// Primary. A domU that reboots there does not exist for a moment: its toolstack destroys it, waits
 /// two seconds and creates it again (`xl_vmcontrol.c`, `DOMAIN_RESTART_NORMAL`). Creating a large
 /// domU takes longer than that.
-pub(crate) const REBOOTS_WITHIN: u64 = 60;
+pub(crate) const REBOOT_GRACE_SECONDS: u64 = 60;
 
 /// The shortest and the longest pause between two checks of the daemon, in seconds. The pause is
 /// random, because two hosts that boot together would otherwise always check at the same time.
-pub(crate) const SHORTEST_PAUSE: u64 = 240;
-pub(crate) const LONGEST_PAUSE: u64 = 360;
+pub(crate) const MIN_CHECK_INTERVAL_SECONDS: u64 = 240;
+pub(crate) const MAX_CHECK_INTERVAL_SECONDS: u64 = 360;
 
 impl DecisionEntry {
-    /// The value of `stood` if the same decision is made again now.
-    fn stood_at(&self, now: Moment) -> u64 {
-        self.stood + now.0.saturating_sub(self.until.0).min(LONGEST_PAUSE)
+    /// The value of `unchanged_seconds` if the same decision is made again now.
+    fn unchanged_seconds_at(&self, now: Moment) -> u64 {
+        self.stood
+            + now
+                .0
+                .saturating_sub(self.until.0)
+                .min(MAX_CHECK_INTERVAL_SECONDS)
     }
 
     /// Whether the daemon can stop checking this domU. Only an admin or the next boot changes such
@@ -143,17 +152,24 @@ impl DecisionEntry {
     pub(crate) fn is_final(&self) -> bool {
         match &self.outcome {
             StartOutcome::Decided(Decision::Wait(_) | Decision::Claim(_))
-            | StartOutcome::SteppedBack(_) => false,
-            StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.stopped => true,
-            StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.well => {
-                self.stood >= PRIMARY_FOR_GOOD
+            | StartOutcome::RolledBack(_) => false,
+            StartOutcome::Decided(Decision::Ignored(evidence))
+                if evidence.is_stopped_on_purpose =>
+            {
+                true
+            }
+            StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.is_healthy => {
+                self.stood >= PEER_PRIMARY_SETTLE_SECONDS
             }
             // The domU is left to another host, and is not known to run well there. Keep checking
             // for a while: that host may have just booted after a power failure, and may start it
             // in a moment.
             StartOutcome::Decided(
-                Decision::Ignored(_) | Decision::Migrated(LeftAlone { well: false, .. }),
-            ) => self.stood >= WATCH_ODD_STATE_FOR,
+                Decision::Ignored(_)
+                | Decision::Migrated(NoStartReason {
+                    is_healthy: false, ..
+                }),
+            ) => self.stood >= WATCH_UNCLEAR_DOMU_SECONDS,
             StartOutcome::Decided(_) | StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
         }
     }
@@ -161,21 +177,21 @@ impl DecisionEntry {
 
 impl StartOutcome {
     /// The name in `status --json` and in the metrics.
-    pub fn word(&self) -> &'static str {
+    pub fn json_name(&self) -> &'static str {
         match self {
-            StartOutcome::Decided(decision) => decision.word(),
+            StartOutcome::Decided(decision) => decision.json_name(),
             StartOutcome::Started(_) => "started",
-            StartOutcome::SteppedBack(_) => "wait",
+            StartOutcome::RolledBack(_) => "wait",
             StartOutcome::Forced(_) => "forced",
         }
     }
 
     /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
-    pub fn is_well(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         match self {
-            StartOutcome::Decided(decision) => decision.is_well(),
+            StartOutcome::Decided(decision) => decision.is_healthy(),
             StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
-            StartOutcome::SteppedBack(_) => false,
+            StartOutcome::RolledBack(_) => false,
         }
     }
 
@@ -183,7 +199,7 @@ impl StartOutcome {
         match self {
             StartOutcome::Decided(decision) => decision.set_evidence(note),
             StartOutcome::Started(reason) | StartOutcome::Forced(reason) => *reason = note.what,
-            StartOutcome::SteppedBack(evidence) => *evidence = note,
+            StartOutcome::RolledBack(evidence) => *evidence = note,
         }
     }
 
@@ -191,21 +207,20 @@ impl StartOutcome {
         match self {
             StartOutcome::Decided(decision) => decision.evidence(),
             StartOutcome::Started(reason) | StartOutcome::Forced(reason) => reason.clone().into(),
-            StartOutcome::SteppedBack(evidence) => evidence.clone(),
+            StartOutcome::RolledBack(evidence) => evidence.clone(),
         }
     }
 
     /// Whether the domU runs on this host, so that `status` needs to show no reason.
     pub(crate) fn runs_here(&self) -> bool {
-        let exists =
-            matches!(self, StartOutcome::Decided(Decision::Exists(evidence)) if evidence.well);
+        let exists = matches!(self, StartOutcome::Decided(Decision::Exists(evidence)) if evidence.is_healthy);
         exists || matches!(self, StartOutcome::Started(_))
     }
 
     /// What `status` and `explain` say about the config of this name.
     pub(crate) fn diagnostic(&self, name: &str) -> Diagnostic {
         Diagnostic::new(
-            Subject::Named(name.to_string()),
+            Subject::DomainOrResource(name.to_string()),
             self.severity(),
             self.evidence(),
         )
@@ -213,15 +228,15 @@ impl StartOutcome {
 
     fn severity(&self) -> Severity {
         match self {
-            _ if self.is_well() => Severity::Ok,
-            StartOutcome::SteppedBack(_)
+            _ if self.is_healthy() => Severity::Ok,
+            StartOutcome::RolledBack(_)
             | StartOutcome::Decided(Decision::Claim(_) | Decision::Wait(_)) => Severity::Warning,
             _ => Severity::Critical,
         }
     }
 
     /// The STATE column of `status`.
-    pub fn state(&self) -> TableCell {
+    pub fn state_cell(&self) -> TableCell {
         self.severity().color().cell(self.describe_state())
     }
 
@@ -229,32 +244,32 @@ impl StartOutcome {
         let decision = match self {
             StartOutcome::Started(_) => return msg!("running"),
             StartOutcome::Forced(_) => return msg!("force-started"),
-            StartOutcome::SteppedBack(_) => return msg!("waiting"),
+            StartOutcome::RolledBack(_) => return msg!("waiting"),
             StartOutcome::Decided(decision) => decision,
         };
         match decision {
             Decision::Fault(_) => msg!("config error"),
             Decision::Claim(_) | Decision::Wait(_) => msg!("waiting"),
-            _ if !self.is_well() => msg!("not running"),
+            _ if !self.is_healthy() => msg!("not running"),
             Decision::Exists(_) => msg!("running"),
             Decision::Migrated(_) => msg!("away"),
-            Decision::Ignored(evidence) if evidence.stopped => msg!("off"),
+            Decision::Ignored(evidence) if evidence.is_stopped_on_purpose => msg!("off"),
             Decision::Ignored(_) => msg!("running on peer"),
         }
     }
 
     /// The text that `start` prints and logs.
     pub fn describe(&self) -> Message {
-        let (state, evidence) = (self.state().text, self.evidence());
+        let (state, evidence) = (self.state_cell().text, self.evidence());
         match self {
             StartOutcome::Started(_) => msg!("started"),
-            StartOutcome::Decided(Decision::Exists(left_alone)) if left_alone.well => {
+            StartOutcome::Decided(Decision::Exists(left_alone)) if left_alone.is_healthy => {
                 msg!("already running")
             }
-            StartOutcome::Decided(Decision::Ignored(left_alone)) if left_alone.well => {
+            StartOutcome::Decided(Decision::Ignored(left_alone)) if left_alone.is_healthy => {
                 msg!("not started: {}", evidence)
             }
-            StartOutcome::Decided(Decision::Migrated(left_alone)) if left_alone.well => {
+            StartOutcome::Decided(Decision::Migrated(left_alone)) if left_alone.is_healthy => {
                 msg!("{} {}", state, evidence)
             }
             _ => msg!("{}: {}", state, evidence),
@@ -265,7 +280,13 @@ impl StartOutcome {
 impl BootState {
     /// Adds a result. If it is the same as the last one, only the times of that entry change.
     /// Each start has an entry of its own.
-    pub fn note(&mut self, file: &str, domu: Option<&str>, now: Moment, outcome: StartOutcome) {
+    pub fn record_outcome(
+        &mut self,
+        file: &str,
+        domu: Option<&str>,
+        now: Moment,
+        outcome: StartOutcome,
+    ) {
         let known = self.domus.entry(file.to_string()).or_default();
         known.domu = domu.map(String::from);
         let is_start = matches!(outcome, StartOutcome::Started(_) | StartOutcome::Forced(_));
@@ -275,7 +296,7 @@ impl BootState {
             .filter(|last| last.outcome == outcome && !is_start)
         {
             Some(last) => {
-                last.stood = last.stood_at(now);
+                last.stood = last.unchanged_seconds_at(now);
                 last.until = now;
                 last.times = last.times.saturating_add(1);
             }
@@ -287,33 +308,34 @@ impl BootState {
                 outcome,
             }),
         }
-        let surplus = known.entries.len().saturating_sub(MOST_ENTRIES);
+        let surplus = known.entries.len().saturating_sub(MAX_ENTRIES);
         known.entries.drain(..surplus);
     }
 
     /// Notes that the options of a resource are about to be changed for a domU.
-    pub fn guard(&mut self, resource: &ResourceName, domu: &DomuName) {
-        self.guarded.insert(resource.clone(), domu.clone());
+    pub fn record_options_changed(&mut self, resource: &ResourceName, domu: &DomuName) {
+        self.options_to_restore
+            .insert(resource.clone(), domu.clone());
     }
 
     /// Notes that the options of a resource are restored.
-    pub fn release(&mut self, resource: &ResourceName) {
-        self.guarded.remove(resource);
+    pub fn record_options_restored(&mut self, resource: &ResourceName) {
+        self.options_to_restore.remove(resource);
     }
 
-    pub fn guarded_for(&self, domu: &DomuName) -> Vec<ResourceName> {
-        self.guarded
+    pub fn resources_to_restore_for(&self, domu: &DomuName) -> Vec<ResourceName> {
+        self.options_to_restore
             .iter()
             .filter(|(_, whose)| *whose == domu)
             .map(|(name, _)| name.clone())
             .collect()
     }
 
-    /// Delays a claim for [`REBOOTS_WITHIN`] seconds if the domU may be rebooting on another host.
+    /// Delays a claim for [`REBOOT_GRACE_SECONDS`] if the domU may be rebooting on another host.
     /// That is so if its disks were Primary there at the last check. If drbd.conf always allows two
     /// Primaries (`two_primaries`), DRBD would not stop a second domain, so the first claim is
     /// delayed as well: the check may have fallen into a reboot. Returns the decision to act on,
-    /// and notes in `rebooting` whether it was delayed.
+    /// and notes in `maybe_rebooting` whether it was delayed.
     pub fn delay_claim(
         &mut self,
         file: &str,
@@ -322,20 +344,24 @@ impl BootState {
         two_primaries: bool,
     ) -> Decision {
         let is_claim = matches!(decision, Decision::Claim(_));
-        let is_delayed = self.rebooting.contains(file);
-        let last = self.last(file);
+        let is_delayed = self.maybe_rebooting.contains(file);
+        let last = self.last_entry(file);
         let may_be_rebooting = last.map_or(two_primaries, |last| match &last.outcome {
-            StartOutcome::Decided(Decision::Ignored(evidence)) if !evidence.stopped => true,
+            StartOutcome::Decided(Decision::Ignored(evidence))
+                if !evidence.is_stopped_on_purpose =>
+            {
+                true
+            }
             StartOutcome::Decided(Decision::Wait(_)) if is_delayed => {
-                last.stood_at(now) < REBOOTS_WITHIN
+                last.unchanged_seconds_at(now) < REBOOT_GRACE_SECONDS
             }
             _ => two_primaries,
         });
         if !(is_claim && may_be_rebooting) {
-            self.rebooting.remove(file);
+            self.maybe_rebooting.remove(file);
             return decision;
         }
-        self.rebooting.insert(file.to_string());
+        self.maybe_rebooting.insert(file.to_string());
         Decision::wait(if two_primaries {
             msg!("DRBD allows two Primaries, may be rebooting on its peer")
         } else {
@@ -343,28 +369,30 @@ impl BootState {
         })
     }
 
-    /// Whether a domU waits for the end of [`REBOOTS_WITHIN`]. DRBD sends no event for that.
+    /// Whether a domU waits for the end of [`REBOOT_GRACE_SECONDS`]. DRBD sends no event for that.
     pub(crate) fn awaits_a_reboot(&self) -> bool {
         let waits = |file: &String| {
-            self.last(file).is_some_and(|last| {
+            self.last_entry(file).is_some_and(|last| {
                 matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_)))
             })
         };
-        self.rebooting.iter().any(waits)
+        self.maybe_rebooting.iter().any(waits)
     }
 
-    /// Whether a domU seems to run on a peer, but for less than [`PRIMARY_FOR_GOOD`] seconds so
+    /// Whether a domU seems to run on a peer, but for less than [`PEER_PRIMARY_SETTLE_SECONDS`] so
     /// far. DRBD sends no event when that time is over.
     pub(crate) fn awaits_a_peers_start(&self) -> bool {
-        let mut waiting = self.waiting().filter_map(|(_, domu)| domu.entries.last());
+        let mut waiting = self
+            .waiting_domus()
+            .filter_map(|(_, domu)| domu.entries.last());
         waiting.any(|last| {
-            matches!(&last.outcome, StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.well)
+            matches!(&last.outcome, StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.is_healthy)
         })
     }
 
     /// Whether the last decision found the domU running on this host, or started it.
     pub(crate) fn has_run_here(&self, domu: &DomuName) -> bool {
-        self.last_about(domu)
+        self.last_entries_of(domu)
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, StartOutcome::Forced(_)))
     }
 
@@ -374,24 +402,24 @@ impl BootState {
         let has_failed = |last: &DecisionEntry| {
             matches!(
                 last.outcome,
-                StartOutcome::SteppedBack(_) | StartOutcome::Decided(Decision::Fault(_))
+                StartOutcome::RolledBack(_) | StartOutcome::Decided(Decision::Fault(_))
             )
         };
-        self.has_run_here(domu) || self.last(file).is_some_and(has_failed)
+        self.has_run_here(domu) || self.last_entry(file).is_some_and(has_failed)
     }
 
     /// Whether the last decision about a domU was to wait: nothing has shown that it runs on
     /// another host, or may start here.
     pub(crate) fn waits_for_proof(&self, domu: &DomuName) -> bool {
-        self.last_about(domu)
+        self.last_entries_of(domu)
             .any(|last| matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_))))
     }
 
-    pub(crate) fn knows(&self, domu: &DomuName) -> bool {
-        self.last_about(domu).next().is_some()
+    pub(crate) fn has_decision_about(&self, domu: &DomuName) -> bool {
+        self.last_entries_of(domu).next().is_some()
     }
 
-    fn last_about(&self, domu: &DomuName) -> impl Iterator<Item = &DecisionEntry> {
+    fn last_entries_of(&self, domu: &DomuName) -> impl Iterator<Item = &DecisionEntry> {
         self.domus
             .values()
             .filter(|known| known.domu.as_deref() == Some(domu.as_str()))
@@ -403,49 +431,54 @@ impl BootState {
             .retain(|_, known| known.domu.as_deref() != Some(domu.as_str()));
     }
 
-    pub fn last(&self, file: &str) -> Option<&DecisionEntry> {
+    pub fn last_entry(&self, file: &str) -> Option<&DecisionEntry> {
         self.domus.get(file)?.entries.last()
     }
 
     /// Whether a domU that was taken over is listed. Its key is the full path of its config.
-    pub(crate) fn has_taken_over(&self) -> bool {
+    pub(crate) fn has_taken_over_domus(&self) -> bool {
         self.domus.keys().any(|file| file.starts_with('/'))
     }
 
     /// Removes the taken-over domUs that are not among these files, and so are left to their homes
     /// again.
-    pub(crate) fn forget_returned(&mut self, files: &BTreeSet<&String>) {
+    pub(crate) fn forget_returned_takeovers(&mut self, files: &BTreeSet<&String>) {
         self.domus
             .retain(|file, _| !file.starts_with('/') || files.contains(file));
     }
 
     /// Removes the domUs whose config is not among `files`. With `keeps_waiting`, those that still
     /// wait are kept, and their files are returned.
-    pub(crate) fn keep_only(
+    pub(crate) fn retain_configs(
         &mut self,
         files: &BTreeSet<&String>,
         keeps_waiting: bool,
     ) -> Vec<String> {
         self.domus
-            .retain(|file, domu| files.contains(file) || keeps_waiting && domu.waits());
+            .retain(|file, domu| files.contains(file) || keeps_waiting && domu.is_waiting());
         let files = self.domus.keys().filter(|file| !files.contains(file));
         files.cloned().collect()
     }
 
     /// Whether the daemon has work: a domU waits, DRBD options must still be restored, or a resync
     /// must be followed to its end.
-    pub fn must_wait(&self) -> bool {
-        self.waiting().next().is_some() || !self.guarded.is_empty() || !self.resyncing.is_empty()
+    pub fn has_pending_work(&self) -> bool {
+        self.waiting_domus().next().is_some()
+            || !self.options_to_restore.is_empty()
+            || !self.resyncing.is_empty()
     }
 
     /// Whether a daemon should be running: there is work for it, and no admin has stopped it.
     pub(crate) fn wants_a_daemon(&self) -> bool {
-        self.must_wait() && self.stopped.is_none()
+        self.has_pending_work() && self.daemon_stopped_at.is_none()
     }
 
     /// What the daemon waits for.
-    pub(crate) fn waits_for(&self) -> Message {
-        let domus = join(self.waiting().map(|(file, domu)| domu.name(file)), ", ");
+    pub(crate) fn describe_pending_work(&self) -> Message {
+        let domus = join(
+            self.waiting_domus().map(|(file, domu)| domu.name(file)),
+            ", ",
+        );
         if domus.is_empty() && !self.resyncing.is_empty() {
             msg!("the resync of {}", join(&self.resyncing, ", "))
         } else if domus.is_empty() {
@@ -456,15 +489,15 @@ impl BootState {
     }
 
     /// The configs whose domU is still waiting.
-    pub fn waiting(&self) -> impl Iterator<Item = (&String, &DomuDecisions)> {
-        self.domus.iter().filter(|(_, domu)| domu.waits())
+    pub fn waiting_domus(&self) -> impl Iterator<Item = (&String, &DomuDecisions)> {
+        self.domus.iter().filter(|(_, domu)| domu.is_waiting())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::start::LeftAlone;
+    use crate::core::start::NoStartReason;
 
     fn wait(why: &str) -> StartOutcome {
         StartOutcome::Decided(Decision::wait(Message::plain(why)))
@@ -474,7 +507,7 @@ mod tests {
     fn a_repeated_decision_adds_no_entry() {
         let mut boot_state = BootState::default();
         for now in 0..1000 {
-            boot_state.note(
+            boot_state.record_outcome(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
@@ -495,19 +528,19 @@ mod tests {
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
         let mut decided = |now: u64, observed: Decision| {
             let decision = boot_state.delay_claim("web.cfg", Moment(now), observed, false);
-            boot_state.note(
+            boot_state.record_outcome(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
                 StartOutcome::Decided(decision.clone()),
             );
-            (decision.word(), boot_state.awaits_a_reboot())
+            (decision.json_name(), boot_state.awaits_a_reboot())
         };
         let ignored = || {
-            Decision::Ignored(LeftAlone {
+            Decision::Ignored(NoStartReason {
                 evidence: msg!("r0 is Primary there").into(),
-                well: true,
-                stopped: false,
+                is_healthy: true,
+                is_stopped_on_purpose: false,
             })
         };
         assert_eq!(
@@ -534,8 +567,8 @@ mod tests {
         let mut decided = |now: u64, observed: Decision| {
             let decision = boot_state.delay_claim("web.cfg", Moment(now), observed, true);
             let outcome = StartOutcome::Decided(decision.clone());
-            boot_state.note("web.cfg", Some("web"), Moment(now), outcome);
-            decision.word()
+            boot_state.record_outcome("web.cfg", Some("web"), Moment(now), outcome);
+            decision.json_name()
         };
         let claim = || Decision::Claim(msg!("every peer is Secondary"));
         assert_eq!(decided(0, Decision::wait(msg!("not connected"))), "wait");
@@ -546,15 +579,15 @@ mod tests {
 
     #[test]
     fn a_domu_that_has_run_on_a_peer_for_a_minute_is_left_to_it() {
-        let ignored = StartOutcome::Decided(Decision::Ignored(LeftAlone {
+        let ignored = StartOutcome::Decided(Decision::Ignored(NoStartReason {
             evidence: msg!("r0 is Primary there").into(),
-            well: true,
-            stopped: false,
+            is_healthy: true,
+            is_stopped_on_purpose: false,
         }));
         let mut boot_state = BootState::default();
         for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
-            boot_state.note("web.cfg", Some("web"), Moment(now), ignored.clone());
-            assert_eq!(boot_state.must_wait(), waits, "{now}");
+            boot_state.record_outcome("web.cfg", Some("web"), Moment(now), ignored.clone());
+            assert_eq!(boot_state.has_pending_work(), waits, "{now}");
             assert_eq!(boot_state.awaits_a_peers_start(), waits, "{now}");
         }
     }
@@ -562,19 +595,19 @@ mod tests {
     #[test]
     fn setting_the_clock_does_not_end_the_watch_over_two_primaries() {
         let ignored = || {
-            StartOutcome::Decided(Decision::Ignored(LeftAlone {
+            StartOutcome::Decided(Decision::Ignored(NoStartReason {
                 evidence: msg!("r0 is Primary here and there").into(),
-                well: false,
-                stopped: false,
+                is_healthy: false,
+                is_stopped_on_purpose: false,
             }))
         };
         let mut boot_state = BootState::default();
         let looks = |boot_state: &mut BootState, times: &[u64]| {
-            times
-                .iter()
-                .for_each(|now| boot_state.note("web.cfg", Some("web"), Moment(*now), ignored()));
+            times.iter().for_each(|now| {
+                boot_state.record_outcome("web.cfg", Some("web"), Moment(*now), ignored())
+            });
             boot_state
-                .last("web.cfg")
+                .last_entry("web.cfg")
                 .is_some_and(DecisionEntry::is_final)
         };
         // The clock was set forward by an hour between two checks.
@@ -587,20 +620,20 @@ mod tests {
     #[test]
     fn a_missing_file_of_a_waiting_domu_is_reported() {
         let mut boot_state = BootState::default();
-        boot_state.note("a", Some("a"), Moment(1), wait("x"));
-        boot_state.note("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
+        boot_state.record_outcome("a", Some("a"), Moment(1), wait("x"));
+        boot_state.record_outcome("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
         let file = "a".to_string();
         let there = BTreeSet::from([&file]);
-        assert_eq!(boot_state.clone().keep_only(&there, true), [""; 0]);
-        assert_eq!(boot_state.keep_only(&BTreeSet::new(), true), ["a"]);
-        assert_eq!(boot_state.keep_only(&BTreeSet::new(), false), [""; 0]);
+        assert_eq!(boot_state.clone().retain_configs(&there, true), [""; 0]);
+        assert_eq!(boot_state.retain_configs(&BTreeSet::new(), true), ["a"]);
+        assert_eq!(boot_state.retain_configs(&BTreeSet::new(), false), [""; 0]);
     }
 
     #[test]
     fn only_the_newest_entries_are_kept() {
         let mut boot_state = BootState::default();
         for now in 0..200 {
-            boot_state.note(
+            boot_state.record_outcome(
                 "web.cfg",
                 Some("web"),
                 Moment(now),
@@ -610,22 +643,22 @@ mod tests {
         let entries = &boot_state.domus["web.cfg"].entries;
         assert_eq!(
             (entries.len(), entries[49].since),
-            (MOST_ENTRIES, Moment(199))
+            (MAX_ENTRIES, Moment(199))
         );
     }
 
     #[test]
     fn waiting_domus_are_saved_and_read_again() {
         let mut boot_state = BootState::default();
-        boot_state.note("a", Some("a"), Moment(1), wait("x"));
-        boot_state.note("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
-        boot_state.note(
+        boot_state.record_outcome("a", Some("a"), Moment(1), wait("x"));
+        boot_state.record_outcome("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
+        boot_state.record_outcome(
             "c",
             Some("c"),
             Moment(1),
-            StartOutcome::SteppedBack(msg!("z").into()),
+            StartOutcome::RolledBack(msg!("z").into()),
         );
-        boot_state.note(
+        boot_state.record_outcome(
             "d",
             None,
             Moment(1),
@@ -633,7 +666,7 @@ mod tests {
         );
         let waiting = |boot_state: &BootState| {
             boot_state
-                .waiting()
+                .waiting_domus()
                 .map(|(file, _)| file.clone())
                 .collect::<Vec<_>>()
         };
@@ -641,7 +674,7 @@ mod tests {
         let again: BootState =
             serde_json::from_str(&serde_json::to_string(&boot_state).unwrap()).unwrap();
         assert_eq!(again, boot_state);
-        boot_state.keep_only(&BTreeSet::from([&"a".to_string()]), false);
+        boot_state.retain_configs(&BTreeSet::from([&"a".to_string()]), false);
         assert_eq!(waiting(&boot_state), ["a"]);
     }
 }

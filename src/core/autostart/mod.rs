@@ -1,4 +1,5 @@
-//! What `xen-drbd-auto` adds to a start.
+//! The data that `xen-drbd-auto` keeps between its rounds. Whether a domU may start is decided in
+//! [`crate::core::start`].
 //!
 //! * [`boot_state`]: the decisions since boot.
 

@@ -1,4 +1,4 @@
-//! An entry of the boot state as its file has it.
+//! The file format of one entry of the boot state, and the conversions to and from it.
 
 use super::boot_state::{DecisionEntry, StartOutcome};
 use crate::core::status_file::Moment;
@@ -36,7 +36,7 @@ impl From<StoredEntry> for DecisionEntry {
     fn from(stored: StoredEntry) -> DecisionEntry {
         let mut outcome = stored.outcome;
         if let Some(note) = stored.note {
-            outcome.set_evidence(note.note());
+            outcome.set_evidence(note.to_note());
         }
         DecisionEntry {
             since: stored.since,
@@ -52,7 +52,7 @@ impl From<StoredEntry> for DecisionEntry {
 mod tests {
     use super::*;
     use crate::core::advice::{Advice, Note};
-    use crate::core::message::Part;
+    use crate::core::message::MessagePart;
     use crate::core::start::Decision;
     use crate::msg;
 
@@ -79,7 +79,7 @@ mod tests {
         json.as_object_mut().unwrap().remove("note");
         let read: DecisionEntry = serde_json::from_value(json).unwrap();
         assert_eq!(read, entry);
-        let older = Part::OfOlderRelease("DRBD web is down".to_string());
+        let older = MessagePart::OfOlderRelease("DRBD web is down".to_string());
         assert_eq!(read.outcome.evidence().what.parts(), [older]);
     }
 }

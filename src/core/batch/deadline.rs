@@ -2,7 +2,7 @@
 //! bandwidth limit. That is only an estimate, so it leads to a warning, and never to a refusal.
 
 use crate::core::advice::Advice;
-use crate::core::batch::Move;
+use crate::core::batch::PlannedMigration;
 use crate::core::command::OwnCommand;
 use crate::core::history::{HistoryRecord, MemoryCopy};
 use crate::core::message::Message;
@@ -14,26 +14,26 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The deadline of the evacuation service, unless its settings have another.
-pub(crate) const OF_THE_SERVICE: Duration = Duration::from_secs(4 * 60);
+pub(crate) const DEFAULT_SERVICE_DEADLINE: Duration = Duration::from_secs(4 * 60);
 
 /// The longest deadline that is advised. systemd ends a shutdown after 30 minutes, and other
 /// services have to stop as well.
-const LONGEST_MINUTES: u64 = 25;
+const MAX_ADVISED_MINUTES: u64 = 25;
 
 /// How many of the latest migrations to a host count.
-const SAMPLES: usize = 10;
+const MAX_SAMPLES: usize = 10;
 
 /// What is known of how fast this host sends domUs.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Speeds {
-    measured: Vec<Measured>,
+pub(crate) struct MigrationSpeeds {
+    measured: Vec<TargetSamples>,
     /// The bandwidth limit, for all migrations together.
     bwlimit: Option<Rate>,
 }
 
 /// The latest migrations to one host.
 #[derive(Debug, Clone)]
-struct Measured {
+struct TargetSamples {
     to: HostName,
     samples: Vec<EarlierMigration>,
 }
@@ -48,22 +48,22 @@ struct EarlierMigration {
 
 /// The domUs that will miss a deadline.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Overrun {
-    late: Vec<DomuName>,
+pub(crate) struct DeadlineOverrun {
+    late_domus: Vec<DomuName>,
     deadline: Duration,
     /// When the last migration would end.
     needed: Duration,
 }
 
-impl Speeds {
+impl MigrationSpeeds {
     /// Takes the speeds from the history, whose oldest record comes first.
-    pub(crate) fn new(history: &[HistoryRecord], bwlimit: Option<Rate>) -> Speeds {
-        let mut speeds = Speeds {
+    pub(crate) fn new(history: &[HistoryRecord], bwlimit: Option<Rate>) -> MigrationSpeeds {
+        let mut speeds = MigrationSpeeds {
             measured: Vec::new(),
             bwlimit,
         };
         for record in history.iter().rev().filter(|record| record.exit == 0) {
-            if let (Some(to), Some(copy)) = (&record.to, record.copy) {
+            if let (Some(to), Some(copy)) = (&record.to, record.memory_copy) {
                 speeds.add(to, copy, record.seconds);
             }
         }
@@ -80,9 +80,9 @@ impl Speeds {
             .iter_mut()
             .find(|measured| measured.to.same_host(to))
         {
-            Some(known) if known.samples.len() < SAMPLES => known.samples.push(sample),
+            Some(known) if known.samples.len() < MAX_SAMPLES => known.samples.push(sample),
             Some(_) => {}
-            None => self.measured.push(Measured {
+            None => self.measured.push(TargetSamples {
                 to: to.clone(),
                 samples: vec![sample],
             }),
@@ -90,7 +90,7 @@ impl Speeds {
     }
 
     /// How long a migration of `size` MiB takes by itself. Zero if nothing is known.
-    pub(crate) fn time_for(&self, to: &HostName, size: u64) -> Duration {
+    pub(crate) fn estimated_duration(&self, to: &HostName, size: u64) -> Duration {
         let copy = self.scaled(to, size, |copy| copy.seconds).unwrap_or(0);
         let copy = Duration::from_secs(copy).max(self.time_at_limit(to, size));
         let others = self.samples(to).iter().map(|sample| sample.other_seconds);
@@ -126,48 +126,54 @@ impl Speeds {
 
     /// Simulates the migrations, the smallest first and one at a time to each target, and returns
     /// those that end too late.
-    pub(crate) fn overrun(&self, moves: &[Move], deadline: Duration) -> Option<Overrun> {
-        let mut moves: Vec<&Move> = moves.iter().collect();
-        moves.sort_by_key(|planned| planned.size);
+    pub(crate) fn predict_overrun(
+        &self,
+        moves: &[PlannedMigration],
+        deadline: Duration,
+    ) -> Option<DeadlineOverrun> {
+        let mut moves: Vec<&PlannedMigration> = moves.iter().collect();
+        moves.sort_by_key(|planned| planned.copied_mib);
         let mut busy_until: BTreeMap<usize, Duration> = BTreeMap::new();
         // All targets share the bandwidth limit, so no migration ends before all data so far can
         // have passed through it.
         let mut at_limit = Duration::ZERO;
-        let mut overrun = Overrun {
-            late: Vec::new(),
+        let mut overrun = DeadlineOverrun {
+            late_domus: Vec::new(),
             deadline,
             needed: Duration::ZERO,
         };
         for planned in moves {
-            let (to, size) = (&planned.to, planned.size);
+            let (to, size) = (&planned.to, planned.copied_mib);
             at_limit = at_limit.saturating_add(self.time_at_limit(to, size));
-            let end = busy_until.entry(planned.target).or_default();
-            *end = end.saturating_add(self.time_for(to, size)).max(at_limit);
+            let end = busy_until.entry(planned.target_index).or_default();
+            *end = end
+                .saturating_add(self.estimated_duration(to, size))
+                .max(at_limit);
             if *end > deadline {
-                overrun.late.push(planned.domu.clone());
+                overrun.late_domus.push(planned.domu.clone());
             }
             overrun.needed = overrun.needed.max(*end);
         }
-        (!overrun.late.is_empty()).then_some(overrun)
+        (!overrun.late_domus.is_empty()).then_some(overrun)
     }
 }
 
-impl Overrun {
+impl DeadlineOverrun {
     pub(crate) fn describe(&self) -> Message {
         msg!(
             "migrating all takes about {} min, so the deadline of {} may leave behind: {}",
             self.needed.as_secs().div_ceil(60),
             humantime::format_duration(self.deadline).to_string(),
-            join(&self.late, ", ")
+            join(&self.late_domus, ", ")
         )
     }
 
     /// The advice to give the evacuation service a deadline with a quarter to spare. If that would
     /// be too long for a shutdown, the advice is to migrate the domUs beforehand.
-    pub(crate) fn longer_deadline(&self) -> Advice {
+    pub(crate) fn longer_deadline_advice(&self) -> Advice {
         let seconds = self.needed.as_secs();
         let minutes = seconds.saturating_add(seconds / 4).div_ceil(60);
-        if minutes > LONGEST_MINUTES {
+        if minutes > MAX_ADVISED_MINUTES {
             let before = OwnCommand::MigrateAll.to_string();
             return Advice::If(msg!("you plan a shutdown"), before);
         }
@@ -180,27 +186,27 @@ impl Overrun {
 mod tests {
     use super::*;
 
-    fn planned(domu: &str, size: u64, target: usize) -> Move {
-        Move {
+    fn planned(domu: &str, size: u64, target: usize) -> PlannedMigration {
+        PlannedMigration {
             domu: domu.parse().unwrap(),
             from: "alpha".parse().unwrap(),
             to: ["beta", "gamma"][target].parse().unwrap(),
-            target,
-            memory: size,
-            size,
+            target_index: target,
+            needed_mib: size,
+            copied_mib: size,
             drawbacks: Default::default(),
-            passed_over: vec![],
+            rejected_hosts: vec![],
             steps: vec![],
         }
     }
 
-    fn late(speeds: &Speeds, moves: &[Move], seconds: u64) -> String {
-        let overrun = speeds.overrun(moves, Duration::from_secs(seconds));
-        join(overrun.iter().flat_map(|overrun| &overrun.late), " ")
+    fn late(speeds: &MigrationSpeeds, moves: &[PlannedMigration], seconds: u64) -> String {
+        let overrun = speeds.predict_overrun(moves, Duration::from_secs(seconds));
+        join(overrun.iter().flat_map(|overrun| &overrun.late_domus), " ")
     }
 
     /// A copy of 1000 MiB, which was all that its migration took.
-    fn measure(speeds: &mut Speeds, to: &str, wire_mib: u64, seconds: u64) {
+    fn measure(speeds: &mut MigrationSpeeds, to: &str, wire_mib: u64, seconds: u64) {
         let copy = MemoryCopy {
             memory_mib: 1000,
             wire_mib: Some(wire_mib),
@@ -209,18 +215,21 @@ mod tests {
         speeds.add(&to.parse().unwrap(), copy, seconds);
     }
 
-    fn limited(rate: &str) -> Speeds {
-        Speeds::new(&[], rate.parse().ok())
+    fn limited(rate: &str) -> MigrationSpeeds {
+        MigrationSpeeds::new(&[], rate.parse().ok())
     }
 
     #[test]
     fn without_a_history_and_a_limit_nothing_is_foreseen() {
-        assert_eq!(late(&Speeds::default(), &[planned("db", 99_000, 0)], 1), "");
+        assert_eq!(
+            late(&MigrationSpeeds::default(), &[planned("db", 99_000, 0)], 1),
+            ""
+        );
     }
 
     #[test]
     fn the_small_ones_fit_and_each_target_has_its_own_time() {
-        let mut speeds = Speeds::default();
+        let mut speeds = MigrationSpeeds::default();
         measure(&mut speeds, "beta", 1000, 10);
         measure(&mut speeds, "gamma", 1000, 10);
         let moves = [
@@ -255,22 +264,26 @@ mod tests {
             wire_mib: None,
             seconds: 1,
         };
-        let mut speeds = Speeds::default();
+        let mut speeds = MigrationSpeeds::default();
         speeds.add(&"beta".parse().unwrap(), copy, 6);
         assert_eq!(
-            speeds.time_for(&"beta".parse().unwrap(), 10_000).as_secs(),
+            speeds
+                .estimated_duration(&"beta".parse().unwrap(), 10_000)
+                .as_secs(),
             105
         );
     }
 
     #[test]
     fn only_the_latest_migrations_count() {
-        let mut speeds = Speeds::default();
-        for seconds in [10; SAMPLES].into_iter().chain([5000]) {
+        let mut speeds = MigrationSpeeds::default();
+        for seconds in [10; MAX_SAMPLES].into_iter().chain([5000]) {
             measure(&mut speeds, "beta", 1000, seconds);
         }
         assert_eq!(
-            speeds.time_for(&"beta".parse().unwrap(), 1000).as_secs(),
+            speeds
+                .estimated_duration(&"beta".parse().unwrap(), 1000)
+                .as_secs(),
             10
         );
     }

@@ -15,7 +15,7 @@ pub mod queue;
 
 use crate::core::action::Step;
 use crate::core::advice::Advice;
-use crate::core::batch::placement::{Allotment, Need};
+use crate::core::batch::placement::{MemoryDemand, MemoryOnHost};
 use crate::core::batch::queue::Queues;
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Objection};
@@ -29,24 +29,24 @@ pub struct PlacementRequest {
     /// Where it runs.
     pub from: HostName,
     /// The memory that is copied, in MiB.
-    pub size: u64,
+    pub copied_mib: u64,
     /// The domU gets only the memory that the others leave.
-    pub comes_last: bool,
+    pub has_low_priority: bool,
     /// The hosts that it may migrate to, in the order of its entry.
-    pub hosts: Vec<Choice>,
+    pub target_options: Vec<TargetOption>,
 }
 
 /// A host that a domU may migrate to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Choice {
+pub struct TargetOption {
     /// The name in the table.
     pub host: HostName,
     /// The index of its [`Target`]: two names can mean one host.
-    pub target: usize,
+    pub target_index: usize,
     /// The memory that the domU needs there, in MiB. 0 if its entry ignores that check.
-    pub memory: u64,
-    /// The objections to this host, without those about memory: [`Plan::make`] adds that up over
-    /// all domUs.
+    pub needed_mib: u64,
+    /// The objections to this host, without those about memory: [`BatchPlan::make`] adds that up
+    /// over all domUs.
     pub objections: Vec<Objection>,
     pub drawbacks: Drawbacks,
     /// What a migration to it would do, for a person.
@@ -70,41 +70,41 @@ pub struct Drawbacks {
 pub struct Target {
     pub host: HostName,
     /// The host's free memory in MiB; `None` with `--ignore memory`, or if it was not seen.
-    pub free: Option<u64>,
+    pub free_mib: Option<u64>,
 }
 
 /// Which domU migrates to which host, and which domUs cannot migrate.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Plan {
+pub struct BatchPlan {
     /// The migrations, in the order in which they would run one at a time.
-    pub moves: Vec<Move>,
-    /// What cannot migrate.
-    pub left: Vec<Left>,
+    pub moves: Vec<PlannedMigration>,
+    /// The domUs that cannot migrate.
+    pub blocked_domus: Vec<BlockedDomu>,
     /// All hosts that were inspected, also those that nothing migrates to.
     pub targets: Vec<Target>,
 }
 
 /// The planned migration of a domU.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Move {
+pub struct PlannedMigration {
     pub domu: DomuName,
     pub from: HostName,
     pub to: HostName,
     /// The index of its [`Target`].
-    pub target: usize,
+    pub target_index: usize,
     /// The memory that it needs there, in MiB.
-    pub memory: u64,
+    pub needed_mib: u64,
     /// The memory that is copied, in MiB.
-    pub size: u64,
+    pub copied_mib: u64,
     pub drawbacks: Drawbacks,
     /// The hosts that would be preferred, and why it does not migrate to them.
-    pub passed_over: Vec<(HostName, Message)>,
+    pub rejected_hosts: Vec<(HostName, Message)>,
     pub steps: Vec<Step>,
 }
 
 /// A domU that cannot migrate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Left {
+pub struct BlockedDomu {
     pub domu: DomuName,
     /// For each host that it may migrate to, all objections.
     pub objections: Vec<(HostName, Vec<Objection>)>,
@@ -112,26 +112,26 @@ pub struct Left {
 
 impl PlacementRequest {
     /// The indices of the hosts without an objection, the best first.
-    fn possible(&self) -> Vec<usize> {
-        let mut possible: Vec<usize> = (0..self.hosts.len()).collect();
-        possible.retain(|index| self.hosts[*index].objections.is_empty());
-        possible.sort_by_key(|index| self.hosts[*index].drawbacks);
+    fn usable_options(&self) -> Vec<usize> {
+        let mut possible: Vec<usize> = (0..self.target_options.len()).collect();
+        possible.retain(|index| self.target_options[*index].objections.is_empty());
+        possible.sort_by_key(|index| self.target_options[*index].drawbacks);
         possible
     }
 
     /// What the domU needs on each possible host. If it cannot arrive anywhere in time it comes
     /// last, so that it does not take the memory of one that can.
-    fn need(&self) -> Need {
-        let possible = self.possible();
-        let choices = possible.iter().map(|index| &self.hosts[*index]);
-        let is_late = choices.clone().all(|it| it.drawbacks.is_too_slow);
-        let allotment = |choice: &Choice| Allotment {
-            host: choice.target,
-            size: choice.memory,
+    fn need(&self) -> MemoryDemand {
+        let possible = self.usable_options();
+        let choices = possible.iter().map(|index| &self.target_options[*index]);
+        let is_late = choices.clone().all(|choice| choice.drawbacks.is_too_slow);
+        let allotment = |choice: &TargetOption| MemoryOnHost {
+            host_index: choice.target_index,
+            size: choice.needed_mib,
         };
-        Need {
-            comes_last: self.comes_last || is_late,
-            allotments: choices.map(allotment).collect(),
+        MemoryDemand {
+            has_low_priority: self.has_low_priority || is_late,
+            options: choices.map(allotment).collect(),
         }
     }
 }
@@ -151,75 +151,88 @@ impl Drawbacks {
     }
 }
 
-impl Plan {
+impl BatchPlan {
     /// Assigns each domU to a target that has enough memory, and orders the migrations.
-    pub fn make(requests: &[PlacementRequest], targets: &[Target]) -> Plan {
-        let needs: Vec<Need> = requests.iter().map(PlacementRequest::need).collect();
+    pub fn make(requests: &[PlacementRequest], targets: &[Target]) -> BatchPlan {
+        let needs: Vec<MemoryDemand> = requests.iter().map(PlacementRequest::need).collect();
         let free: Vec<u64> = targets
             .iter()
-            .map(|target| target.free.unwrap_or(u64::MAX / 2))
+            .map(|target| target.free_mib.unwrap_or(u64::MAX / 2))
             .collect();
         let ranks = placement::assign(&needs, &free).into_iter().zip(requests);
         let places: Vec<Option<usize>> = ranks
-            .map(|(rank, request)| Some(request.possible()[rank?]))
+            .map(|(rank, request)| Some(request.usable_options()[rank?]))
             .collect();
 
-        let mut memory = Memory {
+        let mut memory = TargetMemory {
             targets,
             taken: vec![0; targets.len()],
         };
         for (request, place) in requests.iter().zip(&places) {
             if let Some(place) = place {
-                let choice = &request.hosts[*place];
-                memory.taken[choice.target] += choice.memory;
+                let choice = &request.target_options[*place];
+                memory.taken[choice.target_index] += choice.needed_mib;
             }
         }
-        let mut plan = Plan {
+        let mut plan = BatchPlan {
             targets: targets.to_vec(),
-            ..Plan::default()
+            ..BatchPlan::default()
         };
         for (request, place) in requests.iter().zip(places) {
             match place {
-                Some(place) => plan.moves.push(planned(request, place, &memory)),
-                None => plan.left.push(refused(request, &memory)),
+                Some(place) => plan.moves.push(planned_migration(request, place, &memory)),
+                None => plan
+                    .blocked_domus
+                    .push(blocked_by_all_targets(request, &memory)),
             }
         }
-        let order = plan.queues(Some(1)).one_after_the_other();
+        let order = plan.queues(Some(1)).sequential_order();
         plan.moves = order.into_iter().map(|n| plan.moves[n].clone()).collect();
         plan
     }
 
     /// The queues from which the migrations are begun. At most `jobs` run at the same time.
     pub fn queues(&self, jobs: Option<u16>) -> Queues {
-        let sizes: Vec<(usize, u64)> = self.moves.iter().map(|m| (m.target, m.size)).collect();
+        let sizes: Vec<(usize, u64)> = self
+            .moves
+            .iter()
+            .map(|m| (m.target_index, m.copied_mib))
+            .collect();
         Queues::new(self.targets.len(), &sizes, jobs.map(usize::from))
     }
 
     /// Whether every domU can migrate.
-    pub fn is_whole(&self) -> bool {
-        self.left.is_empty()
+    pub fn can_migrate_all(&self) -> bool {
+        self.blocked_domus.is_empty()
     }
 
     /// Each target that is used, how many domUs migrate there, and the memory that they need.
-    pub(crate) fn loads(&self) -> Vec<(&Target, usize, u64)> {
+    pub(crate) fn load_per_target(&self) -> Vec<(&Target, usize, u64)> {
         let targets = self.targets.iter().enumerate();
         let loads = targets.map(|(index, target)| {
-            let moves = self.moves.iter().filter(|m| m.target == index);
-            (target, moves.clone().count(), moves.map(|m| m.memory).sum())
+            let moves = self.moves.iter().filter(|m| m.target_index == index);
+            (
+                target,
+                moves.clone().count(),
+                moves.map(|m| m.needed_mib).sum(),
+            )
         });
         loads.filter(|(_, count, _)| *count > 0).collect()
     }
 }
 
 /// The memory of the targets, and how much of it the plan takes.
-struct Memory<'a> {
+struct TargetMemory<'a> {
     targets: &'a [Target],
     taken: Vec<u64>,
 }
 
-impl Memory<'_> {
+impl TargetMemory<'_> {
     fn describe(&self, target: usize) -> Message {
-        let Target { host, free } = &self.targets[target];
+        let Target {
+            host,
+            free_mib: free,
+        } = &self.targets[target];
         let others = match self.taken[target] {
             0 => Message::default(),
             taken => msg!(", {} of them for others", taken),
@@ -234,10 +247,14 @@ impl Memory<'_> {
 }
 
 /// The migration of a domU to the host with the index `place` in its request.
-fn planned(request: &PlacementRequest, place: usize, memory: &Memory<'_>) -> Move {
-    let choice = &request.hosts[place];
+fn planned_migration(
+    request: &PlacementRequest,
+    place: usize,
+    memory: &TargetMemory<'_>,
+) -> PlannedMigration {
+    let choice = &request.target_options[place];
     let mut passed_over = Vec::new();
-    for (index, other) in request.hosts.iter().enumerate() {
+    for (index, other) in request.target_options.iter().enumerate() {
         // Explain only the hosts that come earlier in the entry, or have lesser drawbacks.
         if index >= place && other.drawbacks >= choice.drawbacks {
             continue;
@@ -245,40 +262,40 @@ fn planned(request: &PlacementRequest, place: usize, memory: &Memory<'_>) -> Mov
         let why = match other.objections.first() {
             Some(objection) => msg!("{}: {}", objection.check, objection.what),
             None if other.drawbacks > choice.drawbacks => other.drawbacks.describe(&other.host),
-            None => memory.describe(other.target),
+            None => memory.describe(other.target_index),
         };
         passed_over.push((other.host.clone(), why));
     }
-    Move {
+    PlannedMigration {
         domu: request.domu.clone(),
         from: request.from.clone(),
         to: choice.host.clone(),
-        target: choice.target,
-        memory: choice.memory,
-        size: request.size,
+        target_index: choice.target_index,
+        needed_mib: choice.needed_mib,
+        copied_mib: request.copied_mib,
         drawbacks: choice.drawbacks,
-        passed_over,
+        rejected_hosts: passed_over,
         steps: choice.steps.clone(),
     }
 }
 
 /// Why a domU cannot migrate: the objections to each host, and a lack of memory there.
-fn refused(request: &PlacementRequest, memory: &Memory<'_>) -> Left {
-    let objections = request.hosts.iter().map(|choice| {
+fn blocked_by_all_targets(request: &PlacementRequest, memory: &TargetMemory<'_>) -> BlockedDomu {
+    let objections = request.target_options.iter().map(|choice| {
         let mut objections = choice.objections.clone();
         // The free memory of an unreachable host is unknown.
         let is_seen = !objections.iter().any(|o| o.check == Check::Host);
-        let target = memory.targets.get(choice.target).filter(|_| is_seen);
-        if let Some(free) = target.and_then(|target| target.free)
-            && free < memory.taken[choice.target] + choice.memory
+        let target = memory.targets.get(choice.target_index).filter(|_| is_seen);
+        if let Some(free) = target.and_then(|target| target.free_mib)
+            && free < memory.taken[choice.target_index] + choice.needed_mib
         {
-            let advice = msg!("Free memory there ({} MiB needed).", choice.memory);
-            let what = memory.describe(choice.target);
+            let advice = msg!("Free memory there ({} MiB needed).", choice.needed_mib);
+            let what = memory.describe(choice.target_index);
             objections.push(Objection::new(Check::Memory, what, Advice::Do(advice)));
         }
         (choice.host.clone(), objections)
     });
-    Left {
+    BlockedDomu {
         domu: request.domu.clone(),
         objections: objections.collect(),
     }
@@ -299,10 +316,10 @@ mod tests {
     fn request(domu: &str, memory: u64, hosts: &[&str]) -> PlacementRequest {
         let choice = |host: &&str| {
             let target = usize::from(host.starts_with("gamma"));
-            Choice {
+            TargetOption {
                 host: host.parse().unwrap(),
-                target,
-                memory,
+                target_index: target,
+                needed_mib: memory,
                 objections: vec![],
                 drawbacks: Drawbacks::default(),
                 steps: vec![],
@@ -311,28 +328,28 @@ mod tests {
         PlacementRequest {
             domu: domu.parse().unwrap(),
             from: "alpha".parse().unwrap(),
-            size: memory,
-            comes_last: false,
-            hosts: hosts.iter().map(choice).collect(),
+            copied_mib: memory,
+            has_low_priority: false,
+            target_options: hosts.iter().map(choice).collect(),
         }
     }
 
     fn target(host: &str, free: u64) -> Target {
         Target {
             host: host.parse().unwrap(),
-            free: Some(free),
+            free_mib: Some(free),
         }
     }
 
     fn object(request: &mut PlacementRequest, n: usize) {
-        request.hosts[n].objections.push(Objection::new(
+        request.target_options[n].objections.push(Objection::new(
             Check::Drbd,
             msg!("r0 is not connected"),
             Advice::Do(msg!("x")),
         ));
     }
 
-    fn moves(plan: &Plan) -> Vec<String> {
+    fn moves(plan: &BatchPlan) -> Vec<String> {
         let mut list: Vec<String> = plan
             .moves
             .iter()
@@ -349,12 +366,12 @@ mod tests {
             request("b", 600, &["beta", "gamma"]),
             request("c", 600, &["beta"]),
         ];
-        let plan = Plan::make(&requests, &[target("beta", 1000), target("gamma", 2000)]);
+        let plan = BatchPlan::make(&requests, &[target("beta", 1000), target("gamma", 2000)]);
         assert_eq!(moves(&plan), ["a gamma", "b gamma", "c beta"]);
-        assert!(plan.is_whole());
+        assert!(plan.can_migrate_all());
         let a = plan.moves.iter().find(|m| m.domu.as_str() == "a").unwrap();
         assert_eq!(
-            a.passed_over[0].1.english(),
+            a.rejected_hosts[0].1.english(),
             "1000 MiB are free on beta, 600 of them for others"
         );
     }
@@ -368,9 +385,13 @@ mod tests {
             two,
             request("c", 600, &["beta"]),
         ];
-        let plan = Plan::make(&requests, &[target("beta", 1000), target("gamma", 100)]);
+        let plan = BatchPlan::make(&requests, &[target("beta", 1000), target("gamma", 100)]);
         assert_eq!(moves(&plan).len(), 1);
-        let b = plan.left.iter().find(|l| l.domu.as_str() == "b").unwrap();
+        let b = plan
+            .blocked_domus
+            .iter()
+            .find(|l| l.domu.as_str() == "b")
+            .unwrap();
         let words: Vec<String> = b
             .objections
             .iter()
@@ -382,17 +403,17 @@ mod tests {
             })
             .collect();
         assert_eq!(words, ["beta: drbdmemory", "gamma: memory"]);
-        assert_eq!(plan.left.len(), 2);
+        assert_eq!(plan.blocked_domus.len(), 2);
     }
 
     #[test]
     fn a_host_that_is_objected_to_is_passed_over_with_its_reason() {
         let mut request_a = request("a", 1, &["beta", "gamma"]);
         object(&mut request_a, 0);
-        let plan = Plan::make(&[request_a], &[target("beta", 10), target("gamma", 10)]);
+        let plan = BatchPlan::make(&[request_a], &[target("beta", 10), target("gamma", 10)]);
         assert_eq!(moves(&plan), ["a gamma"]);
         assert_eq!(
-            plan.moves[0].passed_over[0].1.english(),
+            plan.moves[0].rejected_hosts[0].1.english(),
             "drbd: r0 is not connected"
         );
     }
@@ -400,10 +421,10 @@ mod tests {
     #[test]
     fn a_host_with_a_drawback_is_taken_only_if_no_other_has_room() {
         let mut emptied_first = request("a", 600, &["beta", "gamma"]);
-        emptied_first.hosts[0].drawbacks.may_go_down = true;
+        emptied_first.target_options[0].drawbacks.may_go_down = true;
         let plan_with = |free| {
             let targets = [target("beta", 1000), target("gamma", free)];
-            Plan::make(std::slice::from_ref(&emptied_first), &targets)
+            BatchPlan::make(std::slice::from_ref(&emptied_first), &targets)
         };
         for (free, to, why) in [
             (600, "a gamma", "beta was emptied, and may reboot"),
@@ -411,15 +432,15 @@ mod tests {
         ] {
             let plan = plan_with(free);
             assert_eq!(moves(&plan), [to]);
-            assert_eq!(plan.moves[0].passed_over[0].1.english(), why);
+            assert_eq!(plan.moves[0].rejected_hosts[0].1.english(), why);
         }
     }
 
     #[test]
     fn each_host_needs_only_the_memory_of_its_own_config() {
         let mut cold = request("a", 600, &["beta", "gamma"]);
-        cold.hosts[0].memory = 9000;
-        let plan = Plan::make(&[cold], &[target("beta", 1000), target("gamma", 1000)]);
+        cold.target_options[0].needed_mib = 9000;
+        let plan = BatchPlan::make(&[cold], &[target("beta", 1000), target("gamma", 1000)]);
         assert_eq!(moves(&plan), ["a gamma"]);
     }
 
@@ -429,7 +450,12 @@ mod tests {
             request("a", 600, &["beta"]),
             request("b", 600, &["beta.example.org"]),
         ];
-        assert_eq!(Plan::make(&requests, &[target("beta", 1000)]).left.len(), 1);
+        assert_eq!(
+            BatchPlan::make(&requests, &[target("beta", 1000)])
+                .blocked_domus
+                .len(),
+            1
+        );
     }
 
     #[test]
@@ -440,10 +466,10 @@ mod tests {
             request("c", 250, &["gamma"]),
             request("d", 200, &["gamma"]),
         ];
-        let plan = Plan::make(&requests, &[target("beta", 1000), target("gamma", 1000)]);
+        let plan = BatchPlan::make(&requests, &[target("beta", 1000), target("gamma", 1000)]);
         let order: Vec<&str> = plan.moves.iter().map(|m| m.domu.as_str()).collect();
         assert_eq!(order, ["c", "b", "d", "a"]);
-        let loads = plan.loads().into_iter();
+        let loads = plan.load_per_target().into_iter();
         let loads = loads.map(|(target, count, memory)| (target.host.as_str(), count, memory));
         assert!(loads.eq([("beta", 2, 400), ("gamma", 2, 450)]));
     }
@@ -453,8 +479,8 @@ mod tests {
         let requests = [request("a", 600, &["beta"]), request("b", 600, &["beta"])];
         let beta = Target {
             host: "beta".parse().unwrap(),
-            free: None,
+            free_mib: None,
         };
-        assert!(Plan::make(&requests, &[beta]).is_whole());
+        assert!(BatchPlan::make(&requests, &[beta]).can_migrate_all());
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::core::fleet::is_resyncing;
 use crate::core::migration::precheck::{Check, Objection};
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::xen::ShutdownReason;
 
 /// Whether this objection to a migration from `source` to `target` may go away by itself.
@@ -39,7 +39,9 @@ fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
 }
 
 fn is_rebooting(source: &DomuSnapshot) -> bool {
-    source.copy(CopyName::Plain).is_some_and(|copy| {
-        copy.domain.state.shutdown == Some(ShutdownReason::Reboot) && !copy.unwatched
-    })
+    source
+        .domain_named(DomainNameKind::Plain)
+        .is_some_and(|copy| {
+            copy.domain.state.shutdown == Some(ShutdownReason::Reboot) && !copy.has_lost_xl_monitor
+        })
 }

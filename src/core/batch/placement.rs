@@ -5,32 +5,32 @@ use std::cmp::Reverse;
 
 /// A domU that is to be assigned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Need {
+pub(crate) struct MemoryDemand {
     /// The domU gets only the memory that the others leave.
-    pub comes_last: bool,
+    pub has_low_priority: bool,
     /// Where it may go, the preferred place first.
-    pub allotments: Vec<Allotment>,
+    pub options: Vec<MemoryOnHost>,
 }
 
 /// The memory that a domU would take on one host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Allotment {
+pub(crate) struct MemoryOnHost {
     /// An index in `free`.
-    pub host: usize,
+    pub host_index: usize,
     pub size: u64,
 }
 
-/// Returns for each domU an index in its own allotments, or `None` if no host has enough memory.
+/// Returns for each domU an index in its own `options`, or `None` if no host has enough memory.
 /// `free`: the free memory of each host.
-pub(crate) fn assign(needs: &[Need], free: &[u64]) -> Vec<Option<usize>> {
+pub(crate) fn assign(needs: &[MemoryDemand], free: &[u64]) -> Vec<Option<usize>> {
     // A domU with few hosts to choose from comes first, of several the largest.
     let mut order: Vec<usize> = (0..needs.len()).collect();
     order.sort_by_key(|n| {
-        let Need {
-            comes_last,
-            allotments,
+        let MemoryDemand {
+            has_low_priority: comes_last,
+            options: allotments,
         } = &needs[*n];
-        let size = allotments.iter().map(|it| it.size).max();
+        let size = allotments.iter().map(|allotment| allotment.size).max();
         (*comes_last, allotments.len(), Reverse(size))
     });
     let mut free = free.to_vec();
@@ -46,20 +46,34 @@ pub(crate) fn assign(needs: &[Need], free: &[u64]) -> Vec<Option<usize>> {
 /// which a domU was to be moved already.
 fn place(
     n: usize,
-    needs: &[Need],
+    needs: &[MemoryDemand],
     free: &mut [u64],
     places: &mut [Option<usize>],
     tried: &mut [bool],
 ) -> bool {
-    let allotments = needs[n].allotments.iter().copied().enumerate();
-    for (rank, Allotment { host, size }) in allotments.clone() {
+    let allotments = needs[n].options.iter().copied().enumerate();
+    for (
+        rank,
+        MemoryOnHost {
+            host_index: host,
+            size,
+        },
+    ) in allotments.clone()
+    {
         if free[host] >= size {
             free[host] -= size;
             places[n] = Some(rank);
             return true;
         }
     }
-    for (rank, Allotment { host, size }) in allotments {
+    for (
+        rank,
+        MemoryOnHost {
+            host_index: host,
+            size,
+        },
+    ) in allotments
+    {
         if std::mem::replace(&mut tried[host], true) {
             continue;
         }
@@ -67,8 +81,8 @@ fn place(
             let Some(before) = places[other] else {
                 continue;
             };
-            let taken = needs[other].allotments[before];
-            if taken.host != host || free[host] + taken.size < size {
+            let taken = needs[other].options[before];
+            if taken.host_index != host || free[host] + taken.size < size {
                 continue;
             }
             free[host] = free[host] + taken.size - size;
@@ -88,10 +102,16 @@ fn place(
 mod tests {
     use super::*;
 
-    fn need(size: u64, hosts: &[usize]) -> Need {
-        Need {
-            comes_last: false,
-            allotments: hosts.iter().map(|&host| Allotment { host, size }).collect(),
+    fn need(size: u64, hosts: &[usize]) -> MemoryDemand {
+        MemoryDemand {
+            has_low_priority: false,
+            options: hosts
+                .iter()
+                .map(|&host| MemoryOnHost {
+                    host_index: host,
+                    size,
+                })
+                .collect(),
         }
     }
 

@@ -1,8 +1,8 @@
-//! Makes a [`Plan`] from the snapshots of domUs and of the hosts that they may migrate to. Every
-//! command that chooses a target, or foresees a choice, does it here.
+//! Makes a [`BatchPlan`] from the snapshots of domUs and of the hosts that they may migrate to.
+//! Every command that chooses a target, or foresees a choice, does it here.
 
-use super::deadline::Speeds;
-use super::{Choice, Drawbacks, Left, PlacementRequest, Plan, Target};
+use super::deadline::MigrationSpeeds;
+use super::{BatchPlan, BlockedDomu, Drawbacks, PlacementRequest, Target, TargetOption};
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{DomuName, HostName};
@@ -14,15 +14,15 @@ use std::time::Duration;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlanRules {
     /// The checks of `--ignore`.
-    pub ignored: Vec<Check>,
+    pub ignored_checks: Vec<Check>,
     /// A domU that stays is stopped with its host.
     pub is_shutdown: bool,
     /// The time until the deadline, if there is one.
     pub time_left: Option<Duration>,
-    pub speeds: Speeds,
+    pub speeds: MigrationSpeeds,
 }
 
-/// Collects the domUs that are to migrate, each with its [`Choice`]s.
+/// Collects the domUs that are to migrate, each with its [`TargetOption`]s.
 #[derive(Debug, Default)]
 pub(crate) struct Planner {
     rules: PlanRules,
@@ -39,15 +39,15 @@ impl Planner {
     }
 
     /// Checks one migration, and notes the free memory of its target.
-    pub(crate) fn choice(
+    pub(crate) fn check_target(
         &mut self,
         source: &DomuSnapshot,
         target: &DomuSnapshot,
         migration: &Migration,
-    ) -> Choice {
-        let ignored = &self.rules.ignored;
+    ) -> TargetOption {
+        let ignored = &self.rules.ignored_checks;
         let mut objections = precheck::objections(source, Some(target), migration, ignored);
-        // Memory is checked by `Plan::make`, for all domUs together.
+        // Memory is checked by `BatchPlan::make`, for all domUs together.
         objections.retain(|objection| objection.check != Check::Memory);
         precheck::note_if_cold_works(&mut objections, source, target, migration, ignored);
         let mut drawbacks = Drawbacks {
@@ -59,12 +59,12 @@ impl Planner {
         // there is better than being stopped: a running domU takes its config along, and an uplink
         // may come back.
         if self.rules.is_shutdown {
-            drawbacks.lacks_uplink = objections.iter().any(|objection| objection.is_for_uplink);
+            drawbacks.lacks_uplink = objections.iter().any(|objection| objection.is_lost_uplink);
             drawbacks.has_other_config = objections
                 .iter()
                 .any(|objection| objection.check == Check::Config);
             objections
-                .retain(|objection| !objection.is_for_uplink && objection.check != Check::Config);
+                .retain(|objection| !objection.is_lost_uplink && objection.check != Check::Config);
         }
         let mut steps = Vec::new();
         if objections.is_empty() && migration.transfer == Transfer::Live {
@@ -74,27 +74,27 @@ impl Planner {
         if !precheck::ignored_checks(source, Some(target), &[]).contains(&Check::Memory) {
             memory = precheck::memory_needed(source, target, migration);
         }
-        Choice {
+        TargetOption {
             host: migration.to.clone(),
-            target: self.note_free_memory(target),
-            memory,
+            target_index: self.note_free_memory(target),
+            needed_mib: memory,
             objections,
             drawbacks,
             steps,
         }
     }
 
-    /// The choice of a host that is ruled out without a snapshot of it, for the reason `why`.
-    pub(crate) fn ruled_out(
+    /// The option for a host that is ruled out without a snapshot of it, for the reason `why`.
+    pub(crate) fn ruled_out_target(
         &mut self,
         source: &DomuSnapshot,
         host: &HostName,
         why: Objection,
-    ) -> Choice {
-        Choice {
+    ) -> TargetOption {
+        TargetOption {
             host: host.clone(),
-            target: self.index_of(host),
-            memory: 0,
+            target_index: self.index_of(host),
+            needed_mib: 0,
             objections: vec![why],
             drawbacks: Drawbacks {
                 is_too_slow: self.is_too_slow(source, host),
@@ -105,7 +105,7 @@ impl Planner {
     }
 
     /// Adds a domU. `hosts`: in the order of its entry.
-    pub(crate) fn add(&mut self, source: &DomuSnapshot, hosts: Vec<Choice>) {
+    pub(crate) fn add(&mut self, source: &DomuSnapshot, hosts: Vec<TargetOption>) {
         self.requests.push(request(source, hosts));
     }
 
@@ -113,10 +113,10 @@ impl Planner {
     pub(crate) fn add_if_possible_alone(
         &mut self,
         source: &DomuSnapshot,
-        hosts: Vec<Choice>,
-    ) -> Result<(), Left> {
-        if let Some(left) = self.plan_for_one(source, &hosts).left.pop() {
-            return Err(left);
+        hosts: Vec<TargetOption>,
+    ) -> Result<(), BlockedDomu> {
+        if let Some(blocked) = self.plan_for_one(source, &hosts).blocked_domus.pop() {
+            return Err(blocked);
         }
         self.add(source, hosts);
         Ok(())
@@ -126,57 +126,64 @@ impl Planner {
     pub(crate) fn add_if_it_fits(
         &mut self,
         source: &DomuSnapshot,
-        hosts: Vec<Choice>,
-    ) -> Result<(), Left> {
+        hosts: Vec<TargetOption>,
+    ) -> Result<(), BlockedDomu> {
         self.requests.push(PlacementRequest {
-            comes_last: true,
+            has_low_priority: true,
             ..request(source, hosts)
         });
-        let mut left = self.plan().left.into_iter();
-        if let Some(left) = left.find(|left| left.domu == source.domu) {
+        let mut blocked = self.plan().blocked_domus.into_iter();
+        if let Some(blocked) = blocked.find(|blocked| blocked.domu == source.domu) {
             self.requests.pop();
-            return Err(left);
+            return Err(blocked);
         }
         Ok(())
     }
 
     /// Counts the memory of a domU as free on its host, which it will leave.
-    pub(crate) fn count_on_departure(&mut self, source: &DomuSnapshot) {
+    pub(crate) fn count_memory_as_freed(&mut self, source: &DomuSnapshot) {
         let index = self.index_of(&source.host);
-        if let Some(free) = &mut self.targets[index].free {
+        if let Some(free) = &mut self.targets[index].free_mib {
             *free = free.saturating_add(source.memory_needed());
         }
     }
 
-    /// The plan in which one domU has these choices, and no other migrates.
-    pub(crate) fn plan_for_one(&self, source: &DomuSnapshot, hosts: &[Choice]) -> Plan {
-        Plan::make(&[request(source, hosts.to_vec())], &self.targets)
+    /// The plan in which one domU has these options, and no other migrates.
+    pub(crate) fn plan_for_one(&self, source: &DomuSnapshot, hosts: &[TargetOption]) -> BatchPlan {
+        BatchPlan::make(&[request(source, hosts.to_vec())], &self.targets)
     }
 
-    pub(crate) fn plan(&self) -> Plan {
-        Plan::make(&self.requests, &self.targets)
+    pub(crate) fn plan(&self) -> BatchPlan {
+        BatchPlan::make(&self.requests, &self.targets)
     }
 
     /// The plan without these migrations.
-    pub(crate) fn plan_without(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> Plan {
+    pub(crate) fn plan_without(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
         let mut requests = self.requests.clone();
-        for PlacementRequest { domu, hosts, .. } in &mut requests {
+        for PlacementRequest {
+            domu,
+            target_options: hosts,
+            ..
+        } in &mut requests
+        {
             hosts.retain(|to| !excluded.contains(&(domu.clone(), to.host.clone())));
         }
-        Plan::make(&requests, &self.targets)
+        BatchPlan::make(&requests, &self.targets)
     }
 
     fn is_too_slow(&self, source: &DomuSnapshot, to: &HostName) -> bool {
-        let time = self.rules.speeds.time_for(to, source.memory());
-        self.rules.time_left.is_some_and(|left| time > left)
+        let time = self.rules.speeds.estimated_duration(to, source.memory());
+        self.rules
+            .time_left
+            .is_some_and(|time_left| time > time_left)
     }
 
     /// Returns the index of the host. Of several snapshots of it, the one with the least memory
     /// counts.
     fn note_free_memory(&mut self, target: &DomuSnapshot) -> usize {
         let index = self.index_of(&target.host);
-        if !self.rules.ignored.contains(&Check::Memory) {
-            let free = self.targets[index].free.get_or_insert(u64::MAX);
+        if !self.rules.ignored_checks.contains(&Check::Memory) {
+            let free = self.targets[index].free_mib.get_or_insert(u64::MAX);
             *free = target.memory_available().min(*free);
         }
         index
@@ -193,18 +200,18 @@ impl Planner {
         }
         self.targets.push(Target {
             host: host.clone(),
-            free: None,
+            free_mib: None,
         });
         self.targets.len() - 1
     }
 }
 
-fn request(source: &DomuSnapshot, hosts: Vec<Choice>) -> PlacementRequest {
+fn request(source: &DomuSnapshot, hosts: Vec<TargetOption>) -> PlacementRequest {
     PlacementRequest {
         domu: source.domu.clone(),
         from: source.host.clone(),
-        size: source.memory(),
-        comes_last: false,
-        hosts,
+        copied_mib: source.memory(),
+        has_low_priority: false,
+        target_options: hosts,
     }
 }

@@ -24,7 +24,7 @@ pub struct Queues {
     /// For each target the migrations that have begun.
     running: Vec<Vec<(u64, usize)>>,
     /// How many migrations may run at the same time to one target.
-    per_target: usize,
+    jobs_per_target: usize,
     /// How many may run in all.
     jobs: usize,
 }
@@ -42,26 +42,27 @@ impl Queues {
         waiting.iter_mut().for_each(|queue| {
             queue.sort_unstable_by_key(|(size, number)| (*size, Reverse(*number)))
         });
-        let used = waiting
+        let targets_in_use = waiting
             .iter()
             .filter(|queue| !queue.is_empty())
             .count()
             .max(1);
-        let jobs = jobs.unwrap_or(used).max(1);
+        let jobs = jobs.unwrap_or(targets_in_use).max(1);
         Queues {
             running: vec![Vec::new(); targets],
             waiting,
-            per_target: jobs.div_ceil(used),
+            jobs_per_target: jobs.div_ceil(targets_in_use),
             jobs,
         }
     }
 
     /// Begins a migration, if one can begin now.
-    pub fn begin(&mut self) -> Option<usize> {
-        let sum = |queue: &[(u64, usize)]| queue.iter().map(|(size, _)| *size).sum::<u64>();
+    pub fn begin_next(&mut self) -> Option<usize> {
+        let total_size = |queue: &[(u64, usize)]| queue.iter().map(|(size, _)| *size).sum::<u64>();
         // A running migration counts as half done.
-        let still_to_copy =
-            |target: usize| sum(&self.waiting[target]) + sum(&self.running[target]) / 2;
+        let still_to_copy = |target: usize| {
+            total_size(&self.waiting[target]) + total_size(&self.running[target]) / 2
+        };
         let target = self
             .free_targets()
             .max_by_key(|t| (still_to_copy(*t), Reverse(*t)))?;
@@ -93,25 +94,25 @@ impl Queues {
         (0..self.waiting.len()).filter(move |target| {
             has_room
                 && !self.waiting[*target].is_empty()
-                && self.running[*target].len() < self.per_target
+                && self.running[*target].len() < self.jobs_per_target
         })
     }
 
     /// Notes that a migration has ended or has copied its memory, so that the next one may begin.
     /// It may be called twice.
-    pub fn ended(&mut self, number: usize) {
+    pub fn mark_ended(&mut self, number: usize) {
         self.running
             .iter_mut()
             .for_each(|list| list.retain(|(_, n)| *n != number));
     }
 
     /// Begins no more migrations to this target.
-    pub fn give_up(&mut self, target: usize) {
+    pub fn drop_waiting_for(&mut self, target: usize) {
         self.waiting[target].clear();
     }
 
     /// Begins no more migrations.
-    pub(crate) fn give_up_all(&mut self) {
+    pub(crate) fn drop_all_waiting(&mut self) {
         self.waiting.iter_mut().for_each(Vec::clear);
     }
 
@@ -120,11 +121,11 @@ impl Queues {
     }
 
     /// The order of the migrations with `--jobs 1`, in which a plan is printed.
-    pub(crate) fn one_after_the_other(mut self) -> Vec<usize> {
+    pub(crate) fn sequential_order(mut self) -> Vec<usize> {
         let mut order = Vec::new();
-        while let Some(next) = self.begin() {
+        while let Some(next) = self.begin_next() {
             order.push(next);
-            self.ended(next);
+            self.mark_ended(next);
         }
         order
     }
@@ -135,7 +136,7 @@ mod tests {
     use super::*;
 
     fn begin_all(queues: &mut Queues) -> Vec<usize> {
-        std::iter::from_fn(|| queues.begin()).collect()
+        std::iter::from_fn(|| queues.begin_next()).collect()
     }
 
     #[test]
@@ -143,22 +144,22 @@ mod tests {
         let mut queues = Queues::new(2, &[(0, 1), (0, 5), (1, 3), (0, 2)], None);
         assert_eq!(queues.jobs(), 2);
         assert_eq!(begin_all(&mut queues), [1, 2]);
-        queues.ended(2);
+        queues.mark_ended(2);
         assert_eq!(
             begin_all(&mut queues),
             [] as [usize; 0],
             "no more for the second target, and one is running to the first"
         );
-        queues.ended(1);
+        queues.mark_ended(1);
         assert_eq!(begin_all(&mut queues), [3]);
-        queues.ended(3);
+        queues.mark_ended(3);
         assert_eq!(begin_all(&mut queues), [0]);
     }
 
     #[test]
     fn with_fewer_streams_than_targets_the_longest_queue_comes_first() {
         let queues = Queues::new(3, &[(0, 1), (1, 4), (2, 3), (2, 3)], Some(1));
-        assert_eq!(queues.one_after_the_other(), [2, 1, 3, 0]);
+        assert_eq!(queues.sequential_order(), [2, 1, 3, 0]);
     }
 
     #[test]
@@ -168,7 +169,7 @@ mod tests {
         assert_eq!(begin_all(&mut Queues::new(1, &moves, Some(3))).len(), 3);
         assert_eq!(begin_all(&mut Queues::new(1, &moves, Some(0))).len(), 1);
         assert_eq!(
-            Queues::new(4, &moves, Some(2)).per_target,
+            Queues::new(4, &moves, Some(2)).jobs_per_target,
             2,
             "targets that nothing goes to do not count"
         );
@@ -180,7 +181,7 @@ mod tests {
         for expected in [2, 1, 0] {
             assert_eq!(queues.begin_smallest(|_| true), Some(expected));
             assert_eq!(queues.begin_smallest(|_| true), None);
-            queues.ended(expected);
+            queues.mark_ended(expected);
         }
     }
 
@@ -190,7 +191,7 @@ mod tests {
         let can_end = |number| number != 0;
         assert_eq!(queues.begin_smallest(can_end), Some(1));
         assert_eq!(queues.begin_smallest(can_end), None);
-        queues.ended(1);
+        queues.mark_ended(1);
         assert_eq!(queues.begin_smallest(can_end), Some(2));
         assert_eq!(queues.begin_smallest(can_end), Some(0));
     }
@@ -199,12 +200,12 @@ mod tests {
     fn what_is_given_up_does_not_begin() {
         let mut queues = Queues::new(2, &[(0, 1), (0, 2), (1, 3), (1, 3)], None);
         assert_eq!(begin_all(&mut queues), [2, 1]);
-        queues.give_up(1);
-        queues.ended(1);
-        assert_eq!(queues.begin(), Some(0));
-        queues.give_up_all();
-        queues.ended(0);
-        queues.ended(2);
-        assert_eq!(queues.begin(), None);
+        queues.drop_waiting_for(1);
+        queues.mark_ended(1);
+        assert_eq!(queues.begin_next(), Some(0));
+        queues.drop_all_waiting();
+        queues.mark_ended(0);
+        queues.mark_ended(2);
+        assert_eq!(queues.begin_next(), None);
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! A disk names DRBD by a resource (`drbd:web`, `script=block-drbd`), by a device (`/dev/drbd1`,
 //! `/dev/drbd_web`) or by a link that udev makes (`/dev/drbd/by-res/…`, `/dev/drbd/by-disk/…`).
-//! [`DrbdUse`] is what the name alone tells; [`resolve`] finds the resource in drbd.conf. Links are
-//! not followed, because they do not exist while the resource is down.
+//! [`DrbdUse`] is what the name alone tells; [`resolve_resource`] finds the resource in drbd.conf.
+//! Links are not followed, because they do not exist while the resource is down.
 //!
 //! A name that looks like DRBD and is not understood is an error, and never counts as "no
 //! DRBD": the domU could then be started twice. What lies below any other path is for
 //! [`crate::core::storage`].
 
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{Configured, ConfiguredVolume, DrbdVersion, LeftOut};
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion, ResourceConfig, UnusableResource};
 use crate::core::file_error::quoted;
 use crate::core::names::ResourceName;
 use crate::core::xen::DomainDisk;
@@ -20,7 +20,7 @@ use crate::core::xen::DomainDisk;
 pub enum DrbdUse {
     /// `drbd:RES`, or a target with `script=block-drbd`.
     Resource(ResourceName),
-    /// `drbd:RES/VOL`: only drbdadm 8.4 accepts it; see [`DrbdUse::objection`].
+    /// `drbd:RES/VOL`: only drbdadm 8.4 accepts it; see [`DrbdUse::old_script_failure`].
     ResourceVolume(ResourceName, u32),
     /// `/dev/drbdN`.
     Minor(u32),
@@ -35,8 +35,8 @@ pub enum DrbdUse {
     },
     /// `/dev/drbd/by-disk/VG/LV`, as the lower disk that it stands for: `/dev/VG/LV`.
     ByDisk(String),
-    /// A path that does not look like DRBD. [`resolve`] still checks whether it is a device or the
-    /// lower disk of a resource.
+    /// A path that does not look like DRBD. [`resolve_resource`] still checks whether it is a
+    /// device or the lower disk of a resource.
     Plain(String),
     /// An empty drive, a cdrom image, or a script of another kind.
     None,
@@ -51,7 +51,7 @@ impl DrbdUse {
     /// exists.
     ///
     /// It passes the name to `drbdadm role|primary`: 8.3 has no volumes, and 9 refuses them there.
-    pub(crate) fn objection(&self, version: DrbdVersion) -> Option<String> {
+    pub(crate) fn old_script_failure(&self, version: DrbdVersion) -> Option<String> {
         match (self, version) {
             (DrbdUse::ResourceVolume(..), DrbdVersion::V83) => {
                 Some("DRBD 8.3 knows no volumes".to_string())
@@ -68,10 +68,10 @@ impl DrbdUse {
 impl DomainDisk {
     /// How this disk uses DRBD, by its name. The error says why the disk cannot be used.
     pub fn drbd_use(&self) -> Result<DrbdUse, String> {
-        let used = classify(&self.target, self.script.as_deref(), self.cdrom)?;
+        let usage = classify(&self.target, self.script.as_deref(), self.cdrom)?;
         // This host cannot see or promote a resource of a driver domain.
-        match (self.backend_domain.as_deref(), used) {
-            (None | Some("" | "0" | "Domain-0"), used) => Ok(used),
+        match (self.backend_domain.as_deref(), usage) {
+            (None | Some("" | "0" | "Domain-0"), usage) => Ok(usage),
             (_, DrbdUse::Plain(_) | DrbdUse::None) => Ok(DrbdUse::None),
             (Some(domain), _) => Err(format!(
                 "the DRBD resource is in the domain {}, where it cannot be seen",
@@ -98,12 +98,12 @@ fn base_name(path: &str) -> &str {
 
 /// How a disk uses DRBD, by its target and its hotplug script.
 fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, String> {
-    let used = match script.map(base_name) {
-        Some(BLOCK_DRBD) => match script_target(target)? {
+    let usage = match script.map(base_name) {
+        Some(BLOCK_DRBD) => match parse_script_target(target)? {
             (resource, Some(volume)) => DrbdUse::ResourceVolume(resource, volume),
             (resource, None) => DrbdUse::Resource(resource),
         },
-        None | Some("" | "block") => of_path(target)?,
+        None | Some("" | "block") => classify_path(target)?,
         Some(other) if other.to_ascii_lowercase().contains("drbd") => {
             let other = quoted(other);
             return Err(format!(
@@ -112,20 +112,20 @@ fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, 
         }
         // The target of another script need not be a path. But if it is a DRBD device, it counts as
         // one whatever the script is.
-        Some(_) => match of_path(target)? {
+        Some(_) => match classify_path(target)? {
             DrbdUse::Plain(path) if !path.starts_with('/') => DrbdUse::None,
-            used => used,
+            usage => usage,
         },
     };
-    match used {
+    match usage {
         DrbdUse::Plain(_) if cdrom => Ok(DrbdUse::None),
-        used => Ok(used),
+        usage => Ok(usage),
     }
 }
 
 /// The resource and the volume in a target of `block-drbd`: `RES` or `RES/VOL`, with or without
 /// `drbd:`.
-pub(crate) fn script_target(target: &str) -> Result<(ResourceName, Option<u32>), String> {
+pub(crate) fn parse_script_target(target: &str) -> Result<(ResourceName, Option<u32>), String> {
     let words = target.strip_prefix("drbd:").unwrap_or(target);
     match words.split_once('/') {
         Some((name, volume)) => {
@@ -138,7 +138,7 @@ pub(crate) fn script_target(target: &str) -> Result<(ResourceName, Option<u32>),
 }
 
 /// How a disk uses DRBD, by its path alone.
-fn of_path(target: &str) -> Result<DrbdUse, String> {
+fn classify_path(target: &str) -> Result<DrbdUse, String> {
     if target.is_empty() {
         return Ok(DrbdUse::None);
     }
@@ -172,8 +172,12 @@ fn of_path(target: &str) -> Result<DrbdUse, String> {
             minor => number(minor).map_or_else(unknown, |minor| Ok(DrbdUse::Minor(minor))),
         },
         // Any other `/dev/drbd…/…` is a logical volume of a volume group with such a name.
-        ["dev", "drbd", entry, ..] if entry.starts_with("by-") || is_numbered(entry) => unknown(),
-        ["dev", device, ..] if device.strip_prefix("drbd").is_some_and(is_numbered) => unknown(),
+        ["dev", "drbd", entry, ..] if entry.starts_with("by-") || starts_with_digit(entry) => {
+            unknown()
+        }
+        ["dev", device, ..] if device.strip_prefix("drbd").is_some_and(starts_with_digit) => {
+            unknown()
+        }
         // DRBD's major number is 147.
         ["dev", "block", number] if number.starts_with("147:") => unknown(),
         ["dev", "disk", .., link] if link.contains("drbd") && !link.starts_with("dm-name-drbd") => {
@@ -183,13 +187,13 @@ fn of_path(target: &str) -> Result<DrbdUse, String> {
     }
 }
 
-fn is_numbered(name: &str) -> bool {
+fn starts_with_digit(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_digit())
 }
 
 /// Whether the path is a DRBD device, or may be one.
 pub(crate) fn is_drbd_device(path: &str) -> bool {
-    of_path(path).map_or(true, |used| used.is_drbd())
+    classify_path(path).map_or(true, |usage| usage.is_drbd())
 }
 
 fn not_understood(name: &str) -> String {
@@ -212,25 +216,35 @@ fn number(text: &str) -> Option<u32> {
 }
 
 /// The resource of a disk, if it is among the `unusable` ones of drbd.conf.
-pub(crate) fn left_out<'a>(used: &DrbdUse, unusable: &'a [LeftOut]) -> Option<&'a LeftOut> {
-    let named = |name: &ResourceName| unusable.iter().find(|one| one.resource == name.as_str());
-    let device = |path: &str| {
+pub(crate) fn find_unusable_resource<'a>(
+    usage: &DrbdUse,
+    unusable: &'a [UnusableResource],
+) -> Option<&'a UnusableResource> {
+    let by_name = |name: &ResourceName| {
         unusable
             .iter()
-            .find(|one| one.devices.iter().any(|d| d == path))
+            .find(|entry| entry.resource == name.as_str())
     };
-    match used {
-        DrbdUse::Resource(name) | DrbdUse::ResourceVolume(name, _) => named(name),
-        DrbdUse::ByRes { resource, .. } => named(resource),
-        DrbdUse::Minor(minor) => device(&format!("/dev/drbd{minor}")),
-        DrbdUse::Device(path) => device(path),
+    let by_device = |path: &str| {
+        unusable
+            .iter()
+            .find(|entry| entry.devices.iter().any(|d| d == path))
+    };
+    match usage {
+        DrbdUse::Resource(name) | DrbdUse::ResourceVolume(name, _) => by_name(name),
+        DrbdUse::ByRes { resource, .. } => by_name(resource),
+        DrbdUse::Minor(minor) => by_device(&format!("/dev/drbd{minor}")),
+        DrbdUse::Device(path) => by_device(path),
         DrbdUse::ByDisk(_) | DrbdUse::Plain(_) | DrbdUse::None => None,
     }
 }
 
 /// Finds the resource of a disk; `None`: the disk has nothing to do with DRBD. After an error the
 /// domU must not be started or migrated.
-pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<ResourceName>, String> {
+pub fn resolve_resource(
+    usage: &DrbdUse,
+    configured: &[ResourceConfig],
+) -> Result<Option<ResourceName>, String> {
     let by_name = |name: &ResourceName| {
         let mut configured = configured.iter();
         let file = configured.find(|c| c.resource == *name);
@@ -246,16 +260,16 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
         }
     };
     // `block-drbd` and the link `by-res/RES` stand for one volume.
-    let not_one = |name: &ResourceName, count: usize| {
+    let needs_volume_error = |name: &ResourceName, count: usize| {
         Err(format!(
             "the resource {name} has {count} volumes; a disk that names it without a volume cannot work"
         ))
     };
-    match used {
+    match usage {
         DrbdUse::None => Ok(None),
         DrbdUse::Resource(name) => match by_name(name)?.volumes.len() {
             1 => Ok(Some(name.clone())),
-            count => not_one(name, count),
+            count => needs_volume_error(name, count),
         },
         DrbdUse::ResourceVolume(name, volume) => with_volume(name, *volume),
         DrbdUse::ByRes {
@@ -267,8 +281,8 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
             volume: None,
         } => match by_name(resource)?.volumes.as_slice() {
             [only] if only.implicit => Ok(Some(resource.clone())),
-            [_] => Err(is_directory(resource)),
-            volumes => not_one(resource, volumes.len()),
+            [_] => Err(by_res_directory_error(resource)),
+            volumes => needs_volume_error(resource, volumes.len()),
         },
         DrbdUse::Minor(minor) => {
             let path = format!("/dev/drbd{minor}");
@@ -294,7 +308,7 @@ pub fn resolve(used: &DrbdUse, configured: &[Configured]) -> Result<Option<Resou
 
 /// The error for a link that is no disk. `by-res/RES` is a directory if the volumes are explicit,
 /// and always since drbd-utils 9.28.
-pub(crate) fn is_directory(name: &ResourceName) -> String {
+pub(crate) fn by_res_directory_error(name: &ResourceName) -> String {
     format!("/dev/drbd/by-res/{name} is a directory; the disk in it is /dev/drbd/by-res/{name}/0")
 }
 
@@ -304,7 +318,7 @@ fn not_configured(what: &str) -> String {
 
 /// Like [`owner`], but it is an error if no resource has such a volume.
 fn required_owner(
-    configured: &[Configured],
+    configured: &[ResourceConfig],
     what: &str,
     is_wanted: impl Fn(&ConfiguredVolume) -> bool,
 ) -> Result<Option<ResourceName>, String> {
@@ -317,7 +331,7 @@ fn required_owner(
 /// The resource that has a volume for which `is_wanted` holds. It is an error if several have one.
 /// `what` names the disk in the error.
 fn owner(
-    configured: &[Configured],
+    configured: &[ResourceConfig],
     what: &str,
     is_wanted: impl Fn(&ConfiguredVolume) -> bool,
 ) -> Result<Option<ResourceName>, String> {

@@ -7,7 +7,7 @@ fn res(name: &str) -> ResourceName {
     name.parse().unwrap()
 }
 
-fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) -> Configured {
+fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) -> ResourceConfig {
     let volumes = volumes
         .iter()
         .map(|(number, minor, device, disk)| ConfiguredVolume {
@@ -17,7 +17,7 @@ fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) ->
             disk: disk.to_string(),
             implicit,
         });
-    Configured {
+    ResourceConfig {
         resource: res(name),
         volumes: volumes.collect(),
         options: Options::default(),
@@ -27,7 +27,7 @@ fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) ->
     }
 }
 
-fn fleet() -> Vec<Configured> {
+fn fleet() -> Vec<ResourceConfig> {
     vec![
         configured("web", true, &[(0, 1, "/dev/drbd1", "/dev/vg0/web")]),
         configured(
@@ -66,7 +66,7 @@ fn script(target: &str) -> Result<DrbdUse, String> {
 }
 
 fn found(used: &DrbdUse) -> Result<Option<String>, String> {
-    resolve(used, &fleet()).map(|r| r.map(|name| name.to_string()))
+    resolve_resource(used, &fleet()).map(|r| r.map(|name| name.to_string()))
 }
 
 #[test]
@@ -186,17 +186,23 @@ fn what_looks_like_drbd_and_is_not_understood_is_a_fault() {
 
 #[test]
 fn a_resource_that_cannot_be_used_is_known_by_each_of_its_names() {
-    let stacked = [LeftOut {
+    let stacked = [UnusableResource {
         resource: "stack".into(),
         devices: vec!["/dev/drbd50".into(), "/dev/drbd_stack".into()],
         why: "it is stacked".into(),
     }];
     for name in ["/dev/drbd50", "/dev/drbd_stack", "/dev/drbd/by-res/stack/0"] {
-        assert!(left_out(&path(name).unwrap(), &stacked).is_some(), "{name}");
+        assert!(
+            find_unusable_resource(&path(name).unwrap(), &stacked).is_some(),
+            "{name}"
+        );
     }
-    assert!(left_out(&script("stack").unwrap(), &stacked).is_some());
+    assert!(find_unusable_resource(&script("stack").unwrap(), &stacked).is_some());
     for name in ["/dev/drbd5", "/dev/vg0/swap", "/dev/drbd/by-res/web/0"] {
-        assert!(left_out(&path(name).unwrap(), &stacked).is_none(), "{name}");
+        assert!(
+            find_unusable_resource(&path(name).unwrap(), &stacked).is_none(),
+            "{name}"
+        );
     }
 }
 
@@ -254,13 +260,14 @@ fn drbd_in_another_domain_is_a_fault() {
 fn a_volume_by_name_works_with_8_4_alone() {
     let used = script("db/0").unwrap();
     assert_eq!(used, DrbdUse::ResourceVolume(res("db"), 0));
-    assert!(used.objection(DrbdVersion::V84).is_none());
+    assert!(used.old_script_failure(DrbdVersion::V84).is_none());
     assert!(
-        used.objection(DrbdVersion::V9).is_some() && used.objection(DrbdVersion::V83).is_some()
+        used.old_script_failure(DrbdVersion::V9).is_some()
+            && used.old_script_failure(DrbdVersion::V83).is_some()
     );
     assert!(
         DrbdUse::Resource(res("db"))
-            .objection(DrbdVersion::V9)
+            .old_script_failure(DrbdVersion::V9)
             .is_none()
     );
 }
@@ -325,7 +332,7 @@ fn what_is_not_configured_is_never_no_drbd() {
             found(&used).is_err_and(|why| why.contains("is not in this host's DRBD")),
             "{used:?}"
         );
-        assert!(resolve(&used, &[]).is_err());
+        assert!(resolve_resource(&used, &[]).is_err());
     }
     let by_res = DrbdUse::ByRes {
         resource: res("db"),
@@ -346,7 +353,10 @@ fn many_volumes_cannot_be_used_by_name() {
         assert!(found(&used).is_err_and(|why| why.contains("db has 2 volumes")));
     }
     // With explicit volumes `by-res/RES` is a directory, even with only one.
-    assert_eq!(found(&by_res("one")), Err(is_directory(&res("one"))));
+    assert_eq!(
+        found(&by_res("one")),
+        Err(by_res_directory_error(&res("one")))
+    );
     assert_eq!(
         found(&DrbdUse::Resource(res("one"))),
         Ok(Some("one".into()))
@@ -374,7 +384,7 @@ fn a_lower_disk_is_refused_under_both_its_names() {
         &[(0, 1, "/dev/web", "/dev/vg0/web")],
     )];
     assert_eq!(
-        resolve(&DrbdUse::Plain("/dev/web".into()), &named),
+        resolve_resource(&DrbdUse::Plain("/dev/web".into()), &named),
         Ok(Some(res("web")))
     );
 }
@@ -391,17 +401,17 @@ fn two_owners_are_told() {
         DrbdUse::Plain("/dev/x".into()),
     ] {
         assert!(
-            resolve(&used, &twice).is_err_and(|why| why.contains("belongs to a and to b")),
+            resolve_resource(&used, &twice).is_err_and(|why| why.contains("belongs to a and to b")),
             "{used:?}"
         );
     }
 }
 
-fn resources(disks: &[DomainDisk], configured: &[Configured]) -> Vec<ResourceName> {
+fn resources(disks: &[DomainDisk], configured: &[ResourceConfig]) -> Vec<ResourceName> {
     let mut observed = Vec::new();
     for used in disks.iter().filter_map(|disk| disk.drbd_use().ok()) {
         observed.push(DiskSnapshot {
-            resource: resolve(&used, configured).unwrap_or_default(),
+            resource: resolve_resource(&used, configured).unwrap_or_default(),
             ..testing::disk(None)
         });
     }

@@ -5,8 +5,10 @@
 pub(crate) mod disks;
 pub(crate) mod settings;
 
-pub use crate::core::domu_config::disks::{DrbdUse, resolve};
-pub(crate) use crate::core::domu_config::disks::{is_directory, is_drbd_device, left_out};
+pub use crate::core::domu_config::disks::{DrbdUse, resolve_resource};
+pub(crate) use crate::core::domu_config::disks::{
+    by_res_directory_error, find_unusable_resource, is_drbd_device,
+};
 use crate::core::needs::Needs;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +19,7 @@ use crate::core::xen::DomainDisk;
 pub(crate) const BOOT_FOLDER: &str = "/etc/xen/drbd-auto";
 
 /// The configs that peers have sent.
-pub(crate) const COPIES: &str = "/var/lib/xen-migrate/configs";
+pub(crate) const CONFIG_COPIES_FOLDER: &str = "/var/lib/xen-migrate/configs";
 
 /// A domU's config, as its toolstack has parsed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,14 +65,14 @@ pub(crate) fn is_config_file_name(name: &str) -> bool {
         && !CONFIGS.iter().any(|end| {
             lower
                 .match_indices(end)
-                .any(|(at, end)| goes_on(&lower[at + end.len()..]))
+                .any(|(at, end)| continues_after_extension(&lower[at + end.len()..]))
         })
         && lower != "readme"
         && !lower.starts_with("readme.")
 }
 
 /// Whether the name continues after `.cfg` or `.conf`, and not only with letters (`.config`).
-fn goes_on(rest: &str) -> bool {
+fn continues_after_extension(rest: &str) -> bool {
     rest.starts_with(|c: char| !c.is_alphanumeric()) && rest != ".cfg" && rest != ".conf"
 }
 

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The keys whose values are no secret. `disk xvda` and `vif 0 bridge` count by their first word.
-const SHOWN: [&str; 14] = [
+const NON_SECRET_KEYS: [&str; 14] = [
     "type",
     "builder",
     "memory",
@@ -45,7 +45,7 @@ impl Settings {
         // Even a value of a shown key is hidden unless it has only plain characters. The target of
         // a network disk can have credentials, behind `=` or before `@`.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:, ".contains(c);
-        let value = if SHOWN.contains(&first_word) && value.chars().all(is_plain) {
+        let value = if NON_SECRET_KEYS.contains(&first_word) && value.chars().all(is_plain) {
             value.to_string()
         } else {
             // Two bytes tell values apart, and are too few to find a password by trying.
@@ -109,17 +109,25 @@ impl Settings {
 
 /// Lists the differences: `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.
 pub(crate) fn describe_differences(
-    one: (&HostName, &Settings),
-    other: (&HostName, &Settings),
+    (first_host, first_settings): (&HostName, &Settings),
+    (second_host, second_settings): (&HostName, &Settings),
 ) -> Message {
-    let keys = one.1.differing_keys(other.1);
+    let keys = first_settings.differing_keys(second_settings);
     let mut listed = Vec::new();
     for key in keys.iter().take(MOST_LISTED) {
-        let (first, second) = (one.1.describe_value(key), other.1.describe_value(key));
+        let first = first_settings.describe_value(key);
+        let second = second_settings.describe_value(key);
         listed.push(if first == second {
             msg!("{} differs", key)
         } else {
-            msg!("{}: {} on {}, {} on {}", key, first, one.0, second, other.0)
+            msg!(
+                "{}: {} on {}, {} on {}",
+                key,
+                first,
+                first_host,
+                second,
+                second_host
+            )
         });
     }
     if keys.len() > MOST_LISTED {

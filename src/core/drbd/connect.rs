@@ -9,22 +9,22 @@
 
 use crate::core::advice::Advice;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
-use crate::core::drbd::{Configured, Peer, Replica, Role};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
-/// Why a connect is wanted. "This end" is the one that connects, `ours` in [`may_connect`].
+/// Why a connect is wanted. "This end" is the one that connects, `this_end` in [`may_connect`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Intent {
+pub(crate) enum ConnectIntent {
     /// Both ends keep their changes.
-    Join,
+    KeepBothSides,
     /// This end tries to reach an absent host again, as it did until a migration stopped that.
-    CallAgain,
+    ResumeConnecting,
     /// This end discards its data without a person being asked, so it must have no changes.
-    TakeData,
+    DiscardUnchanged,
     /// A person gives up the changes of this end, and first disconnects it from all peers.
     GiveUpChanges,
 }
@@ -36,14 +36,14 @@ pub(crate) struct LinkEnd {
     host: Message,
     role: Role,
     /// What it has written without the other end, in KiB. `None`: unknown.
-    written: Option<u64>,
+    written_kib: Option<u64>,
     /// This end has no disk on purpose.
     is_diskless: bool,
     /// Whether this end has a quorum. `None`: the resource needs none, or the end was not
     /// inspected.
     quorum: Option<QuorumState>,
     /// This end's metadata shows that it has begun no data generation without an absent peer.
-    has_only_waited: bool,
+    has_no_own_generation: bool,
     /// The `after-sb` policies of all connections of this end. DRBD connects only ends that agree
     /// on them, so it is enough that one end tells.
     policies: Vec<SplitBrainPolicies>,
@@ -81,31 +81,31 @@ enum Danger {
     Discard,
 }
 
-/// Permits `ours` to connect to `theirs`, unless DRBD could overwrite changes that nobody has given
-/// up.
+/// Permits `this_end` to connect to `other_end`, unless DRBD could overwrite changes that nobody
+/// has given up.
 pub(crate) fn may_connect(
-    ours: &LinkEnd,
-    theirs: &LinkEnd,
-    intent: Intent,
+    this_end: &LinkEnd,
+    other_end: &LinkEnd,
+    intent: ConnectIntent,
 ) -> Result<ConnectPermit, ConnectRefusal> {
-    if intent == Intent::TakeData && ours.may_have_changes() {
-        return Err(ours.refusal(theirs, Danger::Discard));
+    if intent == ConnectIntent::DiscardUnchanged && this_end.may_have_changes() {
+        return Err(this_end.refusal(other_end, Danger::Discard));
     }
-    // An end without a disk has nothing to lose or to impose. And calling a host that is still
-    // absent only restores the state from before the migration.
-    let is_as_before = intent == Intent::CallAgain && theirs.role == Role::Unknown;
-    if ours.is_diskless || theirs.is_diskless || is_as_before {
+    // An end without a disk has nothing to lose or to impose. And trying to reach a host that is
+    // still absent only restores the state from before the migration.
+    let is_as_before = intent == ConnectIntent::ResumeConnecting && other_end.role == Role::Unknown;
+    if this_end.is_diskless || other_end.is_diskless || is_as_before {
         return Ok(ConnectPermit(()));
     }
-    if intent == Intent::GiveUpChanges {
+    if intent == ConnectIntent::GiveUpChanges {
         // Only the other end has to be protected, and only from the policies: without its peers,
         // this end has no quorum that could win.
-        check_policies(theirs, &ours.clone().demoted())?;
+        check_policies(other_end, &this_end.clone().demoted())?;
     } else {
-        check_policies(ours, theirs)?;
-        check_policies(theirs, ours)?;
-        check_quorum(ours, theirs)?;
-        check_quorum(theirs, ours)?;
+        check_policies(this_end, other_end)?;
+        check_policies(other_end, this_end)?;
+        check_quorum(this_end, other_end)?;
+        check_quorum(other_end, this_end)?;
     }
     Ok(ConnectPermit(()))
 }
@@ -140,7 +140,7 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
 
 /// Refuses if DRBD could overwrite the changes of `loser` because it has no quorum.
 fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
-    // Beside an end with a quorum, one that was not seen may have none.
+    // If the other end has a quorum, an end that was not inspected must be assumed to have none.
     let is_outvoted = match loser.quorum {
         Some(QuorumState::Held) => false,
         Some(QuorumState::Lost | QuorumState::Down) => winner.quorum != Some(QuorumState::Lost),
@@ -149,7 +149,7 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
     // DRBD does not overwrite a Primary.
     let can_lose = loser.role != Role::Primary && loser.may_have_changes();
     // A side without a generation of its own has no part in a split brain.
-    let can_win = !winner.has_only_waited || winner.may_have_changes();
+    let can_win = !winner.has_no_own_generation || winner.may_have_changes();
     if is_outvoted && can_lose && can_win {
         return Err(loser.refusal(winner, Danger::NoQuorum));
     }
@@ -160,41 +160,46 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
 /// resource is not yet trying to reach, with the policies of drbd.conf. `replica`: `None` if the
 /// resource is down.
 pub(crate) fn may_adjust(
-    file: &Configured,
+    file: &ResourceConfig,
     replica: Option<&Replica>,
 ) -> Result<(), ConnectRefusal> {
     let down = Replica::unknown(&file.resource);
     let replica = replica.unwrap_or(&down);
     for link in links(replica, Some(file)) {
-        if link.is_standalone() || link.peer.is_none() && link.is_wanted {
-            let ours = LinkEnd::by_file(msg!("this host"), file, replica, link.peer);
-            may_connect(&ours, &LinkEnd::behind(&file.resource, &link), Intent::Join)?;
+        if link.is_standalone() || link.peer.is_none() && link.is_configured {
+            let this_end = LinkEnd::from_replica(msg!("this host"), file, replica, link.peer);
+            may_connect(
+                &this_end,
+                &LinkEnd::far_end_of(&file.resource, &link),
+                ConnectIntent::KeepBothSides,
+            )?;
         }
     }
     Ok(())
 }
 
-/// Returns advice that connects a resource if [`may_adjust`] permits it, and else what replaces it.
-pub(crate) fn checked(
+/// Guards advice to run `drbdadm adjust` or `up`, which also connect. If [`may_adjust`] refuses,
+/// safer advice is returned in its place.
+pub(crate) fn guard_adjust_advice(
     advice: Advice,
-    file: Option<&Configured>,
+    file: Option<&ResourceConfig>,
     replica: Option<&Replica>,
 ) -> Advice {
     match file.map(|file| may_adjust(file, replica)) {
-        Some(Err(refusal)) => refusal.instead_of(advice),
+        Some(Err(refusal)) => refusal.advice_instead_of(advice),
         _ => advice,
     }
 }
 
-/// Returns commands that connect, or what replaces them after a refusal.
-pub(crate) fn unless_refused(
+/// Guards advice to connect. If there is a refusal, safer advice replaces each command.
+pub(crate) fn guard_connect_advice(
     mut commands: Vec<Advice>,
     refusal: Option<&ConnectRefusal>,
 ) -> Vec<Advice> {
     if let Some(refusal) = refusal {
         commands = commands
             .into_iter()
-            .map(|advice| refusal.instead_of(advice))
+            .map(|advice| refusal.advice_instead_of(advice))
             .collect();
         commands.dedup();
     }
@@ -202,14 +207,14 @@ pub(crate) fn unless_refused(
 }
 
 /// The command that connects one peer.
-pub(crate) fn command(file: &Configured, peer: &Peer) -> String {
-    format!("drbdadm connect {}", file.operand_towards(peer))
+pub(crate) fn command(file: &ResourceConfig, peer: &Peer) -> String {
+    format!("drbdadm connect {}", file.connect_operand(peer))
 }
 
 /// The commands that connect these links, as one line.
 pub(crate) fn commands<'a>(
     name: &ResourceName,
-    file: Option<&Configured>,
+    file: Option<&ResourceConfig>,
     links: impl IntoIterator<Item = &'a DrbdLink<'a>>,
 ) -> String {
     let mut commands = Vec::new();
@@ -225,7 +230,7 @@ pub(crate) fn commands<'a>(
 }
 
 impl QuorumState {
-    fn of(file: &Configured, replica: &Replica) -> QuorumState {
+    fn of(file: &ResourceConfig, replica: &Replica) -> QuorumState {
         if !replica.is_up() {
             QuorumState::Down
         } else if file.lacks_quorum(replica) {
@@ -237,7 +242,7 @@ impl QuorumState {
 }
 
 impl LinkEnd {
-    /// The end on the host of this snapshot, of its connection to another host.
+    /// The end that the snapshot's host has of its connection to the host `towards`.
     pub(crate) fn of(end: &DomuSnapshot, name: &ResourceName, towards: &HostName) -> LinkEnd {
         match end.any_replica(name) {
             Some(resource) => {
@@ -253,7 +258,7 @@ impl LinkEnd {
         resource: &ResourceSnapshot,
         peer: Option<&Peer>,
     ) -> LinkEnd {
-        LinkEnd::by_file(
+        LinkEnd::from_replica(
             host.to_message(),
             &resource.configured,
             &resource.replica,
@@ -263,10 +268,10 @@ impl LinkEnd {
     }
 
     /// The far end of a link, on a host that was not inspected.
-    pub(crate) fn behind(name: &ResourceName, link: &DrbdLink<'_>) -> LinkEnd {
+    pub(crate) fn far_end_of(name: &ResourceName, link: &DrbdLink<'_>) -> LinkEnd {
         LinkEnd {
             is_diskless: link.is_diskless,
-            ..LinkEnd::unknown(name, link.called())
+            ..LinkEnd::unknown(name, link.display_name())
         }
     }
 
@@ -274,8 +279,8 @@ impl LinkEnd {
     pub(crate) fn connected_secondary(name: &ResourceName, peer: &Peer) -> LinkEnd {
         LinkEnd {
             role: Role::Secondary,
-            written: Some(0),
-            ..LinkEnd::unknown(name, peer.called())
+            written_kib: Some(0),
+            ..LinkEnd::unknown(name, peer.display_name())
         }
     }
 
@@ -285,17 +290,17 @@ impl LinkEnd {
             resource: name.clone(),
             host: host.to_message(),
             role: Role::Unknown,
-            written: None,
+            written_kib: None,
             is_diskless: false,
             quorum: None,
-            has_only_waited: false,
+            has_no_own_generation: false,
             policies: Vec::new(),
         }
     }
 
-    fn by_file(
+    fn from_replica(
         host: Message,
-        file: &Configured,
+        file: &ResourceConfig,
         replica: &Replica,
         peer: Option<&Peer>,
     ) -> LinkEnd {
@@ -303,15 +308,15 @@ impl LinkEnd {
             resource: replica.resource.clone(),
             host,
             role: replica.role.clone(),
-            written: peer
-                .filter(|_| replica.strange.is_none())
-                .and_then(|peer| replica.written_without(peer)),
+            written_kib: peer
+                .filter(|_| replica.unrecognized_line.is_none())
+                .and_then(|peer| replica.kib_written_without(peer)),
             is_diskless: file.has_no_disk_at_all(),
             quorum: file.quorum.then(|| QuorumState::of(file, replica)),
-            has_only_waited: replica
+            has_no_own_generation: replica
                 .data_generation
                 .as_ref()
-                .is_some_and(|version| version.earlier.is_empty()),
+                .is_some_and(|generation| generation.bitmap_uuids.is_empty()),
             policies: file.policies().cloned().collect(),
         }
     }
@@ -334,7 +339,7 @@ impl LinkEnd {
 
     /// Whether it may have data that the other end lacks. A Primary can write at any moment.
     pub(crate) fn may_have_changes(&self) -> bool {
-        self.role != Role::Secondary || self.written != Some(0)
+        self.role != Role::Secondary || self.written_kib != Some(0)
     }
 
     fn possible_roles(&self) -> &[Role] {
@@ -359,7 +364,7 @@ impl ConnectRefusal {
         matches!(self.danger, Danger::Policy(_))
     }
 
-    pub(crate) fn what(&self) -> Message {
+    pub(crate) fn message(&self) -> Message {
         let why = match &self.danger {
             Danger::Policy(policy) => Message::plain(policy.clone()),
             Danger::NoQuorum => msg!("it has no quorum"),
@@ -373,8 +378,8 @@ impl ConnectRefusal {
         )
     }
 
-    /// The advice that leaves a split brain to a person again.
-    pub(crate) fn remove_policies(&self) -> Advice {
+    /// The advice to remove the `after-sb` policies, so that DRBD leaves a split brain to a person.
+    pub(crate) fn advice_to_remove_policies(&self) -> Advice {
         // `adjust` also connects.
         let verb = if self.needs_quorum {
             "net-options"
@@ -389,13 +394,13 @@ impl ConnectRefusal {
     }
 
     /// What to advise in place of the refused command.
-    pub(crate) fn instead_of(&self, refused: Advice) -> Advice {
+    pub(crate) fn advice_instead_of(&self, refused: Advice) -> Advice {
         if self.is_by_policy() {
-            return self.remove_policies();
+            return self.advice_to_remove_policies();
         }
         let condition = msg!("{} has no changes that you need", self.loser);
         match refused {
-            Advice::On(host, advice) => self.instead_of(*advice).on(&host),
+            Advice::On(host, advice) => self.advice_instead_of(*advice).on(&host),
             Advice::Do(sentence) => Advice::Do(msg!("If {}: {}", condition, sentence)),
             Advice::If(own, command) => Advice::If(msg!("{}, and {}", condition, own), command),
             Advice::Fix(command) | Advice::See(command) | Advice::Then(command) => {

@@ -6,7 +6,7 @@ use crate::core::drbd::Role::{Primary, Secondary, Unknown};
 fn end(role: Role, written: Option<u64>) -> LinkEnd {
     LinkEnd {
         role,
-        written,
+        written_kib: written,
         ..LinkEnd::unknown(&"r0".parse().unwrap(), msg!("this host"))
     }
 }
@@ -51,7 +51,7 @@ fn a_policy_forbids_a_connect_if_it_can_choose_a_side_with_changes() {
     ] {
         let one = with(one.clone(), policies);
         for (ours, theirs) in [(&one, other), (other, &one)] {
-            let decision = may_connect(ours, theirs, Intent::Join);
+            let decision = may_connect(ours, theirs, ConnectIntent::KeepBothSides);
             assert_eq!(decision.is_ok(), is_permitted, "{ours:?} {theirs:?}");
         }
     }
@@ -60,25 +60,32 @@ fn a_policy_forbids_a_connect_if_it_can_choose_a_side_with_changes() {
 #[test]
 fn only_a_person_gives_up_changes_and_a_policy_outranks_that() {
     let changed = end(Secondary, Some(4));
-    assert!(may_connect(&changed, &changed, Intent::TakeData).is_err());
-    assert!(may_connect(&changed, &changed, Intent::GiveUpChanges).is_ok());
+    assert!(may_connect(&changed, &changed, ConnectIntent::DiscardUnchanged).is_err());
+    assert!(may_connect(&changed, &changed, ConnectIntent::GiveUpChanges).is_ok());
     let keeper = with(changed.clone(), "discard-older-primary");
-    assert!(may_connect(&changed, &keeper, Intent::GiveUpChanges).is_err());
+    assert!(may_connect(&changed, &keeper, ConnectIntent::GiveUpChanges).is_err());
 }
 
 #[test]
 fn changes_without_a_quorum_do_not_meet_a_side_that_has_one() {
     let (mut lone, mut other) = (end(Secondary, Some(4)), end(Primary, Some(0)));
     (lone.quorum, other.quorum) = (Some(QuorumState::Lost), Some(QuorumState::Held));
-    assert!(may_connect(&other, &lone, Intent::Join).is_err());
-    assert!(may_connect(&other, &end(Unknown, None), Intent::Join).is_err());
-    lone.written = Some(0);
-    assert!(may_connect(&other, &lone, Intent::Join).is_ok());
+    assert!(may_connect(&other, &lone, ConnectIntent::KeepBothSides).is_err());
+    assert!(may_connect(&other, &end(Unknown, None), ConnectIntent::KeepBothSides).is_err());
+    lone.written_kib = Some(0);
+    assert!(may_connect(&other, &lone, ConnectIntent::KeepBothSides).is_ok());
 }
 
 #[test]
 fn a_third_that_was_held_off_is_called_again_unless_it_shows_changes() {
     let ours = with(end(Primary, Some(4)), "disconnect discard-secondary");
-    assert!(may_connect(&ours, &end(Unknown, None), Intent::CallAgain).is_ok());
-    assert!(may_connect(&ours, &end(Secondary, Some(4)), Intent::CallAgain).is_err());
+    assert!(may_connect(&ours, &end(Unknown, None), ConnectIntent::ResumeConnecting).is_ok());
+    assert!(
+        may_connect(
+            &ours,
+            &end(Secondary, Some(4)),
+            ConnectIntent::ResumeConnecting
+        )
+        .is_err()
+    );
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The lowest bit of a UUID only tells a role.
+/// The lowest bit of a UUID. It holds the role, and is ignored when generations are compared.
 pub(crate) const ROLE_BIT: u64 = 1;
 
 /// What the metadata of one volume has about one peer.
@@ -17,8 +17,9 @@ pub struct VolumeUuids {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataGeneration {
     pub current: BTreeSet<u64>,
-    /// The bitmap UUIDs: the generations in which absent peers were left.
-    pub earlier: BTreeSet<u64>,
+    /// The bitmap UUIDs: for each absent peer, the last generation that it shared with this disk.
+    #[serde(rename = "earlier")]
+    pub bitmap_uuids: BTreeSet<u64>,
 }
 
 impl DataGeneration {
@@ -30,7 +31,10 @@ impl DataGeneration {
             earlier.insert(volume.bitmap & !ROLE_BIT);
         }
         earlier.remove(&0);
-        DataGeneration { current, earlier }
+        DataGeneration {
+            current,
+            bitmap_uuids: earlier,
+        }
     }
 
     /// Whether this generation is known to have come after `other`. The history UUIDs do not tell:
@@ -43,6 +47,6 @@ impl DataGeneration {
         other
             .current
             .difference(&self.current)
-            .all(|uuid| self.earlier.contains(uuid))
+            .all(|uuid| self.bitmap_uuids.contains(uuid))
     }
 }

@@ -4,14 +4,14 @@
 //!
 //! * Different data generations, after a forced promotion or a cut between two Primaries. The disk
 //!   with the older one gets every write, but after a power failure older data can overwrite it.
-//! * Blocks that stay marked as out of sync: see [`Marks`].
+//! * Blocks that stay marked as out of sync: see [`OutOfSyncCause`].
 //!
 //! A resync of the marked blocks ends both, and needs no disconnect. This module decides whether its
 //! direction is known.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::generation::DataGeneration;
-use crate::core::drbd::{Configured, Peer, Replica, Role, verify};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role, verify};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
@@ -24,17 +24,17 @@ pub(crate) struct HostReplica<'a> {
     pub host: &'a HostName,
     pub replica: &'a Replica,
     /// The resource as that host's drbd.conf has it.
-    pub file: &'a Configured,
+    pub file: &'a ResourceConfig,
 }
 
 /// Why blocks are marked as out of sync between two disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Marks {
+pub(crate) enum OutOfSyncCause {
     None,
     /// The marks remain from a resync. A disk that returns begins a resync from each peer. When the
     /// first one ends, DRBD cancels the others and keeps their marks. A third disk agrees with
     /// both.
-    LeftOver,
+    CancelledResync,
     /// Only one disk has marks, so it may have got writes that did not reach the other.
     MissedWrites,
     /// An online verify may have found them, and only a person can tell which disk is sound.
@@ -47,12 +47,12 @@ pub(crate) struct ReplicaMismatch<'a> {
     /// The disk that is more likely to be right.
     pub source: HostReplica<'a>,
     pub target: HostReplica<'a>,
-    pub marks: Marks,
+    pub cause: OutOfSyncCause,
 }
 
 /// The disagreements between these replicas of one resource. Those with a Primary come first,
 /// because repairing them may end the others.
-pub(crate) fn among<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMismatch<'a>> {
+pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMismatch<'a>> {
     let mut found = Vec::new();
     for (n, one) in replicas.iter().enumerate() {
         for other in &replicas[n + 1..] {
@@ -73,7 +73,7 @@ impl<'a> ReplicaMismatch<'a> {
         if !one.is_comparable_with(other) || !other.is_comparable_with(one) {
             return None;
         }
-        let marks = marks_between(one, other);
+        let marks = out_of_sync_cause(one, other);
         let (source, target) =
             if other.rank_as_source(one, marks) > one.rank_as_source(other, marks) {
                 (other, one)
@@ -83,9 +83,12 @@ impl<'a> ReplicaMismatch<'a> {
         let mismatch = ReplicaMismatch {
             source,
             target,
-            marks,
+            cause: marks,
         };
-        (marks != Marks::None || mismatch.generations_differ()).then_some(mismatch)
+        if marks == OutOfSyncCause::None && !mismatch.generations_differ() {
+            return None;
+        }
+        Some(mismatch)
     }
 
     pub(crate) fn resource(&self) -> &'a ResourceName {
@@ -94,20 +97,21 @@ impl<'a> ReplicaMismatch<'a> {
 
     pub(crate) fn generations_differ(&self) -> bool {
         let both = self.source.generation().zip(self.target.generation());
-        both.is_some_and(|(ours, theirs)| ours.current != theirs.current)
+        both.is_some_and(|(source, target)| source.current != target.current)
     }
 
     /// Whether both disks have the same data, so that a guest may move between them. The marks must
     /// be equally many on both sides, because a missed write is marked on one side only.
     pub(crate) fn is_harmless(&self) -> bool {
-        self.marks == Marks::LeftOver
+        self.cause == OutOfSyncCause::CancelledResync
             && !self.generations_differ()
-            && self.source.marked_for(self.target) == self.target.marked_for(self.source)
+            && self.source.out_of_sync_kib_with(self.target)
+                == self.target.out_of_sync_kib_with(self.source)
     }
 
     /// Whether the disk of `host` may lack writes that the other one has.
     pub(crate) fn has_missed_writes_on(&self, host: &HostName) -> bool {
-        self.marks == Marks::MissedWrites && self.target.host.same_host(host)
+        self.cause == OutOfSyncCause::MissedWrites && self.target.host.same_host(host)
     }
 
     /// Whether a resync from the source to the target is known to overwrite nothing of value.
@@ -118,7 +122,10 @@ impl<'a> ReplicaMismatch<'a> {
             || source.is_newer_than(target)
             || source.is_primary() && !target.is_newer_than(source)
             || self.is_either_generation_right();
-        is_known && has_right_generation && self.marks != Marks::Unexplained && !target.is_primary()
+        is_known
+            && has_right_generation
+            && self.cause != OutOfSyncCause::Unexplained
+            && !target.is_primary()
     }
 
     /// Whether a resync is harmless in both directions: nothing would be copied, nobody writes, and
@@ -129,13 +136,13 @@ impl<'a> ReplicaMismatch<'a> {
                 && end.replica.peers_are_up_to_date()
                 && !end.replica.peer_is_primary()
         };
-        self.marks == Marks::None && [self.source, self.target].iter().all(is_idle)
+        self.cause == OutOfSyncCause::None && [self.source, self.target].iter().all(is_idle)
     }
 
     /// Says what is wrong.
     pub(crate) fn message(&self) -> Message {
         let (name, source, target) = (self.resource(), self.source, self.target);
-        if self.marks == Marks::MissedWrites {
+        if self.cause == OutOfSyncCause::MissedWrites {
             return msg!(
                 "DRBD {} on {} may have writes that {} lacks",
                 name,
@@ -153,7 +160,9 @@ impl<'a> ReplicaMismatch<'a> {
         }
         msg!(
             "{} KiB of {} are marked as out of sync between {} and {}",
-            source.marked_for(target).max(target.marked_for(source)),
+            source
+                .out_of_sync_kib_with(target)
+                .max(target.out_of_sync_kib_with(source)),
             name,
             source.host,
             target.host
@@ -166,7 +175,7 @@ impl<'a> ReplicaMismatch<'a> {
         if self.is_repairable() {
             Advice::recover(domu)
         } else if !target.is_primary() {
-            source.overwrite_if_sound(target)
+            source.advice_to_overwrite(target)
         } else if source.is_primary() {
             verify::see_shared_storage()
         } else {
@@ -184,28 +193,31 @@ impl<'a> ReplicaMismatch<'a> {
         let mut note = Note::new(self.message(), [self.advice(domu)]);
         if !self.is_repairable() && !self.source.is_primary() && !self.target.is_primary() {
             note.advice
-                .push(self.target.overwrite_if_sound(self.source));
+                .push(self.target.advice_to_overwrite(self.source));
         }
         note
     }
 }
 
 /// Tells from the marks on both hosts what has probably caused them.
-fn marks_between(one: HostReplica<'_>, other: HostReplica<'_>) -> Marks {
-    let (ours, theirs) = (one.marked_for(other), other.marked_for(one));
-    if ours == 0 && theirs == 0 {
-        return Marks::None;
+fn out_of_sync_cause(one: HostReplica<'_>, other: HostReplica<'_>) -> OutOfSyncCause {
+    let (kib_on_one, kib_on_other) = (
+        one.out_of_sync_kib_with(other),
+        other.out_of_sync_kib_with(one),
+    );
+    if kib_on_one == 0 && kib_on_other == 0 {
+        return OutOfSyncCause::None;
     }
     // An online verify marks the same blocks on both hosts. So it is not the cause if only one host
     // has marks, or if neither has a `verify-alg`.
-    let is_one_sided = ours == 0 || theirs == 0;
+    let is_one_sided = kib_on_one == 0 || kib_on_other == 0;
     let is_verify_ruled_out = is_one_sided || one.cannot_verify(other) && other.cannot_verify(one);
-    if one.has_equal_third(other) && is_verify_ruled_out {
-        Marks::LeftOver
+    if one.third_disk_agrees_with_both(other) && is_verify_ruled_out {
+        OutOfSyncCause::CancelledResync
     } else if is_one_sided {
-        Marks::MissedWrites
+        OutOfSyncCause::MissedWrites
     } else {
-        Marks::Unexplained
+        OutOfSyncCause::Unexplained
     }
 }
 
@@ -238,12 +250,12 @@ impl<'a> HostReplica<'a> {
 
     fn is_newer_than(self, other: HostReplica<'_>) -> bool {
         let both = self.generation().zip(other.generation());
-        both.is_some_and(|(ours, theirs)| ours.is_newer_than(theirs))
+        both.is_some_and(|(this, that)| this.is_newer_than(that))
     }
 
     /// How many KiB this host has marked as out of sync with the other.
-    fn marked_for(self, other: HostReplica<'_>) -> u64 {
-        self.peer(other).map_or(0, Peer::marked_kib)
+    fn out_of_sync_kib_with(self, other: HostReplica<'_>) -> u64 {
+        self.peer(other).map_or(0, Peer::out_of_sync_kib)
     }
 
     fn cannot_verify(self, other: HostReplica<'_>) -> bool {
@@ -254,30 +266,30 @@ impl<'a> HostReplica<'a> {
     /// Whether a difference between the two disks would be one that DRBD does not show. During
     /// a resync, or while a Primary writes to only one of them, they are expected to differ.
     fn is_comparable_with(self, other: HostReplica<'_>) -> bool {
-        self.replica.needs_comparing(self.file)
+        self.replica.may_have_hidden_mismatch(self.file)
             && !self.replica.is_resync_target()
-            && self.peer(other).is_some_and(Peer::is_in_step)
+            && self.peer(other).is_some_and(Peer::is_in_sync)
             && self.reaches_primaries_of(other)
     }
 
     /// Whether every Primary that writes to the other disk writes to this one, too.
     fn reaches_primaries_of(self, other: HostReplica<'_>) -> bool {
-        let ours = self.links();
+        let own_links = self.links();
         let mut primaries = other.links().into_iter().filter(DrbdLink::is_primary);
         primaries.all(|primary| {
             primary.leads_only_to(self.host)
-                || ours
+                || own_links
                     .iter()
                     .any(|link| link.is_primary() && link.hosts == primary.hosts)
         })
     }
 
     /// Whether a third disk agrees with both.
-    fn has_equal_third(self, other: HostReplica<'_>) -> bool {
-        let theirs = other.hosts_with_equal_disk();
+    fn third_disk_agrees_with_both(self, other: HostReplica<'_>) -> bool {
+        let equal_to_other = other.hosts_with_equal_disk();
         self.hosts_with_equal_disk()
             .iter()
-            .any(|host| theirs.contains(host))
+            .any(|host| equal_to_other.contains(host))
     }
 
     /// The hosts whose disks are UpToDate, and for which nothing is marked here.
@@ -286,8 +298,8 @@ impl<'a> HostReplica<'a> {
         for link in self.links() {
             if let Some(peer) = link.peer
                 && link.is_up_to_date()
-                && peer.is_in_step()
-                && peer.marked_kib() == 0
+                && peer.is_in_sync()
+                && peer.out_of_sync_kib() == 0
             {
                 hosts.extend(link.host().cloned());
             }
@@ -296,10 +308,10 @@ impl<'a> HostReplica<'a> {
     }
 
     /// The reasons to take this disk as the source of a resync, the strongest first.
-    fn rank_as_source(self, other: HostReplica<'_>, marks: Marks) -> [bool; 4] {
-        let has_more_marks = self.marked_for(other) > other.marked_for(self);
+    fn rank_as_source(self, other: HostReplica<'_>, marks: OutOfSyncCause) -> [bool; 4] {
+        let has_more_marks = self.out_of_sync_kib_with(other) > other.out_of_sync_kib_with(self);
         [
-            marks == Marks::MissedWrites && has_more_marks,
+            marks == OutOfSyncCause::MissedWrites && has_more_marks,
             self.is_newer_than(other),
             self.is_primary(),
             has_more_marks,
@@ -308,11 +320,13 @@ impl<'a> HostReplica<'a> {
 
     /// The advice to resync the other disk from this one, if a person finds this one sound. If a
     /// third disk agrees with both, it is also enough that no verify has made the marks.
-    fn overwrite_if_sound(self, other: HostReplica<'_>) -> Advice {
-        let connection = self.peer(other).map_or(other.host.as_str(), Peer::called);
+    fn advice_to_overwrite(self, other: HostReplica<'_>) -> Advice {
+        let connection = self
+            .peer(other)
+            .map_or(other.host.as_str(), Peer::display_name);
         let command = verify::resync_command(self.file, connection);
-        if self.marked_for(other) == 0 || !self.has_equal_third(other) {
-            return verify::if_sound(self.host, command);
+        if self.out_of_sync_kib_with(other) == 0 || !self.third_disk_agrees_with_both(other) {
+            return verify::advice_if_disk_is_sound(self.host, command);
         }
         let condition = msg!(
             "no verify has found them, or the disk of {} is sound",

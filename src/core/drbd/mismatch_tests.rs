@@ -7,7 +7,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 struct Three {
     hosts: Vec<HostName>,
     replicas: Vec<Replica>,
-    files: Vec<Configured>,
+    files: Vec<ResourceConfig>,
 }
 
 impl Three {
@@ -36,7 +36,7 @@ impl Three {
     fn generation(&mut self, host: usize, current: u64, earlier: u64) {
         self.replicas[host].data_generation = Some(DataGeneration {
             current: [current].into(),
-            earlier: [earlier].into(),
+            bitmap_uuids: [earlier].into(),
         });
     }
 
@@ -59,7 +59,7 @@ impl Three {
     }
 
     fn mismatches(&self) -> Vec<ReplicaMismatch<'_>> {
-        among(&[0, 1, 2].map(|n| HostReplica {
+        find_mismatches(&[0, 1, 2].map(|n| HostReplica {
             host: &self.hosts[n],
             replica: &self.replicas[n],
             file: &self.files[n],
@@ -108,11 +108,11 @@ fn a_disk_that_is_about_to_be_resynced_is_not_compared() {
 fn marks_are_left_over_only_if_no_verify_can_have_made_them() {
     let mut three = Three::new();
     three.promote(1);
-    three.towards(0, 1).unsent = Some(64);
-    three.towards(1, 0).unsent = Some(64);
+    three.towards(0, 1).out_of_sync_kib = Some(64);
+    three.towards(1, 0).out_of_sync_kib = Some(64);
     assert_eq!(three.repairs(), ["b>a"]);
     assert!(three.mismatches()[0].is_harmless());
-    three.towards(1, 0).unsent = Some(68);
+    three.towards(1, 0).out_of_sync_kib = Some(68);
     assert!(!three.mismatches()[0].is_harmless());
     three.files[0].peers[0].has_no_verify_alg = false;
     assert_eq!(three.repairs(), ["b?a"]);
@@ -124,7 +124,7 @@ fn a_write_that_reached_one_disk_is_never_overwritten() {
     three.replicas[1].volumes[0].disk = Disk::Diskless;
     three.towards(0, 1).disk = Disk::Diskless;
     three.towards(2, 1).disk = Disk::Diskless;
-    three.towards(2, 0).unsent = Some(4);
+    three.towards(2, 0).out_of_sync_kib = Some(4);
     assert_eq!(three.repairs(), ["c>a"]);
     assert!(three.mismatches()[0].has_missed_writes_on(&three.hosts[0]));
     three.promote(0);
@@ -134,7 +134,7 @@ fn a_write_that_reached_one_disk_is_never_overwritten() {
 #[test]
 fn nothing_is_repaired_with_a_host_that_does_not_tell_its_generation() {
     let mut three = Three::new();
-    three.towards(2, 0).unsent = Some(4);
+    three.towards(2, 0).out_of_sync_kib = Some(4);
     three.replicas[0].data_generation = None;
     assert_eq!(three.repairs(), ["c?a"]);
 }

@@ -13,29 +13,29 @@ pub struct OptionChange {
     /// The connection whose options change. `None`: the whole resource.
     pub connection: Option<String>,
     /// The options in force.
-    pub now: Options,
+    pub current: Options,
     pub wanted: Options,
 }
 
 impl ResourceSnapshot {
     /// Whether the options in force differ from drbd.conf, or could not be read.
-    pub(crate) fn is_changed(&self) -> bool {
+    pub(crate) fn has_changed_options(&self) -> bool {
         self.changes_to_restore()
             .is_none_or(|changes| !changes.is_empty())
     }
 
     /// Whether dual-primary mode is enabled, and not by drbd.conf.
-    pub fn is_open(&self) -> bool {
+    pub fn is_temporarily_dual_primary(&self) -> bool {
         self.changes_to_restore()
             .unwrap_or_default()
             .iter()
-            .any(|change| change.now.two_primaries && !change.wanted.two_primaries)
+            .any(|change| change.current.two_primaries && !change.wanted.two_primaries)
     }
 
     /// The changes that restore the options of drbd.conf. A connection that drbd.conf does not have
     /// is left alone. `None`: the options in force could not be read.
     pub(crate) fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
-        self.changes(|connection, now| match connection {
+        self.option_changes(|connection, now| match connection {
             None => self.configured.options.clone(),
             Some(name) => self.configured.options_of(name).unwrap_or(now).clone(),
         })
@@ -53,13 +53,13 @@ impl ResourceSnapshot {
     /// Secondary turns it off for that connection.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner = self.configured.peer_on(partner);
-        self.changes(|connection, now| {
+        self.option_changes(|connection, now| {
             let is_third = connection.is_some()
                 && partner.is_some_and(|partner| partner.name.as_deref() != connection);
             let mut wanted = now.clone();
             if !is_third {
                 wanted.two_primaries = true;
-                if !now.fencing.guards() {
+                if !now.fencing.prevents_lone_promotion() {
                     wanted.fencing = Fencing::ResourceOnly;
                 }
             } else if now.fencing == Fencing::ResourceOnly
@@ -82,14 +82,14 @@ impl ResourceSnapshot {
     /// connection (`None` for the whole resource) and its options in force.
     ///
     /// Returns `None` if the options in force could not be read.
-    pub fn changes(
+    pub fn option_changes(
         &self,
         wanted: impl Fn(Option<&str>, &Options) -> Options,
     ) -> Option<Vec<OptionChange>> {
         let of_resource = self.options.as_ref()?;
         let change = |connection: Option<&String>, now: &Options| OptionChange {
             connection: connection.cloned(),
-            now: now.clone(),
+            current: now.clone(),
             wanted: wanted(connection.map(String::as_str), now),
         };
         let mut changes: Vec<OptionChange> = self
@@ -102,10 +102,10 @@ impl ResourceSnapshot {
         }
         if self.has_lost_its_fencing() {
             for change in &mut changes {
-                change.wanted.fencing = change.now.fencing.clone();
+                change.wanted.fencing = change.current.fencing.clone();
             }
         }
-        changes.retain(|change| change.now != change.wanted);
+        changes.retain(|change| change.current != change.wanted);
         Some(changes)
     }
 
@@ -139,7 +139,7 @@ mod tests {
             resource.configured.peers.push(ConfiguredPeer {
                 name: Some(name.into()),
                 hosts: vec![name.into()],
-                connected: true,
+                has_connection: true,
                 options: Some(options(false, fencing.clone())),
                 ..ConfiguredPeer::default()
             });
@@ -171,12 +171,12 @@ mod tests {
             resource.connections["gamma"],
             options(false, Fencing::DontCare)
         );
-        assert!(resource.is_open());
+        assert!(resource.is_temporarily_dual_primary());
 
         let changes = resource.changes_to_restore();
         apply(&mut resource, changes);
         assert_eq!(resource, three_hosts());
-        assert!(!resource.is_changed() && !resource.is_open());
+        assert!(!resource.has_changed_options() && !resource.is_temporarily_dual_primary());
     }
 
     #[test]
@@ -212,7 +212,7 @@ mod tests {
         resource
             .connections
             .insert("beta".into(), Options::default());
-        assert!(resource.is_changed());
+        assert!(resource.has_changed_options());
     }
 
     #[test]

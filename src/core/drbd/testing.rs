@@ -9,8 +9,8 @@ pub(crate) fn healthy(resource: &str, peer: &str) -> Replica {
         disk: Disk::UpToDate,
         replication: Replication::Established,
         client: false,
-        unsent: None,
-        done: None,
+        out_of_sync_kib: None,
+        sync_progress: None,
     };
     Replica {
         role: Role::Secondary,
@@ -31,14 +31,14 @@ pub(crate) fn healthy(resource: &str, peer: &str) -> Replica {
 }
 
 /// The drbd.conf of [`healthy`], with these other hosts.
-pub(crate) fn configured(resource: &str, hosts: &[&str]) -> Configured {
+pub(crate) fn configured(resource: &str, hosts: &[&str]) -> ResourceConfig {
     let peer = |host: &&str| ConfiguredPeer {
         name: Some(host.to_string()),
         hosts: vec![host.to_string()],
-        connected: true,
+        has_connection: true,
         ..ConfiguredPeer::default()
     };
-    Configured {
+    ResourceConfig {
         resource: resource.parse().unwrap(),
         volumes: vec![volume(0)],
         options: Options::default(),

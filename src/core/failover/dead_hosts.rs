@@ -3,7 +3,7 @@
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
 use crate::core::advice::Advice;
-use crate::core::drbd::Configured;
+use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::connect;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
@@ -15,9 +15,9 @@ use crate::msg;
 pub(super) struct DeadHosts<'a> {
     facts: &'a FailoverFacts<'a>,
     /// The disks that are not connected to all of their hosts, so that the start has to be forced.
-    forced: Vec<&'a DiskOnHost<'a>>,
+    forced_disks: Vec<&'a DiskOnHost<'a>>,
     /// The hosts that may run the domU, and have not answered.
-    silent: Vec<HostName>,
+    silent_hosts: Vec<HostName>,
     /// The hosts that the operator declares dead.
     pub hosts: Vec<HostName>,
 }
@@ -49,8 +49,8 @@ impl<'a> DeadHosts<'a> {
         }
         DeadHosts {
             facts,
-            forced,
-            silent,
+            forced_disks: forced,
+            silent_hosts: silent,
             hosts,
         }
     }
@@ -62,7 +62,7 @@ impl<'a> DeadHosts<'a> {
             check_silent(fleet, host)?;
         }
         // If all peers are connected, DRBD itself shows that none of them is Primary.
-        if self.forced.is_empty() {
+        if self.forced_disks.is_empty() {
             return Ok(());
         }
         self.check_none_is_only_cut_off()?;
@@ -71,10 +71,14 @@ impl<'a> DeadHosts<'a> {
             check_silent(fleet, host)?;
         }
         // Every silent host may be running the domU, so each must be declared dead.
-        if let Some(host) = self.silent.iter().find(|host| !has_host(&self.hosts, host)) {
+        if let Some(host) = self
+            .silent_hosts
+            .iter()
+            .find(|host| !has_host(&self.hosts, host))
+        {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
-                silent: self.silent.clone(),
+                silent: self.silent_hosts.clone(),
             });
         }
         self.check_all_could_be_asked()
@@ -82,26 +86,26 @@ impl<'a> DeadHosts<'a> {
 
     /// Refuses if a host answers although DRBD is not connected to it. Its data may be newer.
     fn check_none_is_only_cut_off(&self) -> Result<(), FailoverRefusal> {
-        for disk in &self.forced {
+        for disk in &self.forced_disks {
             let others = &self.facts.domu.hosts[1..];
             let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) else {
                 continue;
             };
             let (host, name) = (there.host.clone(), disk.name().clone());
-            return Err(match there.disk(&name).map(|theirs| theirs.replica) {
-                Some(theirs) if theirs.is_up() => FailoverRefusal::OnlyCutOff {
+            return Err(match there.disk(&name).map(|remote| remote.replica) {
+                Some(remote) if remote.is_up() => FailoverRefusal::UpButDisconnected {
                     host,
                     resource: name,
                     standalone: if disk.replica.is_standalone() {
                         Some(Side::Here)
                     } else {
-                        theirs.is_standalone().then_some(Side::There)
+                        remote.is_standalone().then_some(Side::There)
                     },
                 },
                 _ => {
                     let up = Advice::Fix(format!("drbdadm up {name}"));
-                    let up = connect::checked(up, disk.file, None);
-                    FailoverRefusal::DownElsewhere(host, name, Box::new(up))
+                    let up = connect::guard_adjust_advice(up, disk.configured, None);
+                    FailoverRefusal::ResourceDownElsewhere(host, name, Box::new(up))
                 }
             });
         }
@@ -111,13 +115,16 @@ impl<'a> DeadHosts<'a> {
     /// Refuses if a host that must be dead reacts. One that refuses the connection or the login, or
     /// gives an invalid answer, is up.
     fn check_none_responds(&self) -> Result<(), FailoverRefusal> {
-        for (host, no_answer) in self.facts.fleet.missing() {
+        for (host, no_answer) in self.facts.fleet.unanswered_hosts() {
             let is_connected = self
-                .forced
+                .forced_disks
                 .iter()
                 .all(|disk| disk.link_to(host).is_some_and(DrbdLink::is_connected));
             if no_answer.may_have_responded() && !is_connected && self.facts.may_have_domu(host) {
-                return Err(FailoverRefusal::Responds(host.clone(), no_answer.clone()));
+                return Err(FailoverRefusal::HostMayBeUp(
+                    host.clone(),
+                    no_answer.clone(),
+                ));
             }
         }
         Ok(())
@@ -138,7 +145,7 @@ impl<'a> DeadHosts<'a> {
             has_address || has_host(&known, host)
         };
         let names_an_existing_host = self.hosts.iter().any(exists);
-        for disk in &self.forced {
+        for disk in &self.forced_disks {
             let lost: Vec<_> = disk
                 .links
                 .iter()
@@ -148,10 +155,10 @@ impl<'a> DeadHosts<'a> {
                 && lost.len() > 1
             {
                 let name = disk.name().clone();
-                return Err(FailoverRefusal::NamelessPeer(name, link.called()));
+                return Err(FailoverRefusal::NamelessPeer(name, link.display_name()));
             }
-            if !names_an_existing_host && disk.file.is_some_and(Configured::is_floating) {
-                return Err(FailoverRefusal::NobodyAsked(disk.name().clone()));
+            if !names_an_existing_host && disk.configured.is_some_and(ResourceConfig::is_floating) {
+                return Err(FailoverRefusal::FloatingPeerNotAsked(disk.name().clone()));
             }
         }
         Ok(())
@@ -160,7 +167,7 @@ impl<'a> DeadHosts<'a> {
     /// Whether the witnesses still have to be asked about one of the dead hosts.
     pub(crate) fn lacks_probe_results(&self) -> bool {
         let fleet = self.facts.fleet;
-        !self.forced.is_empty()
+        !self.forced_disks.is_empty()
             && !fleet.witnesses().is_empty()
             && self
                 .hosts
@@ -173,14 +180,14 @@ impl<'a> DeadHosts<'a> {
     /// A witness that is up but cannot tell is a reason to refuse, too, unless `--dead` has named
     /// all dead hosts. In that case its doubt is returned as a warning.
     pub(crate) fn check_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
-        if self.forced.is_empty() {
+        if self.forced_disks.is_empty() {
             return Ok(Vec::new());
         }
         for host in &self.hosts {
             check_no_witness_reaches(self.facts.fleet, host)?;
         }
         let mut warnings = Vec::new();
-        for (witness, doubt) in doubts(self.facts.fleet, &self.hosts) {
+        for (witness, doubt) in witness_doubts(self.facts.fleet, &self.hosts) {
             if !self
                 .hosts
                 .iter()
@@ -207,7 +214,10 @@ fn was_contacted_in_vain(fleet: &Fleet, host: &HostName) -> bool {
 }
 
 /// The hosts that are up and cannot tell whether those in `dead` are dead, each with a warning.
-pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostName, Message)> {
+pub(crate) fn witness_doubts<'a>(
+    fleet: &'a Fleet,
+    dead: &[HostName],
+) -> Vec<(&'a HostName, Message)> {
     let doubt = |why: String| msg!("{} may be up: {}", join(dead, ", "), why);
     let mut doubts = Vec::new();
     for (host, no_answer) in fleet.up_without_answer() {
@@ -224,9 +234,9 @@ pub(crate) fn doubts<'a>(fleet: &'a Fleet, dead: &[HostName]) -> Vec<(&'a HostNa
     doubts
 }
 
-/// Refuses `failover ALL` if the host is up. That command names the host, so [`doubts`] are only
-/// warnings.
-pub(crate) fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
+/// Refuses `failover ALL` if the host is up. That command names the host, so [`witness_doubts`] are
+/// only warnings.
+pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
     check_silent(fleet, dead)?;
     check_no_witness_reaches(fleet, dead)
 }
@@ -235,17 +245,17 @@ pub(crate) fn check_whole_host(fleet: &Fleet, dead: &HostName) -> Result<(), Fai
 /// that of another domU: the replication network may be up while that of ssh is down.
 fn check_silent(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
     if fleet.has_answered(host) {
-        return Err(FailoverRefusal::Answers(host.clone()));
+        return Err(FailoverRefusal::HostAnswers(host.clone()));
     }
-    match fleet.here.connected_to(host) {
+    match fleet.here.resource_connected_to(host) {
         Some(name) => Err(FailoverRefusal::StillConnected(host.clone(), name.clone())),
         None => Ok(()),
     }
 }
 
 fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
-    match fleet.reached_by(host) {
-        Some((witness, how)) => Err(FailoverRefusal::Reached {
+    match fleet.witness_that_reaches(host) {
+        Some((witness, how)) => Err(FailoverRefusal::ReachedByWitness {
             host: host.clone(),
             witness: witness.clone(),
             how: join(how.lines().map(str::trim), "; "),
@@ -258,7 +268,7 @@ fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), Failov
 /// peer (`floating`), any host that has the resource up may be that peer.
 fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
     match disk.link_to(there.host) {
-        Some(link) => link.is_wanted && !link.is_connected(),
+        Some(link) => link.is_configured && !link.is_connected(),
         None => {
             let has_disk = there
                 .disk(disk.name())

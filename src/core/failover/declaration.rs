@@ -1,8 +1,8 @@
 //! The declaration that hosts are dead, which `failover ALL` makes beside starting their domUs.
 
-use crate::core::domu_config::{BOOT_FOLDER, COPIES};
+use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans};
-use crate::core::inventory::{Config, Inventory};
+use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::status_file::StateEntry;
@@ -17,33 +17,33 @@ pub(crate) struct Declaration {
     /// The domUs that have these disks.
     pub domus: Vec<DomuName>,
     /// Each of these disks with its domU.
-    pub owners: Vec<(ResourceName, DomuName)>,
+    pub disk_owners: Vec<(ResourceName, DomuName)>,
     /// The running domUs that may be those of a dead host, and that no host would start at boot.
-    pub not_at_boot: Vec<DomuName>,
+    pub domus_without_autostart: Vec<DomuName>,
     /// The disks of the domUs that are down, and whose data here may be old. The declaration must
     /// not cover them, because the daemon would then start such a domU. Only a failover of that
     /// domU may add them.
-    pub doubtful: Vec<ResourceName>,
+    pub possibly_stale_disks: Vec<ResourceName>,
     /// The takeovers of the domUs that run or are stopped on purpose, and whose homes are dead.
     pub takeovers: Vec<PlacementChange>,
     /// Each running domU whose migration waits for a dead host, with the host that has it.
-    pub interrupted: Vec<(DomuName, HostName)>,
+    pub interrupted_migrations: Vec<(DomuName, HostName)>,
     /// Stopped domUs. Their disks must begin a data generation before the declaration can count for
     /// them.
-    pub stopped: Vec<DomuName>,
+    pub stopped_domus: Vec<DomuName>,
     /// The stopped domUs for which one of the hosts did not count as dead before. They may have run
     /// on that host while DRBD was disconnected.
-    pub maybe_behind: Vec<DomuName>,
+    pub possibly_stale_domus: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
     /// that.
-    pub also_absent: Vec<HostName>,
+    pub other_absent_hosts: Vec<HostName>,
     /// The other survivors that do not have the declaration, and need it for a disk that this host
     /// lacks.
-    pub also_to_notify: Vec<HostName>,
+    pub survivors_to_notify: Vec<HostName>,
     /// Each tiebreaker of a shared resource, with that resource. The declaration cannot count for
     /// such a host: it has no disk, so no metadata would show that it has been back and runs a
     /// domU.
-    pub without_metadata: Vec<(HostName, ResourceName)>,
+    pub shared_tiebreakers: Vec<(HostName, ResourceName)>,
     /// This run has already declared the hosts dead for another domU, and has said so.
     pub is_addition: bool,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Declaration {
 impl Declaration {
     /// The declaration for `failover ALL`. `domus` are all domUs, including the `orphans`, but
     /// without those of `--except` and those of a cluster.
-    pub(crate) fn of_whole_hosts(
+    pub(crate) fn for_failover_all(
         fleet: &Fleet,
         hosts: Vec<HostName>,
         domus: &[&Domu<'_>],
@@ -61,19 +61,19 @@ impl Declaration {
         for domu in domus {
             let here = domu.here();
             // Sort its disks into those that the declaration may cover, and the doubtful ones.
-            let is_stopped = orphans.has_as_stopped(&domu.name);
+            let is_stopped = orphans.counts_as_stopped_on_purpose(&domu.name);
             let is_stopped_with_newest_data = is_stopped && is_newest_here(domu, &hosts);
             let is_down = is_stopped || orphans.names().any(|name| *name == domu.name);
             let disks = here.disks.iter().map(DiskOnHost::name).cloned();
             if is_down && !is_stopped_with_newest_data {
-                declaration.doubtful.extend(disks);
+                declaration.possibly_stale_disks.extend(disks);
             } else {
                 let owned = disks.clone().map(|name| (name, domu.name.clone()));
-                declaration.owners.extend(owned);
+                declaration.disk_owners.extend(owned);
                 declaration.disks.extend(disks);
                 declaration.domus.push(domu.name.clone());
             }
-            if let Some(runner) = domu.runner() {
+            if let Some(runner) = domu.current_host() {
                 let config = config_on(fleet, runner.host, &domu.name);
                 let is_in =
                     |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
@@ -81,7 +81,7 @@ impl Declaration {
                 // config there is a copy that a home has sent.
                 let is_of_dead_home = match domu.home() {
                     Some(home) => has_host(&hosts, home),
-                    None => is_in(COPIES),
+                    None => is_in(CONFIG_COPIES_FOLDER),
                 };
                 let has_replica_on_dead_host = runner
                     .links()
@@ -91,7 +91,7 @@ impl Declaration {
                 // host with a replica.
                 let waits_for_dead_host = |entry: &StateEntry| {
                     has_host(&hosts, &entry.host)
-                        || has_replica_on_dead_host && !entry.state.in_flight()
+                        || has_replica_on_dead_host && !entry.state.is_in_flight()
                 };
                 // The declaration does not cover a disk that is StandAlone, so it would not help to
                 // end the migration.
@@ -104,7 +104,9 @@ impl Declaration {
                         .is_some_and(|entry| entry.is_unfinished() && waits_for_dead_host(entry))
                 {
                     let host = runner.host.clone();
-                    declaration.interrupted.push((domu.name.clone(), host));
+                    declaration
+                        .interrupted_migrations
+                        .push((domu.name.clone(), host));
                 }
                 if is_of_dead_home {
                     declaration
@@ -115,7 +117,7 @@ impl Declaration {
                     && !domu.is_taken_over()
                     && !is_in(BOOT_FOLDER)
                 {
-                    declaration.not_at_boot.push(domu.name.clone());
+                    declaration.domus_without_autostart.push(domu.name.clone());
                 }
             } else if is_stopped_with_newest_data && !domu.is_taken_over() {
                 let change = takeover(domu, here.host, &hosts);
@@ -125,28 +127,32 @@ impl Declaration {
             let has_other_home = domu
                 .home()
                 .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
-            let absent = here.absent_and_not_dead();
+            let absent = here.absent_hosts_not_declared_dead();
             if is_stopped_with_newest_data && !has_other_home {
-                declaration.stopped.push(domu.name.clone());
+                declaration.stopped_domus.push(domu.name.clone());
                 if absent.iter().any(|host| has_host(&hosts, host)) {
-                    declaration.maybe_behind.push(domu.name.clone());
+                    declaration.possibly_stale_domus.push(domu.name.clone());
                 }
             }
             // Find the hosts that a start would still wait for after this declaration.
             for host in &absent {
-                if !has_host(&hosts, host) && fleet.may_be_dead(host) && !is_called_dead(domu, host)
+                if !has_host(&hosts, host)
+                    && fleet.may_be_dead(host)
+                    && !is_declared_dead(domu, host)
                 {
-                    add_host(&mut declaration.also_absent, host);
+                    add_host(&mut declaration.other_absent_hosts, host);
                 }
             }
             for survivor in survivors_to_notify(fleet, domu, &hosts) {
-                add_host(&mut declaration.also_to_notify, survivor);
+                add_host(&mut declaration.survivors_to_notify, survivor);
             }
             for disk in here.disks.iter().filter(|disk| disk.is_shared) {
                 let tiebreakers = disk.links.iter().filter(|link| link.is_diskless);
                 for host in tiebreakers.filter_map(DrbdLink::host) {
                     let resource = disk.name().clone();
-                    declaration.without_metadata.push((host.clone(), resource));
+                    declaration
+                        .shared_tiebreakers
+                        .push((host.clone(), resource));
                 }
             }
         }
@@ -159,19 +165,25 @@ impl Declaration {
 
 /// The records that let `host` keep the domU in place of the `lost` hosts.
 fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementChange {
-    changes(domu, PlacementEvent::RunsOn { host, lost })
+    changes(
+        domu,
+        PlacementEvent::RunsOn {
+            host,
+            lost_hosts: lost,
+        },
+    )
 }
 
 /// The other hosts that need the declaration too: they have a disk of the domU that this host
 /// lacks, and would wait for a dead host.
 fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
     let mut survivors = Vec::new();
-    for on in &domu.hosts[1..] {
-        let has_other_disk = on
+    for on_host in &domu.hosts[1..] {
+        let has_other_disk = on_host
             .disks
             .iter()
             .any(|disk| domu.here().disk(disk.name()).is_none());
-        let inventory = inventory_of(fleet, on.host);
+        let inventory = inventory_of(fleet, on_host.host);
         // A survivor needs the declaration if it has none for that host, or one that leaves out a
         // domU that runs there. For a domU that is down, the declaration may be unable to count, so
         // repeating it would not help.
@@ -179,11 +191,17 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
             let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
             let declaration = declarations.find(|declaration| declaration.host.same_host(host));
             has_host(dead, host)
-                && declaration
-                    .is_none_or(|known| on.running().is_some() && !known.domus.contains(&domu.name))
+                && declaration.is_none_or(|known| {
+                    on_host.running_domain().is_some() && !known.domus.contains(&domu.name)
+                })
         };
-        if has_other_disk && on.absent_and_not_dead().iter().any(needs_declaration) {
-            survivors.push(on.host);
+        if has_other_disk
+            && on_host
+                .absent_hosts_not_declared_dead()
+                .iter()
+                .any(needs_declaration)
+        {
+            survivors.push(on_host.host);
         }
     }
     survivors
@@ -191,12 +209,12 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
 
 /// Whether any host that has answered has declared `host` dead for a disk of the domU. A start asks
 /// the others for their declarations.
-fn is_called_dead(domu: &Domu<'_>, host: &HostName) -> bool {
-    let mut dead = domu.disks().flat_map(|disk| &disk.dead);
+fn is_declared_dead(domu: &Domu<'_>, host: &HostName) -> bool {
+    let mut dead = domu.disks().flat_map(|disk| &disk.dead_hosts);
     dead.any(|dead| dead.same_host(host))
 }
 
-fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&'a Config> {
+fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&'a ConfigSummary> {
     inventory_of(fleet, host)?.config(domu)
 }
 
@@ -215,7 +233,7 @@ fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
         disk.replica.is_up_to_date()
             && !disk.replica.is_standalone()
             && disk
-                .file
+                .configured
                 .is_some_and(|file| !file.lacks_quorum(disk.replica))
     };
     let mut absent = here

@@ -18,7 +18,7 @@ pub struct LocalFacts {
     /// What [`crate::core::start::may_start`] says of a failover.
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
-    pub ahead: Vec<ResourceName>,
+    pub disks_ahead_of_absent_hosts: Vec<ResourceName>,
     /// The operator of `failover ALL` has accepted disks that may be old.
     pub accepts_old_data: bool,
 }
@@ -29,15 +29,17 @@ pub(super) fn permit<'a>(
     local: &'a LocalFacts,
 ) -> Result<&'a Permit, FailoverRefusal> {
     let permit = local.permit.as_ref().map_err(|decision| match decision {
-        // `well` means that the domU runs, and that nothing needs a repair.
-        Decision::Exists(evidence) if !evidence.well => {
-            FailoverRefusal::CopyHere(evidence.evidence.to_message())
+        // The evidence tells whether the domU runs, with nothing that needs a repair.
+        Decision::Exists(evidence) if !evidence.is_healthy => {
+            FailoverRefusal::DomainHere(evidence.evidence.to_message())
         }
-        Decision::Ignored(evidence) if evidence.well && !here.is_shared_only() => {
+        Decision::Ignored(evidence)
+            if evidence.is_healthy && !here.is_only_on_shared_resources() =>
+        {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
                 evidence: evidence.evidence.to_message(),
-                peer: primary.map_or("the peer".to_string(), DrbdLink::called),
+                peer: primary.map_or("the peer".to_string(), DrbdLink::display_name),
             }
         }
         decision => FailoverRefusal::NotPermitted(decision.evidence()),
@@ -46,7 +48,7 @@ pub(super) fn permit<'a>(
     if permit.cause() != StartCause::Failover {
         let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
         if let Some(disk) = disks.find(|disk| !is_good_enough(disk, local)) {
-            return Err(FailoverRefusal::MayBeOld(disk.name().clone()));
+            return Err(FailoverRefusal::DataMayBeOld(disk.name().clone()));
         }
     }
     Ok(permit)
@@ -54,21 +56,21 @@ pub(super) fn permit<'a>(
 
 /// Warns of writes that only another survivor may have. Only `failover DOMU` gives them up; any
 /// other failover is refused.
-pub(super) fn missed_writes(
+pub(super) fn check_missed_writes(
     domu: &Domu<'_>,
     permit: &Permit,
 ) -> Result<Vec<Message>, FailoverRefusal> {
     let mut warnings = Vec::new();
-    for found in domu.mismatches() {
-        if !found.has_missed_writes_on(domu.here().host) {
+    for mismatch in domu.mismatches() {
+        if !mismatch.has_missed_writes_on(domu.here().host) {
             continue;
         }
         if permit.cause() != StartCause::Failover {
-            return Err(FailoverRefusal::MayBeOld(found.resource().clone()));
+            return Err(FailoverRefusal::DataMayBeOld(mismatch.resource().clone()));
         }
         warnings.push(msg!(
             "WARNING: {}. They will be lost, unless you first run: {}",
-            found.message(),
+            mismatch.message(),
             OwnCommand::Recover(&domu.name).to_string()
         ));
     }
@@ -81,8 +83,9 @@ fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
 }
 
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
-    let is_up_to_date = disk.replica.is_up_to_date() || local.ahead.contains(disk.name());
-    is_up_to_date && !disk.may_be_left_behind()
+    let is_up_to_date =
+        disk.replica.is_up_to_date() || local.disks_ahead_of_absent_hosts.contains(disk.name());
+    is_up_to_date && !disk.may_have_stale_data()
 }
 
 fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {
@@ -95,18 +98,18 @@ fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
 }
 
 /// Warnings about the data that is lost if the domU is still running elsewhere.
-pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
+pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
     let own = local.disks.iter().filter_map(|name| here.disk(name));
     let disks = own.chain(here.disks.iter().filter(|disk| disk.is_shared));
     for disk in disks.clone() {
-        warnings.extend(loss(disk, local));
-        warnings.extend(asynchronous_loss(disk));
+        warnings.extend(data_loss_warning(disk, local));
+        warnings.extend(async_protocol_warning(disk));
     }
     let mut forced = disks.filter(|disk| !is_connected_to_all(disk));
     warnings.extend(quorum_warning(forced.clone()));
     if forced.any(|disk| !is_newest(disk, local)) {
-        warnings.push(mutual_warning());
+        warnings.push(mutual_failover_warning());
     }
     warnings
 }
@@ -116,7 +119,7 @@ pub(super) fn losses(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> 
 pub(crate) fn quorum_warning<'a>(
     mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
 ) -> Option<Message> {
-    disks.find(|disk| disk.file.is_some_and(|file| file.quorum))?;
+    disks.find(|disk| disk.configured.is_some_and(|file| file.quorum))?;
     Some(msg!(
         "WARNING: with a quorum, DRBD overwrites the dead host's disks unasked\nwhen it is back. To keep its data, copy them there before DRBD connects."
     ))
@@ -124,7 +127,7 @@ pub(crate) fn quorum_warning<'a>(
 
 /// The warning for the case that this host was the one that was away. The other host may have gone
 /// on without it, and may have declared it dead.
-pub(crate) fn mutual_warning() -> Message {
+pub(crate) fn mutual_failover_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
     )
@@ -132,7 +135,7 @@ pub(crate) fn mutual_warning() -> Message {
 
 /// Warns of tiebreakers that were not asked. A shared resource is not promoted, so a tiebreaker
 /// that still sees the dead host cannot object.
-pub(crate) fn unasked_tiebreakers(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<Message> {
+pub(crate) fn unasked_tiebreaker_warnings(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in &here.disks {
         if !disk.is_shared || is_connected_to_all(disk) {
@@ -143,7 +146,7 @@ pub(crate) fn unasked_tiebreakers(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<M
             if link.is_diskless && link.is_connected() && !has_answered {
                 warnings.push(msg!(
                     "WARNING: {} may still see the dead host. Look there first: {}",
-                    link.called(),
+                    link.display_name(),
                     format!("drbdadm status {}", disk.name())
                 ));
             }
@@ -154,8 +157,8 @@ pub(crate) fn unasked_tiebreakers(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<M
 
 /// The warning for protocol A or B, with which a write is complete before the peer has it on its
 /// disk.
-pub(crate) fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
-    let file = disk.file?;
+pub(crate) fn async_protocol_warning(disk: &DiskOnHost<'_>) -> Option<Message> {
+    let file = disk.configured?;
     let protocol = disk
         .links
         .iter()
@@ -170,17 +173,17 @@ pub(crate) fn asynchronous_loss(disk: &DiskOnHost<'_>) -> Option<Message> {
 }
 
 /// The warning about what a failover loses of one disk, if it may lose anything.
-fn loss(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
+fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
     let (replica, name) = (disk.replica, disk.name());
     if is_connected_to_all(disk) {
         // A Primary without a disk writes to the disk here. DRBD does not tell whether it had a
         // disk of its own while it was disconnected.
-        let (peer, volume) = replica.uncompared()?;
+        let (peer, volume) = replica.uncompared_peer_volume()?;
         return Some(msg!(
             "{} is {} on {}. Only what was written there while DRBD was\ndisconnected will be lost.",
             name,
             volume.disk,
-            DrbdLink::of(peer, disk.file).called()
+            DrbdLink::of(peer, disk.configured).display_name()
         ));
     }
     Some(if is_newest(disk, local) {

@@ -1,5 +1,5 @@
-//! How long it counts that a dead host was silent, while `failover ALL` starts one domU after the
-//! other.
+//! The last probe of a dead host, and how long its result stays valid. `failover ALL` needs that
+//! because it starts one domU after the other, and the host may come back meanwhile.
 
 use crate::core::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
@@ -7,12 +7,12 @@ use std::time::{Duration, SystemTime};
 
 /// No domU is promoted or created if the last probe is older than this. DRBD would be slower to
 /// show that the host is back: it tries to connect only every ten seconds.
-const OLDEST_PROBE: Duration = Duration::from_secs(5);
+const MAX_PROBE_AGE: Duration = Duration::from_secs(5);
 
 /// Whether a probe that ended at this time still counts. It does not if the clock was set back.
 pub(crate) fn is_recent_probe(ended: SystemTime, now: SystemTime) -> bool {
     now.duration_since(ended)
-        .is_ok_and(|age| age <= OLDEST_PROBE)
+        .is_ok_and(|age| age <= MAX_PROBE_AGE)
 }
 
 /// What the processes of one `failover ALL` last saw of a host that is declared dead.
@@ -20,11 +20,13 @@ pub(crate) fn is_recent_probe(ended: SystemTime, now: SystemTime) -> bool {
 pub(crate) struct LastProbe {
     pub host: HostName,
     /// When the failover of a domU last found the host silent, here and to the witnesses.
-    pub ended: Option<SystemTime>,
+    #[serde(rename = "ended")]
+    pub last_silent_at: Option<SystemTime>,
     /// The host has shown a sign of life. No later probe takes that back.
     pub has_responded: bool,
     /// The resources that were Primary here before the `failover ALL`.
-    pub own_resources: Vec<ResourceName>,
+    #[serde(rename = "own_resources")]
+    pub already_primary_resources: Vec<ResourceName>,
 }
 
 #[cfg(test)]

@@ -13,16 +13,18 @@ mod refusal;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use dead_hosts::{check_whole_host, doubts};
+pub(crate) use dead_hosts::{check_host_is_down, witness_doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
-pub(crate) use disks::{asynchronous_loss, mutual_warning, quorum_warning, unasked_tiebreakers};
+pub(crate) use disks::{
+    async_protocol_warning, mutual_failover_warning, quorum_warning, unasked_tiebreaker_warnings,
+};
 pub(crate) use last_probe::{LastProbe, is_recent_probe};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, is_left_over};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, is_useless_migration_domain};
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
@@ -32,7 +34,7 @@ use crate::core::status_file::MigrationState;
 use crate::msg;
 use dead_hosts::DeadHosts;
 
-/// Everything that a failover is decided by.
+/// The facts on which the decision about a failover is based.
 pub struct FailoverFacts<'a> {
     pub fleet: &'a Fleet,
     /// The domU in that fleet.
@@ -56,9 +58,9 @@ pub struct FailoverPlan {
     pub permit: Permit,
     /// The resources with a peer that is not connected. Those that are not shared need `primary
     /// --force`.
-    pub by_force: Vec<ResourceName>,
+    pub forced_resources: Vec<ResourceName>,
     /// The hosts that the operator confirms to be off.
-    pub dead: Vec<HostName>,
+    pub dead_hosts: Vec<HostName>,
     /// If this is the domU's home: the host from which it returns. The state file names that host
     /// until it is back, and `recover` has removed what is left there.
     pub returns_from: Option<HostName>,
@@ -66,9 +68,9 @@ pub struct FailoverPlan {
     pub warnings: Vec<Message>,
 }
 
-/// What is here of the domU before a failover.
+/// Which domains of the domU this host has before a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LocalCopies {
+pub enum LocalDomains {
     /// Nothing, or a domain that a migration has left, which is removed when all checks have
     /// passed.
     NoneThatCounts,
@@ -76,14 +78,14 @@ pub enum LocalCopies {
 }
 
 /// Judges the domU's domains on this host. Refuses if one is in the way of a failover.
-pub(crate) fn local_copies(here: &DomuSnapshot) -> Result<LocalCopies, FailoverRefusal> {
-    match (&here.copies[..], &here.state_entry) {
-        ([], _) => Ok(LocalCopies::NoneThatCounts),
-        ([_], _) if here.running().is_some() => Ok(LocalCopies::AlreadyRunning),
-        ([only], Some(entry)) if is_left_over(&only.domain, entry) => {
-            Ok(LocalCopies::NoneThatCounts)
+pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, FailoverRefusal> {
+    match (&here.domains[..], &here.state_entry) {
+        ([], _) => Ok(LocalDomains::NoneThatCounts),
+        ([_], _) if here.running_domain().is_some() => Ok(LocalDomains::AlreadyRunning),
+        ([only], Some(entry)) if is_useless_migration_domain(&only.domain, entry) => {
+            Ok(LocalDomains::NoneThatCounts)
         }
-        _ => Err(FailoverRefusal::CopyHere(here.describe_domains())),
+        _ => Err(FailoverRefusal::DomainHere(here.describe_domains())),
     }
 }
 
@@ -96,7 +98,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let forced = permit
         .proofs()
         .iter()
-        .chain(permit.shared())
+        .chain(permit.shared_proofs())
         .filter(|(_, proof)| *proof == Proof::DeadPeers);
     let by_force: Vec<ResourceName> = forced.map(|(name, _)| name.clone()).collect();
     let returns_from = returns_from(facts)?;
@@ -107,12 +109,12 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
     let mut warnings = dead.check_witnesses()?;
     let dead = dead.hosts;
-    for (host, no_answer) in facts.fleet.missing() {
+    for (host, no_answer) in facts.fleet.unanswered_hosts() {
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
     }
-    warnings.extend(unasked_tiebreakers(facts.fleet, here));
-    warnings.extend(disks::missed_writes(facts.domu, &permit)?);
-    warnings.extend(disks::losses(here, facts.local));
+    warnings.extend(unasked_tiebreaker_warnings(facts.fleet, here));
+    warnings.extend(disks::check_missed_writes(facts.domu, &permit)?);
+    warnings.extend(disks::data_loss_warnings(here, facts.local));
     if !by_force.is_empty() {
         for host in &dead {
             warnings.push(msg!(
@@ -123,8 +125,8 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
     Ok(FailoverDecision::Start(FailoverPlan {
         permit,
-        by_force,
-        dead,
+        forced_resources: by_force,
+        dead_hosts: dead,
         returns_from,
         warnings,
     }))
@@ -150,7 +152,7 @@ fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverR
     // end that, and until then the home starts nothing.
     let is_interrupted = here
         .state_entry
-        .is_some_and(|entry| entry.state.in_flight() && !facts.fleet.has_answered(&entry.host));
+        .is_some_and(|entry| entry.state.is_in_flight() && !facts.fleet.has_answered(&entry.host));
     match here.home() {
         Some(home) if facts.fleet.has_answered(home) && !must_stay(home) && !is_interrupted => {
             Err(FailoverRefusal::HomeIsUp(home.clone()))
@@ -168,7 +170,7 @@ pub fn check_unchanged(
     local: &LocalFacts,
 ) -> Result<(), FailoverRefusal> {
     if *disks::permit(now, local)? != plan.permit || connections(before) != connections(now) {
-        return Err(FailoverRefusal::Changed);
+        return Err(FailoverRefusal::DrbdChanged);
     }
     Ok(())
 }
@@ -180,10 +182,10 @@ pub(crate) fn check_confirmed(
     confirmed: &[HostName],
 ) -> Result<(), FailoverRefusal> {
     let is_confirmed = |host: &HostName| confirmed.iter().any(|other| other.same_host(host));
-    if plan.dead.iter().all(is_confirmed) {
+    if plan.dead_hosts.iter().all(is_confirmed) {
         Ok(())
     } else {
-        Err(FailoverRefusal::Changed)
+        Err(FailoverRefusal::DrbdChanged)
     }
 }
 
@@ -192,7 +194,7 @@ fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
     let mut connections = Vec::new();
     for disk in &on.disks {
         for link in disk.links.iter().filter(|link| link.is_connected()) {
-            connections.push((disk.name(), link.called()));
+            connections.push((disk.name(), link.display_name()));
         }
     }
     connections
@@ -210,7 +212,7 @@ impl FailoverFacts<'_> {
             .or(here.state_entry.map(|entry| &entry.host))
             .or(self.named_dead.iter().find(has_a_disk))
             .or(self.named_dead.first())
-            .or(here.listed.and_then(<[HostName]>::first))
+            .or(here.table_hosts.and_then(<[HostName]>::first))
             .filter(|host| !host.same_host(here.host))
     }
 
@@ -230,18 +232,18 @@ fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
         [&entry.host]
             .into_iter()
             .chain(&entry.home)
-            .chain(&entry.from)
+            .chain(&entry.previous_host)
     });
-    on.listed.into_iter().flatten().chain(in_entry)
+    on.table_hosts.into_iter().flatten().chain(in_entry)
 }
 
 /// The advice that starts the domU here if `host` is dead. Domains that `failover` does not remove
 /// are destroyed first.
 pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
     let mut commands = Vec::new();
-    if local_copies(here) != Ok(LocalCopies::NoneThatCounts) {
-        for copy in &here.copies {
-            commands.push(format!("{} destroy {}", here.toolstack, copy.domain.id));
+    if check_local_domains(here) != Ok(LocalDomains::NoneThatCounts) {
+        for local in &here.domains {
+            commands.push(format!("{} destroy {}", here.toolstack, local.domain.id));
         }
     }
     commands.push(OwnCommand::failover(&here.domu).to_string());

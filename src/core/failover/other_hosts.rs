@@ -1,10 +1,11 @@
-//! What the hosts that answer have against a failover.
+//! Checks the other hosts that have answered before a failover: none may have the domU or use its
+//! disks.
 
 use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost, DrbdLink};
 use crate::core::names::ResourceName;
-use crate::core::snapshot::CopyName;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::start::Permit;
 use crate::core::status_file::StateEntry;
 
@@ -14,11 +15,11 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     let here = facts.domu.here();
     let others = &facts.domu.hosts[1..];
     for there in others {
-        if let Some(copy) = there.copies.first() {
-            return Err(FailoverRefusal::CopyElsewhere {
+        if let Some(remote) = there.domains.first() {
+            return Err(FailoverRefusal::DomainElsewhere {
                 host: there.host.clone(),
-                domain: copy.domain.clone(),
-                is_left_over: copy.called != CopyName::Plain,
+                domain: remote.domain.clone(),
+                is_left_over: remote.name_kind != DomainNameKind::Plain,
                 is_home_here: here.is_home(),
             });
         }
@@ -40,10 +41,10 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         };
         if let Some(entry) = there
             .state_entry
-            .filter(|entry| entry.state.in_flight() && !is_abandoned(entry))
+            .filter(|entry| entry.state.is_in_flight() && !is_abandoned(entry))
         {
             let host = there.host.clone();
-            return Err(FailoverRefusal::InFlightElsewhere(
+            return Err(FailoverRefusal::UnfinishedMigrationElsewhere(
                 host,
                 Box::new(entry.clone()),
             ));
@@ -55,7 +56,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         }
         if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
             let host = there.host.clone();
-            return Err(FailoverRefusal::CannotSee(
+            return Err(FailoverRefusal::ReadErrorsElsewhere(
                 host,
                 there.read_errors.join("; "),
             ));
@@ -79,24 +80,24 @@ fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
 fn check_disk(
     here: &DomuOnHost<'_>,
     there: &DomuOnHost<'_>,
-    theirs: &DiskOnHost<'_>,
+    disk_there: &DiskOnHost<'_>,
 ) -> Result<(), FailoverRefusal> {
-    let ours = here.disk(theirs.name());
-    if ours.is_some_and(|disk| !disk.may_be_on(there.host)) {
+    let disk_here = here.disk(disk_there.name());
+    if disk_here.is_some_and(|disk| !disk.may_be_on(there.host)) {
         // It is another resource that only has the same name.
         return Ok(());
     }
-    let (host, resource) = (there.host.clone(), theirs.name().clone());
-    if theirs.is_primary() {
+    let (host, resource) = (there.host.clone(), disk_there.name().clone());
+    if disk_there.is_primary() {
         return Err(FailoverRefusal::PrimaryElsewhere(host, resource));
     }
     // With three replicas, that host may be connected to a Primary that this one is not.
-    for link in theirs.links.iter().filter(|link| link.is_primary()) {
-        if !leads_here(link, here, there, ours) {
-            return Err(FailoverRefusal::SeesPrimary {
+    for link in disk_there.links.iter().filter(|link| link.is_primary()) {
+        if !leads_here(link, here, there, disk_here) {
+            return Err(FailoverRefusal::WitnessSeesPrimary {
                 witness: host,
                 resource,
-                primary: link.called(),
+                primary: link.display_name(),
             });
         }
     }
@@ -108,18 +109,18 @@ fn leads_here(
     link: &DrbdLink<'_>,
     here: &DomuOnHost<'_>,
     there: &DomuOnHost<'_>,
-    ours: Option<&DiskOnHost<'_>>,
+    disk_here: Option<&DiskOnHost<'_>>,
 ) -> bool {
     let Some(peer) = link.peer else {
         return false;
     };
-    let our_link = ours.and_then(|disk| disk.link_to(there.host));
+    let our_link = disk_here.and_then(|disk| disk.link_to(there.host));
     if !peer.is_named() {
         // DRBD 8 has only one peer, so it is this host if the two are connected.
-        let is_primary = ours.is_some_and(DiskOnHost::is_primary);
+        let is_primary = disk_here.is_some_and(DiskOnHost::is_primary);
         return is_primary && our_link.is_some_and(DrbdLink::is_connected);
     }
     // A connection with a name in drbd.conf has the same name on both hosts.
     let our_peer = our_link.and_then(|link| link.peer);
-    link.leads_to(here.host) || our_peer.is_some_and(|ours| ours.name == peer.name)
+    link.leads_to(here.host) || our_peer.is_some_and(|known| known.name == peer.name)
 }

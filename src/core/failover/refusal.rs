@@ -14,53 +14,53 @@ use crate::msg;
 /// Why a failover is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailoverRefusal {
-    // This host.
-    CopyHere(Message),
+    // Reasons on this host.
+    DomainHere(Message),
     PeerIsPrimary {
         evidence: Message,
         peer: String,
     },
-    MayBeOld(ResourceName),
+    DataMayBeOld(ResourceName),
     /// DRBD has changed while the other hosts were asked.
-    Changed,
+    DrbdChanged,
     /// Something that refuses every start.
     NotPermitted(Note),
 
-    // A host that answers.
-    CopyElsewhere {
+    // Reasons on another host that answers.
+    DomainElsewhere {
         host: HostName,
         domain: Domain,
         is_left_over: bool,
         is_home_here: bool,
     },
     PrimaryElsewhere(HostName, ResourceName),
-    SeesPrimary {
+    WitnessSeesPrimary {
         witness: HostName,
         resource: ResourceName,
         primary: String,
     },
-    InFlightElsewhere(HostName, Box<StateEntry>),
+    UnfinishedMigrationElsewhere(HostName, Box<StateEntry>),
     BusyElsewhere(HostName),
-    CannotSee(HostName, String),
+    ReadErrorsElsewhere(HostName, String),
     HomeIsUp(HostName),
     /// The resource is down on that host. With the advice that brings it up.
-    DownElsewhere(HostName, ResourceName, Box<Advice>),
+    ResourceDownElsewhere(HostName, ResourceName, Box<Advice>),
     /// The host is up, and only DRBD is not connected to it.
-    OnlyCutOff {
+    UpButDisconnected {
         host: HostName,
         resource: ResourceName,
         /// The end that does not try to reach the other, if there is one.
         standalone: Option<Side>,
     },
 
-    // A host that must be dead.
+    // Reasons to doubt that a host is dead.
     /// Nothing says which host has to be dead.
     NoDeadHost,
     /// The host has sent its inventory.
-    Answers(HostName),
+    HostAnswers(HostName),
     StillConnected(HostName, ResourceName),
     /// The host has sent no inventory, but may have reacted, as by refusing the login.
-    Responds(HostName, NoAnswer),
+    HostMayBeUp(HostName, NoAnswer),
     /// `host` is one of the `silent` hosts that have its disks.
     NotNamedDead {
         host: HostName,
@@ -68,9 +68,9 @@ pub enum FailoverRefusal {
     },
     NamelessPeer(ResourceName, String),
     /// The resource is `floating`, and nothing else here names its other host.
-    NobodyAsked(ResourceName),
+    FloatingPeerNotAsked(ResourceName),
     /// A witness can reach the host.
-    Reached {
+    ReachedByWitness {
         host: HostName,
         witness: HostName,
         how: String,
@@ -93,12 +93,12 @@ impl FailoverRefusal {
             "{} was not started (no changes made):\n  {}{}",
             domu,
             what,
-            advice::lines(&advice)
+            advice::indented_lines(&advice)
         );
         Failure::new(Exit::Refused, text)
     }
 
-    /// The failure to print when [`super::check_whole_host`] has refused `failover ALL`.
+    /// The failure to print when [`super::check_host_is_down`] has refused `failover ALL`.
     pub(crate) fn failure_of_all(&self, dead: &HostName) -> Failure {
         let (text, advice) = match self {
             FailoverRefusal::StillConnected(host, name) => (
@@ -107,9 +107,9 @@ impl FailoverRefusal {
                     host,
                     name
                 ),
-                vec![advice::just_died(host.as_str())],
+                vec![advice::retry_if_just_died(host.as_str())],
             ),
-            FailoverRefusal::Reached { host, witness, how } => (
+            FailoverRefusal::ReachedByWitness { host, witness, how } => (
                 msg!(
                     "{}.\nNo changes made.",
                     describe_reached(host, witness, how)
@@ -119,7 +119,7 @@ impl FailoverRefusal {
             _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
         };
         let failure = Failure::new(Exit::Refused, text);
-        advice.into_iter().fold(failure, Failure::advise)
+        advice.into_iter().fold(failure, Failure::with_advice)
     }
 
     pub fn note(&self, domu: &DomuName, named_dead: &[HostName]) -> Note {
@@ -129,13 +129,15 @@ impl FailoverRefusal {
     /// The reason for the refusal, as it is printed.
     fn why(&self, domu: &DomuName) -> Message {
         match self {
-            Self::CopyHere(why)
+            Self::DomainHere(why)
             | Self::PeerIsPrimary { evidence: why, .. }
             | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
             Self::NotPermitted(evidence) => evidence.what.clone(),
-            Self::MayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
-            Self::Changed => msg!("DRBD has changed while the other hosts were asked; try again"),
-            Self::CopyElsewhere { host, domain, .. } => msg!(
+            Self::DataMayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
+            Self::DrbdChanged => {
+                msg!("DRBD has changed while the other hosts were asked; try again")
+            }
+            Self::DomainElsewhere { host, domain, .. } => msg!(
                 "{} is up, and {} is {} there (id {})",
                 host,
                 domain.name,
@@ -145,7 +147,7 @@ impl FailoverRefusal {
             Self::PrimaryElsewhere(host, name) => {
                 msg!("{} is up, and {} is Primary there", host, name)
             }
-            Self::SeesPrimary {
+            Self::WitnessSeesPrimary {
                 witness,
                 resource,
                 primary,
@@ -156,20 +158,20 @@ impl FailoverRefusal {
                 primary,
                 domu
             ),
-            Self::InFlightElsewhere(host, entry) => {
+            Self::UnfinishedMigrationElsewhere(host, entry) => {
                 msg!("the state file of {} says: {}", host, entry.describe())
             }
             Self::BusyElsewhere(host) => msg!("another command is working on {} on {}", domu, host),
-            Self::CannotSee(host, what) => {
+            Self::ReadErrorsElsewhere(host, what) => {
                 msg!("{} is up, but cannot see everything there: {}", host, what)
             }
             Self::HomeIsUp(home) => msg!("its home {} is up", home),
-            Self::DownElsewhere(host, name, _) => msg!(
+            Self::ResourceDownElsewhere(host, name, _) => msg!(
                 "{} is up; {} is down there, and its data may be newer",
                 host,
                 name
             ),
-            Self::OnlyCutOff { host, resource, .. } => {
+            Self::UpButDisconnected { host, resource, .. } => {
                 msg!(
                     "{} is up, but DRBD {} is not connected to it",
                     host,
@@ -177,11 +179,11 @@ impl FailoverRefusal {
                 )
             }
             Self::NoDeadHost => msg!("which host is dead? Add: --dead HOST"),
-            Self::Answers(host) => msg!("{} is up: it answers", host),
+            Self::HostAnswers(host) => msg!("{} is up: it answers", host),
             Self::StillConnected(host, name) => {
                 msg!("{} is up: DRBD is connected to it ({})", host, name)
             }
-            Self::Responds(host, no_answer) => msg!(
+            Self::HostMayBeUp(host, no_answer) => msg!(
                 "{} responds, {} may be running there:\n    {}",
                 host,
                 domu,
@@ -197,34 +199,34 @@ impl FailoverRefusal {
                 name,
                 peer
             ),
-            Self::NobodyAsked(name) => msg!(
+            Self::FloatingPeerNotAsked(name) => msg!(
                 "drbd.conf does not name the other host of {}, so it was not asked",
                 name
             ),
-            Self::Reached { host, witness, how } => describe_reached(host, witness, how),
+            Self::ReachedByWitness { host, witness, how } => describe_reached(host, witness, how),
         }
     }
 
     /// What the operator can do about the refusal.
     fn advice(&self, domu: &DomuName, named_dead: &[HostName]) -> Vec<Advice> {
-        let recover = OwnCommand::Recover(domu).fix();
+        let recover = OwnCommand::Recover(domu).as_fix();
         match self {
-            Self::CopyHere(_) => vec![recover],
+            Self::DomainHere(_) => vec![recover],
             // The link may be fine: StandAlone lasts until `recover` connects the two again.
-            Self::OnlyCutOff {
+            Self::UpButDisconnected {
                 host,
                 standalone: Some(Side::There),
                 ..
             } => vec![recover.on(host)],
-            Self::OnlyCutOff {
+            Self::UpButDisconnected {
                 standalone: Some(Side::Here),
                 ..
             } => vec![recover],
             Self::PeerIsPrimary { peer, .. } => vec![
-                advice::just_died(peer),
+                advice::retry_if_just_died(peer),
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
-            Self::MayBeOld(_) => {
+            Self::DataMayBeOld(_) => {
                 vec![failover_again(
                     domu,
                     named_dead,
@@ -233,15 +235,15 @@ impl FailoverRefusal {
                 )]
             }
             Self::NotPermitted(evidence) => evidence.advice.clone(),
-            Self::CopyElsewhere {
+            Self::DomainElsewhere {
                 host,
                 is_left_over: true,
                 ..
             }
-            | Self::InFlightElsewhere(host, _) => vec![recover.on(host)],
-            Self::CopyElsewhere {
+            | Self::UnfinishedMigrationElsewhere(host, _) => vec![recover.on(host)],
+            Self::DomainElsewhere {
                 is_home_here: true, ..
-            } => vec![OwnCommand::Reverse(domu).when(msg!("it should run here"))],
+            } => vec![OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"))],
             Self::PrimaryElsewhere(host, _) => vec![Advice::Do(msg!(
                 "On {}, this shows what uses it: fuser -v /dev/drbd*",
                 host
@@ -249,21 +251,21 @@ impl FailoverRefusal {
             Self::HomeIsUp(home) => {
                 vec![failover_again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
             }
-            Self::DownElsewhere(host, _, up) => vec![
+            Self::ResourceDownElsewhere(host, _, up) => vec![
                 up.clone().on(host),
                 failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
-            Self::CannotSee(host, _) => vec![
+            Self::ReadErrorsElsewhere(host, _) => vec![
                 Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
                 failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
-            Self::OnlyCutOff { .. } => vec![
+            Self::UpButDisconnected { .. } => vec![
                 Advice::Do(msg!("Restore the network link between the hosts.")),
                 recover.when(msg!("that is resolved")),
             ],
             Self::BusyElsewhere(_) => vec![Advice::Do(msg!("Try again later."))],
-            Self::StillConnected(host, _) => vec![advice::just_died(host.as_str())],
-            Self::Responds(host, no_answer) => vec![
+            Self::StillConnected(host, _) => vec![advice::retry_if_just_died(host.as_str())],
+            Self::HostMayBeUp(host, no_answer) => vec![
                 no_answer.advice.clone().unwrap_or_else(|| ping(host)),
                 failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
             ],
@@ -275,10 +277,10 @@ impl FailoverRefusal {
                 };
                 vec![failover_again(domu, named_dead, silent, condition)]
             }
-            Self::NobodyAsked(_) => vec![Advice::Do(msg!(
+            Self::FloatingPeerNotAsked(_) => vec![Advice::Do(msg!(
                 "Name it with --dead HOST, by a name that ssh can resolve."
             ))],
-            Self::Reached { host, witness, .. } => advice_if_reached(host, witness),
+            Self::ReachedByWitness { host, witness, .. } => advice_if_reached(host, witness),
             Self::WitnessUnsure { witness, dead, .. } => {
                 let condition = msg!("{} is switched off", join(dead, ", "));
                 vec![
@@ -286,11 +288,11 @@ impl FailoverRefusal {
                     failover_again(domu, named_dead, dead, condition),
                 ]
             }
-            Self::Changed
-            | Self::CopyElsewhere { .. }
-            | Self::SeesPrimary { .. }
+            Self::DrbdChanged
+            | Self::DomainElsewhere { .. }
+            | Self::WitnessSeesPrimary { .. }
             | Self::NoDeadHost
-            | Self::Answers(_)
+            | Self::HostAnswers(_)
             | Self::NamelessPeer(..) => Vec::new(),
         }
     }
@@ -312,11 +314,11 @@ fn failover_again(
         dead: &dead,
         reason: None,
     };
-    command.when(condition)
+    command.as_fix_if(condition)
 }
 
 fn ping(host: &HostName) -> Advice {
-    OwnCommand::Ping(host.as_str()).see()
+    OwnCommand::Ping(host.as_str()).as_see()
 }
 
 fn describe_reached(host: &HostName, witness: &HostName, how: &str) -> Message {

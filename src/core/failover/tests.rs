@@ -6,7 +6,7 @@ use crate::core::inventory::Reachability;
 use crate::core::migration::testing::disk;
 use crate::core::migration::testing::{copy, pair, state_entry};
 use crate::core::placement::Placement;
-use crate::core::snapshot::CopyName;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::status_file::MigrationState;
 use FailoverRefusal as Refusal;
@@ -14,7 +14,7 @@ use FailoverRefusal as Refusal;
 /// What the host that decides makes of its own DRBD.
 fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
     LocalFacts {
-        ahead: vec![],
+        disks_ahead_of_absent_hosts: vec![],
         accepts_old_data: false,
         disks: vec!["r0".parse().unwrap()],
         permit: may_start(&StartFacts {
@@ -22,18 +22,18 @@ fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFa
             domu: &web(),
             disks: &[disk(Some("r0"))],
             placement: Placement::AT_HOME,
-            copies: vec![],
+            domains: vec![],
             state_entry: None,
-            closed: None,
+            why_host_takes_no_domus: None,
             replicas: &fleet.here.replicas,
-            ours,
+            interrupted_claims: ours,
             configured: &fleet.here.configured,
             trust_quorum: false,
             dead_peers: &[],
             doubts: &[],
-            outlived: &[],
-            local_users: &[],
-            busy: None,
+            outlived_peer_disks: &[],
+            local_disk_users: &[],
+            lock_holder: None,
             read_errors: &[],
             answers: &PeerAnswers::default(),
         }),
@@ -85,15 +85,22 @@ fn testified(mut fleet: Fleet, reachability: Reachability) -> Fleet {
 #[test]
 fn a_domu_of_a_silent_host_is_started_by_force() {
     let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
-    assert_eq!(plan.by_force, ["r0".parse::<ResourceName>().unwrap()]);
-    assert_eq!(plan.dead, [host("beta")]);
+    assert_eq!(
+        plan.forced_resources,
+        ["r0".parse::<ResourceName>().unwrap()]
+    );
+    assert_eq!(plan.dead_hosts, [host("beta")]);
     assert_eq!(plan.returns_from, Some(host("beta")));
 }
 
 #[test]
 fn a_domu_that_has_stopped_on_a_connected_host_needs_no_force() {
     let hosts = TestHosts::pair().state_entry("alpha", MigrationState::Away, "beta");
-    assert!(plan(&hosts.asked("alpha", &[]), &[]).by_force.is_empty());
+    assert!(
+        plan(&hosts.asked("alpha", &[]), &[])
+            .forced_resources
+            .is_empty()
+    );
 }
 
 #[test]
@@ -101,12 +108,12 @@ fn a_host_that_answers_is_not_dead() {
     let fleet = beta_has_died().asked("alpha", &[]);
     assert!(matches!(
         refusal(&fleet, &["beta"]),
-        Refusal::CopyElsewhere { .. }
+        Refusal::DomainElsewhere { .. }
     ));
 
     let cut = TestHosts::pair().cut("alpha", "beta");
     let refused = |hosts: &TestHosts| refusal(&hosts.asked("alpha", &[]), &[]);
-    assert!(matches!(refused(&cut), Refusal::OnlyCutOff { .. }));
+    assert!(matches!(refused(&cut), Refusal::UpButDisconnected { .. }));
     assert!(matches!(
         refused(&cut.clone().primary("beta")),
         Refusal::PrimaryElsewhere(..)
@@ -114,22 +121,34 @@ fn a_host_that_answers_is_not_dead() {
     let leaving = cut
         .clone()
         .state_entry("beta", MigrationState::Leaving, "alpha");
-    assert!(matches!(refused(&leaving), Refusal::InFlightElsewhere(..)));
+    assert!(matches!(
+        refused(&leaving),
+        Refusal::UnfinishedMigrationElsewhere(..)
+    ));
     let mut changed = cut;
     changed.on("beta").replicas.clear();
-    assert!(matches!(refused(&changed), Refusal::DownElsewhere(..)));
+    assert!(matches!(
+        refused(&changed),
+        Refusal::ResourceDownElsewhere(..)
+    ));
     changed
         .on("beta")
         .read_errors
         .push("DRBD's roles".to_string());
-    assert!(matches!(refused(&changed), Refusal::CannotSee(..)));
+    assert!(matches!(
+        refused(&changed),
+        Refusal::ReadErrorsElsewhere(..)
+    ));
 }
 
 #[test]
 fn a_host_that_refuses_the_login_is_up_whatever_the_operator_says() {
     let mut fleet = beta_has_died().asked("alpha", &["beta"]);
     fleet.others[0].answer = Err(no_answer(NoAnswerKind::Responded));
-    assert!(matches!(refusal(&fleet, &["beta"]), Refusal::Responds(..)));
+    assert!(matches!(
+        refusal(&fleet, &["beta"]),
+        Refusal::HostMayBeUp(..)
+    ));
 }
 
 #[test]
@@ -138,7 +157,7 @@ fn a_host_that_could_not_be_called_must_be_named() {
         let mut fleet = beta_has_died().asked("alpha", &["beta"]);
         fleet.others[0].answer = Err(no_answer(kind));
         assert!(matches!(refusal(&fleet, &[]), Refusal::NotNamedDead { .. }));
-        assert_eq!(plan(&fleet, &["beta"]).dead, [host("beta")]);
+        assert_eq!(plan(&fleet, &["beta"]).dead_hosts, [host("beta")]);
     }
 }
 
@@ -154,7 +173,7 @@ fn the_connection_of_another_resource_shows_that_a_host_is_up() {
     alpha.configured.push(file);
     let fleet = hosts.asked("alpha", &["beta"]);
     assert!(matches!(refusal(&fleet, &[]), Refusal::StillConnected(..)));
-    assert!(check_whole_host(&fleet, &host("beta")).is_err());
+    assert!(check_host_is_down(&fleet, &host("beta")).is_err());
 }
 
 #[test]
@@ -166,7 +185,10 @@ fn every_silent_host_with_a_disk_must_be_called_dead() {
         msg!("{}", advice[0]).english(),
         "If beta, gamma are all dead: xen-migrate failover web --dead beta --dead gamma --reason '...'"
     );
-    assert_eq!(plan(&fleet, &["gamma"]).dead, [host("gamma"), host("beta")]);
+    assert_eq!(
+        plan(&fleet, &["gamma"]).dead_hosts,
+        [host("gamma"), host("beta")]
+    );
 }
 
 #[test]
@@ -178,12 +200,12 @@ fn a_third_host_is_heard_before_anything_is_forced() {
         Ok(FailoverDecision::AskWitnesses(vec![host("beta")]))
     );
     let silent = testified(fleet.clone(), Reachability::Silent);
-    assert_eq!(plan(&silent, &[]).dead, [host("beta")]);
+    assert_eq!(plan(&silent, &[]).dead_hosts, [host("beta")]);
 
     let alive = testified(fleet.clone(), Reachability::Alive("it answers".to_string()));
     assert!(matches!(
         refusal(&alive, &["beta"]),
-        Refusal::Reached { .. }
+        Refusal::ReachedByWitness { .. }
     ));
 
     let unsure = testified(fleet, Reachability::Unknown("no network".to_string()));
@@ -203,7 +225,7 @@ fn a_primary_that_only_a_third_host_sees_refuses_it() {
     let fleet = hosts.asked("alpha", &["beta"]);
     assert!(matches!(
         refusal(&fleet, &["beta"]),
-        Refusal::SeesPrimary { .. }
+        Refusal::WitnessSeesPrimary { .. }
     ));
 }
 
@@ -224,7 +246,7 @@ fn a_primary_that_an_interrupted_failover_has_left_here_does_not() {
 #[test]
 fn of_two_failovers_at_once_at_least_one_sees_the_other() {
     let mut hosts = TestHosts::trio().isolate("beta");
-    hosts.on("gamma").working.push(web());
+    hosts.on("gamma").busy_domus.push(web());
     let fleet = hosts.asked("alpha", &["beta"]);
     assert_eq!(refusal(&fleet, &[]), Refusal::BusyElsewhere(host("gamma")));
 }
@@ -254,7 +276,7 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
     let careful = local_for(&outdated, StartCause::FailoverOfHost, &[]);
     assert!(matches!(
         decide_with(&outdated, &[], &careful),
-        Err(Refusal::MayBeOld(_))
+        Err(Refusal::DataMayBeOld(_))
     ));
     assert!(matches!(
         refusal(&with_disk(Disk::Inconsistent), &[]),
@@ -265,16 +287,16 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
 #[test]
 fn only_a_copy_that_has_never_run_or_has_been_handed_over_is_removed() {
     let (_, mut here) = pair();
-    here.copies = vec![copy(CopyName::Incoming, "--p---")];
-    assert!(local_copies(&here).is_err());
+    here.domains = vec![copy(DomainNameKind::Incoming, "--p---")];
+    assert!(check_local_domains(&here).is_err());
     here.state_entry = Some(state_entry(MigrationState::Arriving));
-    assert_eq!(local_copies(&here), Ok(LocalCopies::NoneThatCounts));
+    assert_eq!(check_local_domains(&here), Ok(LocalDomains::NoneThatCounts));
 
     here.state_entry = Some(state_entry(MigrationState::Leaving));
-    here.copies = vec![copy(CopyName::MigratedAway, "---ss-")];
-    assert_eq!(local_copies(&here), Ok(LocalCopies::NoneThatCounts));
-    here.copies = vec![copy(CopyName::Plain, "---ss-")];
-    assert!(local_copies(&here).is_err());
+    here.domains = vec![copy(DomainNameKind::MigratedAway, "---ss-")];
+    assert_eq!(check_local_domains(&here), Ok(LocalDomains::NoneThatCounts));
+    here.domains = vec![copy(DomainNameKind::Plain, "---ss-")];
+    assert!(check_local_domains(&here).is_err());
 }
 
 #[test]
@@ -288,7 +310,7 @@ fn a_connection_that_comes_up_after_the_decision_refuses_the_start() {
     assert_eq!(check_unchanged(&plan, &before, &before, &local), Ok(()));
     assert_eq!(
         check_unchanged(&plan, &before, &connected, &local),
-        Err(Refusal::Changed)
+        Err(Refusal::DrbdChanged)
     );
 }
 
@@ -298,6 +320,6 @@ fn a_host_that_went_silent_after_the_question_is_not_confirmed() {
     assert_eq!(check_confirmed(&plan, &[host("beta")]), Ok(()));
     assert_eq!(
         check_confirmed(&plan, &[host("gamma")]),
-        Err(Refusal::Changed)
+        Err(Refusal::DrbdChanged)
     );
 }

@@ -4,13 +4,13 @@
 //! usually shorten the list. They lengthen it only by the domUs on hosts that DRBD is not connected
 //! to.
 
-use super::hosts::{Fleet, NoAnswer, NoAnswerKind, Reach};
+use super::hosts::{AnswerStatus, Fleet, NoAnswer, NoAnswerKind};
 use super::links::{DrbdLink, links};
 use super::quorum::QuorumVotes;
 use super::resync::is_in_resync;
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
-use crate::core::drbd::{Configured, Disk, Replica, Role};
+use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::{HostName, ResourceName, add_host};
@@ -26,7 +26,7 @@ pub(crate) struct Dependent {
     pub need: Dependency,
     pub certainty: Certainty,
     /// The third hosts that cannot stand in for this one.
-    absent: Vec<(String, Absence)>,
+    unavailable_thirds: Vec<(String, Absence)>,
 }
 
 /// What a domU on another host needs this one for.
@@ -69,23 +69,23 @@ enum Absence {
 /// DRBD on this host, and what other hosts have answered.
 pub(crate) struct DependencyFacts<'a> {
     pub replicas: &'a [Replica],
-    pub files: &'a [Configured],
+    pub files: &'a [ResourceConfig],
     /// For a dry run: the resources that will be in use on these hosts.
-    pub planned: &'a [(ResourceName, HostName)],
+    pub planned_uses: &'a [(ResourceName, HostName)],
     /// The answers of the other hosts. `None`: no host was asked.
     pub fleet: Option<&'a Fleet>,
 }
 
 /// A resource here, and the link to the host that uses it.
-struct Use<'a> {
+struct RemoteUse<'a> {
     replica: &'a Replica,
-    file: Option<&'a Configured>,
+    file: Option<&'a ResourceConfig>,
     /// The link to the host on which the resource is in use.
-    user: &'a DrbdLink<'a>,
+    user_link: &'a DrbdLink<'a>,
     /// The replica on that host, if the link does not show it.
-    theirs: Option<&'a Replica>,
+    user_replica: Option<&'a Replica>,
     /// The links to all other hosts of the resource.
-    thirds: Vec<&'a DrbdLink<'a>>,
+    third_links: Vec<&'a DrbdLink<'a>>,
 }
 
 impl DependencyFacts<'_> {
@@ -99,31 +99,32 @@ impl DependencyFacts<'_> {
                 .find(|file| file.resource == replica.resource);
             let links = links(replica, file);
             for user in &links {
-                let used = |theirs| Use {
+                let remote_use = |user_replica| RemoteUse {
                     replica,
                     file,
-                    user,
-                    theirs,
-                    thirds: links.iter().filter(|link| *link != user).collect(),
+                    user_link: user,
+                    user_replica,
+                    third_links: links.iter().filter(|link| *link != user).collect(),
                 };
                 if self.is_user(replica, user) {
-                    candidates.extend(self.dependent(&used(None)));
+                    candidates.extend(self.dependent(&remote_use(None)));
                 } else if !user.is_connected() && may_serve_others(replica, file) {
                     // DRBD does not show that host's role, so only its answer can tell.
                     let inventory = self
                         .inventory_of(user)
                         .filter(|inventory| inventory.read_errors.is_empty());
-                    candidates.extend(
-                        match inventory.map(|inventory| inventory.replica(&replica.resource)) {
-                            Some(Some(theirs)) if theirs.role == Role::Primary => {
-                                self.dependent(&used(Some(theirs)))
+                    let dependent = match inventory {
+                        Some(inventory) => match inventory.replica(&replica.resource) {
+                            Some(remote) if remote.role == Role::Primary => {
+                                self.dependent(&remote_use(Some(remote)))
                             }
-                            Some(_) => None,
-                            // The domU is known to run on another host.
-                            None if replica.peer_is_primary() => None,
-                            None => self.unconfirmed_user(&replica.resource, user),
+                            _ => None,
                         },
-                    );
+                        // The domU is known to run on another host.
+                        None if replica.peer_is_primary() => None,
+                        None => self.unconfirmed_user(&replica.resource, user),
+                    };
+                    candidates.extend(dependent);
                 }
             }
         }
@@ -166,14 +167,14 @@ impl DependencyFacts<'_> {
             !self.is_silent(link) && !self.is_unasked_without_key(link) && link.host().is_some();
         Some(Dependent {
             name: self.name_of(name, link),
-            host: link.called(),
+            host: link.display_name(),
             need: Dependency::Unknown,
             certainty: if is_up {
                 Certainty::IfUnaskedHostGoes
             } else {
                 Certainty::IfSilentHostIsUp
             },
-            absent: Vec::new(),
+            unavailable_thirds: Vec::new(),
         })
     }
 
@@ -200,17 +201,17 @@ impl DependencyFacts<'_> {
 
     /// Whether the link's host uses the resource, or will after the planned migrations.
     fn is_user(&self, replica: &Replica, link: &DrbdLink<'_>) -> bool {
-        let mut planned = self.planned.iter();
+        let mut planned = self.planned_uses.iter();
         link.is_primary()
             || planned.any(|(name, to)| *name == replica.resource && link.leads_to(to))
     }
 
     /// The domU that uses this resource on another host, if it cannot do without this host.
-    fn dependent(&self, used: &Use<'_>) -> Option<Dependent> {
+    fn dependent(&self, remote_use: &RemoteUse<'_>) -> Option<Dependent> {
         let (mut staying, mut unasked, mut absent) = (Vec::new(), Vec::new(), Vec::new());
-        for third in &used.thirds {
-            match self.absence(used, third) {
-                Some(absence) => absent.push((third.called(), absence)),
+        for third in &remote_use.third_links {
+            match self.absence(remote_use, third) {
+                Some(absence) => absent.push((third.display_name(), absence)),
                 None if self.is_unasked_without_key(third) => unasked.push(*third),
                 None => staying.push(*third),
             }
@@ -218,41 +219,47 @@ impl DependencyFacts<'_> {
         // Count on more and more third hosts: those that are known to stay, then also the
         // tiebreakers that could not be asked, then also such hosts with a disk. The longer the
         // need remains, the more certain it is. If the first ones are enough, there is none.
-        let mut need = used.need_despite(&staying)?;
+        let mut need = remote_use.need_despite(&staying)?;
         let mut certainty = Certainty::IfUnaskedTiebreakerGoes;
         staying.extend(unasked.iter().filter(|link| link.is_diskless));
-        if let Some(still) = used.need_despite(&staying) {
-            (need, certainty) = (still, Certainty::IfUnaskedHostGoes);
+        if let Some(remaining_need) = remote_use.need_despite(&staying) {
+            (need, certainty) = (remaining_need, Certainty::IfUnaskedHostGoes);
         }
         staying.extend(unasked.iter().filter(|link| !link.is_diskless));
-        if let Some(still) = used.need_despite(&staying) {
-            (need, certainty) = (still, Certainty::Certain);
+        if let Some(remaining_need) = remote_use.need_despite(&staying) {
+            (need, certainty) = (remaining_need, Certainty::Certain);
         } else {
-            absent.extend(unasked.iter().map(|link| (link.called(), Absence::NoKey)));
+            absent.extend(
+                unasked
+                    .iter()
+                    .map(|link| (link.display_name(), Absence::NoKey)),
+            );
         }
         Some(Dependent {
-            name: self.name_of(&used.replica.resource, used.user),
-            host: used.user.called(),
+            name: self.name_of(&remote_use.replica.resource, remote_use.user_link),
+            host: remote_use.user_link.display_name(),
             need,
             certainty,
-            absent,
+            unavailable_thirds: absent,
         })
     }
 
     /// Why the user of the resource cannot rely on that third host.
-    fn absence(&self, used: &Use<'_>, third: &DrbdLink<'_>) -> Option<Absence> {
-        let name = &used.replica.resource;
+    fn absence(&self, remote_use: &RemoteUse<'_>, third: &DrbdLink<'_>) -> Option<Absence> {
+        let name = &remote_use.replica.resource;
         // What matters is the user's own link to the third host. If the user has not answered, the
         // link from here is taken instead.
-        let theirs = self.inventory_of(used.user).and_then(|inventory| {
-            let file = inventory
-                .configured
-                .iter()
-                .find(|file| file.resource == *name);
-            let links = links(inventory.replica(name)?, file);
-            links.into_iter().find(|link| link.hosts == third.hosts)
-        });
-        let link = theirs.as_ref().unwrap_or(third);
+        let link_from_user = self
+            .inventory_of(remote_use.user_link)
+            .and_then(|inventory| {
+                let file = inventory
+                    .configured
+                    .iter()
+                    .find(|file| file.resource == *name);
+                let links = links(inventory.replica(name)?, file);
+                links.into_iter().find(|link| link.hosts == third.hosts)
+            });
+        let link = link_from_user.as_ref().unwrap_or(third);
         if !link.is_connected() {
             return Some(Absence::NotConnected);
         }
@@ -266,8 +273,8 @@ impl DependencyFacts<'_> {
             return Some(Absence::MayGoDown(inventory.host.clone()));
         }
         // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
-        let is_unknown =
-            self.is_silent(used.user) || !third.is_diskless && self.has_no_usable_answer(third);
+        let is_unknown = self.is_silent(remote_use.user_link)
+            || !third.is_diskless && self.has_no_usable_answer(third);
         is_unknown.then_some(Absence::NoAnswer)
     }
 
@@ -281,7 +288,7 @@ impl DependencyFacts<'_> {
     fn is_silent(&self, link: &DrbdLink<'_>) -> bool {
         let Some(fleet) = self.fleet else { return true };
         link.host().is_some_and(|host| {
-            fleet.reach(host) == Reach::NotAsked
+            fleet.answer_status(host) == AnswerStatus::NotAsked
                 || fleet.no_answer(host).is_some_and(NoAnswer::is_silence)
         })
     }
@@ -306,7 +313,9 @@ impl DependencyFacts<'_> {
         let here = self.fleet.map(|fleet| &fleet.here);
         let inventories = self.inventory_of(user).into_iter().chain(here);
         let mut configs = inventories.flat_map(|inventory| &inventory.configs);
-        let is_shared = configs.clone().any(|config| config.shared.contains(name));
+        let is_shared = configs
+            .clone()
+            .any(|config| config.shared_resources.contains(name));
         match configs.find(|config| config.resources.contains(name)) {
             Some(config) => config.domu.to_string(),
             None if is_shared => format!("DRBD {name}"),
@@ -317,36 +326,40 @@ impl DependencyFacts<'_> {
 
 /// Whether another host may use this resource. While it is Primary here, that is only possible if
 /// it is shared.
-fn may_serve_others(replica: &Replica, file: Option<&Configured>) -> bool {
+fn may_serve_others(replica: &Replica, file: Option<&ResourceConfig>) -> bool {
     let is_shared = file.is_some_and(|file| file.options.two_primaries);
     replica.is_up() && (replica.role != Role::Primary || is_shared)
 }
 
-impl Use<'_> {
-    /// For what the user needs this host, if these third hosts stay.
+impl RemoteUse<'_> {
+    /// Why the host that uses the resource still needs this one, if these third hosts stay up.
     fn need_despite(&self, staying: &[&DrbdLink<'_>]) -> Option<Dependency> {
         let has_other_disk = staying.iter().any(|link| !link.is_diskless);
-        let data = self.need_of_data().filter(|_| !has_other_disk);
-        data.or((!self.keeps_quorum_with(staying)).then_some(Dependency::Quorum))
+        if !has_other_disk && let Some(need) = self.need_of_data() {
+            return Some(need);
+        }
+        if !self.keeps_quorum_with(staying) {
+            return Some(Dependency::Quorum);
+        }
+        None
     }
 
     /// The dependency of a user whose own disk is not UpToDate, while the one here is.
     fn need_of_data(&self) -> Option<Dependency> {
-        if let Some(theirs) = self.theirs {
+        if let Some(user_replica) = self.user_replica {
             let has_data = !self
                 .replica
                 .volumes
                 .iter()
                 .any(|volume| volume.disk.is_unusable());
-            return (has_data && !theirs.is_up_to_date()).then_some(Dependency::OnlyDisk);
+            return (has_data && !user_replica.is_up_to_date()).then_some(Dependency::OnlyDisk);
         }
         let is_good_here = |number: u32| {
             let mut volumes = self.replica.volumes.iter();
             volumes.any(|volume| volume.number == number && volume.disk == Disk::UpToDate)
         };
-        let mut theirs = self.user.peer?.volumes.iter();
-        let volume =
-            theirs.find(|their| their.disk != Disk::UpToDate && is_good_here(their.number))?;
+        let mut user_volumes = self.user_link.peer?.volumes.iter();
+        let volume = user_volumes.find(|v| v.disk != Disk::UpToDate && is_good_here(v.number))?;
         Some(if is_in_resync(volume) {
             Dependency::Resync
         } else {
@@ -363,12 +376,12 @@ impl Use<'_> {
         let mut votes = QuorumVotes::default();
         // This host's own vote, which is lost.
         votes.add(file.is_diskless(), false);
-        for third in &self.thirds {
+        for third in &self.third_links {
             votes.add(third.is_diskless, staying.contains(third));
         }
-        if !self.user.is_diskless {
-            let has_data = self.theirs.map(Replica::is_up_to_date);
-            votes.add(false, has_data.unwrap_or(self.user.is_up_to_date()));
+        if !self.user_link.is_diskless {
+            let has_data = self.user_replica.map(Replica::is_up_to_date);
+            votes.add(false, has_data.unwrap_or(self.user_link.is_up_to_date()));
         }
         votes.keeps_quorum()
     }
@@ -402,7 +415,7 @@ impl Dependent {
             Dependency::Quorum => msg!("runs on {}, and needs this host for its quorum", host),
         };
         let mut advice = Vec::new();
-        for (third, absence) in &self.absent {
+        for (third, absence) in &self.unavailable_thirds {
             what += msg!("; {}", absence.describe(third));
             if let Absence::MayGoDown(third) = absence {
                 let command = OwnCommand::ReverseEvacuated.to_string();
@@ -414,7 +427,7 @@ impl Dependent {
             }
         }
         if advice.is_empty() {
-            advice.push(OwnCommand::StatusOfFleet.see());
+            advice.push(OwnCommand::StatusOfFleet.as_see());
         }
         Note::new(what, advice)
     }

@@ -1,74 +1,78 @@
 //! Finds what is wrong with a domU. The rules are the same whether one host was asked or all: more
 //! answers only turn a suspicion into a certainty, or clear it.
 
-use super::disk_in_use::{blocked, not_replicated};
-use super::hosts::Reach;
+use super::disk_in_use::{blocked_io_problem, replication_problems};
+use super::hosts::AnswerStatus;
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
-use super::on_host::{DiskOnHost, DomuCopy, DomuOnHost};
-use super::problem::{DomuProblem, Interruption, PeerName, Problem, RunningCopy};
+use super::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
+use super::problem::{DomuProblem, DuplicateDomain, Interruption, PeerName, Problem};
 use crate::core::advice::Note;
 use crate::core::drbd::Disk;
 use crate::core::drbd::connect;
 use crate::core::fleet::problem_advice::attach_and_compare;
 use crate::core::lifecycle::notes::AbandonedData;
-use crate::core::lock_holder::HolderState;
+use crate::core::lock_holder::LockHolderState;
 use crate::core::names::{DomuName, ResourceName, unique};
-use crate::core::placement::Wanted;
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::placement::DesiredState;
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::storage::shared::{SharedSplit, how_to_prepare};
+use crate::core::storage::shared::{SharedSplitBrain, how_to_prepare};
 use crate::core::xen::ShutdownReason;
 use crate::msg;
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.
     pub fn problems(&self) -> Vec<DomuProblem> {
-        if matches!(self.location, Location::Twice(_)) {
-            return vec![self.seen_on(self.here(), self.running_twice())];
+        if matches!(self.location, Location::RunningTwice(_)) {
+            return vec![self.problem_on(self.here(), self.running_twice())];
         }
         let mut found: Vec<DomuProblem> = Vec::new();
-        if let [one, other, ..] = self.claimants()[..]
+        if let [one, other, ..] = self.hosts_with_own_entry()[..]
             && self.state_entries().next().is_none()
         {
             let problem = Problem::TwoHomes(one.clone(), other.clone());
-            found.push(self.seen_on(self.here(), problem));
+            found.push(self.problem_on(self.here(), problem));
         }
         // A reboot passes through states that would be problems if they lasted.
         let is_busy = self.is_busy() || self.is_rebooting();
         for on in &self.hosts {
             let mut problems = Vec::new();
-            if on.running().is_some() {
-                problems.extend(on.disks.iter().filter_map(|disk| blocked(self, disk)));
+            if on.running_domain().is_some() {
+                problems.extend(
+                    on.disks
+                        .iter()
+                        .filter_map(|disk| blocked_io_problem(self, disk)),
+                );
             }
             if is_busy {
                 problems.extend(worker_problem(on));
-                if on.running().is_some() {
-                    problems.extend(on.disks.iter().flat_map(not_replicated));
+                if on.running_domain().is_some() {
+                    problems.extend(on.disks.iter().flat_map(replication_problems));
                 }
             } else {
                 problems.extend(self.problems_at_rest(on));
             }
-            problems.extend(self.without_uplink(on));
+            problems.extend(self.uplink_problems(on));
             problems.extend(read_problems(on));
             // One `recover` repairs the other hosts, too. So once it is advised, drop the further
             // problems that it would solve. It does not look at a third replica.
-            if found.iter().any(|earlier| earlier.problem.is_for_recover()) {
+            if found.iter().any(|earlier| earlier.problem.needs_recover()) {
                 let is_third =
-                    self.hosts.len() > 2 && on.state_entry.is_none() && on.copies.is_empty();
+                    self.hosts.len() > 2 && on.state_entry.is_none() && on.domains.is_empty();
                 // An interrupted migration is still reported beside an outdated entry, because that
-                // entry is only corrected once no migration is open.
+                // entry is only corrected once no migration is unfinished.
                 let is_outdated =
                     |found: &DomuProblem| matches!(found.problem, Problem::OutdatedEntry(_));
                 problems.retain(|problem| match problem {
-                    Problem::SecondCopy(_) | Problem::Slowed => true,
+                    Problem::SecondDomain(_) | Problem::LeftoverCpuCap => true,
                     Problem::Interrupted(..) => found.iter().any(is_outdated),
                     Problem::StandAlone => is_third,
-                    other => !other.is_for_recover(),
+                    other => !other.needs_recover(),
                 });
             }
             for problem in problems {
-                let problem = self.seen_on(on, problem);
+                let problem = self.problem_on(on, problem);
                 if !found.contains(&problem) {
                     found.push(problem);
                 }
@@ -83,7 +87,7 @@ impl<'a> Domu<'a> {
             && let Some(home) = self.home().and_then(|home| self.on(home))
             && !home.disks.is_empty()
         {
-            found.push(self.seen_on(home, Problem::Stopped));
+            found.push(self.problem_on(home, Problem::Stopped));
         }
         if !is_busy {
             // On old data the usual start would be refused, so the problem needs other advice.
@@ -91,7 +95,7 @@ impl<'a> Domu<'a> {
                 .iter_mut()
                 .filter(|each| each.problem == Problem::Stopped)
             {
-                if let Some(old) = self.old_data() {
+                if let Some(old) = self.abandoned_data() {
                     stopped.problem = Problem::StoppedOnOldData(old.clone());
                 }
             }
@@ -99,32 +103,37 @@ impl<'a> Domu<'a> {
             found.extend(self.stop_mark_problems());
             found.extend(self.mismatch_problems());
         }
-        found.extend(self.second_writer());
+        found.extend(self.second_writer_problem());
         found.extend(self.stalled_resync());
-        found.extend(self.shared_splits());
+        found.extend(self.shared_split_brain_problems());
         found
     }
 
     /// The note that one of the disks is back at the data that a host had when it was declared
     /// dead.
-    pub(crate) fn old_data(&self) -> Option<&'a AbandonedData> {
+    pub(crate) fn abandoned_data(&self) -> Option<&'a AbandonedData> {
         let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
         snapshots.find_map(|snapshot| snapshot.old_data.first())
     }
 
     /// The split brains of the domU's shared resources.
-    fn shared_splits(&self) -> Vec<DomuProblem> {
+    fn shared_split_brain_problems(&self) -> Vec<DomuProblem> {
         let shared = self.disks().filter(|disk| disk.is_shared);
         let mut found = Vec::new();
         for name in unique(shared.map(DiskOnHost::name)) {
-            let mut split = SharedSplit::new(name);
+            let mut split = SharedSplitBrain::new(name);
             for on in &self.hosts {
                 if let Some(disk) = on.disk(name) {
-                    split.add(on.host, disk.replica, disk.file, disk.guests);
+                    split.add_host(
+                        on.host,
+                        disk.replica,
+                        disk.configured,
+                        disk.guests_while_disconnected,
+                    );
                 }
             }
-            let problem = split.finish().map(Problem::SharedSplit);
-            found.extend(problem.map(|problem| self.seen_on(self.here(), problem)));
+            let problem = split.into_split_brain().map(Problem::SharedSplit);
+            found.extend(problem.map(|problem| self.problem_on(self.here(), problem)));
         }
         found
     }
@@ -133,9 +142,9 @@ impl<'a> Domu<'a> {
     fn stalled_resync(&self) -> Option<DomuProblem> {
         for on in &self.hosts {
             for disk in &on.disks {
-                if let Some(since) = disk.stalled_since {
+                if let Some(since) = disk.resync_stalled_since {
                     let problem = Problem::ResyncStalled(disk.name().clone(), since);
-                    return Some(self.seen_on(on, problem));
+                    return Some(self.problem_on(on, problem));
                 }
             }
         }
@@ -145,51 +154,55 @@ impl<'a> Domu<'a> {
     /// The problems with stop marks: a host cannot read its mark, or has missed the last `stop` or
     /// `start`. It would do the wrong thing at its boot, or in a failover.
     fn stop_mark_problems(&self) -> Vec<DomuProblem> {
-        let runner = self.runner().map(|on| on.host);
+        let running_host = self.current_host().map(|on| on.host);
         // The host on which to repeat the `stop` or `start`, so that all hosts learn of it.
-        let teller = runner.or(self.home()).unwrap_or(self.here().host);
+        let repeat_on = running_host.or(self.home()).unwrap_or(self.here().host);
         let mut found = Vec::new();
         for on in &self.hosts {
-            if let Some(why) = on.damaged_mark {
-                let problem = Problem::DamagedMark(why.to_string(), teller.clone());
-                found.push(self.seen_on(on, problem));
+            if let Some(why) = on.stop_mark_error {
+                let problem = Problem::DamagedMark(why.to_string(), repeat_on.clone());
+                found.push(self.problem_on(on, problem));
             }
         }
         // A running domU that is marked as stopped is a problem of its own.
-        if self.runner().is_some_and(DomuOnHost::is_kept_off) {
+        if self.current_host().is_some_and(DomuOnHost::is_kept_off) {
             return found;
         }
         // If the repeated command has nothing to start, it is advised on this host: another one may
         // have no migration key to tell the others.
         let here = self.here();
-        let messenger = if here.has_config { here.host } else { teller };
-        for on in self.misinformed() {
-            let problem = match (self.is_kept_off(), runner) {
+        let notify_from = if here.has_config {
+            here.host
+        } else {
+            repeat_on
+        };
+        for on in self.hosts_with_stale_stop_mark() {
+            let problem = match (self.is_kept_off(), running_host) {
                 (true, Some(_)) => continue,
-                (true, None) => Problem::MissedStop(messenger.clone()),
+                (true, None) => Problem::MissedStop(notify_from.clone()),
                 (false, Some(_)) => Problem::MissedStart {
-                    teller: messenger.clone(),
+                    repeat_on: notify_from.clone(),
                     is_running: true,
                 },
                 (false, None) => Problem::MissedStart {
-                    teller: teller.clone(),
+                    repeat_on: repeat_on.clone(),
                     is_running: false,
                 },
             };
-            found.push(self.seen_on(on, problem));
+            found.push(self.problem_on(on, problem));
         }
         found
     }
 
     fn may_be_kept_off(&self) -> bool {
-        self.placement.wanted != Wanted::Running
+        self.placement.desired_state != DesiredState::Running
     }
 
     /// Wraps a problem that was found on one host, with the facts that its advice needs.
-    pub(crate) fn seen_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
+    pub(crate) fn problem_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
         let connect_refusal = problem.resource_to_connect().and_then(|name| {
             let disk = on.disk(name)?;
-            connect::may_adjust(disk.file?, Some(disk.replica)).err()
+            connect::may_adjust(disk.configured?, Some(disk.replica)).err()
         });
         let would_bridge_a_split = problem
             .resource_to_attach()
@@ -218,10 +231,10 @@ impl<'a> Domu<'a> {
     }
 
     fn running_twice(&self) -> Problem {
-        let mut copies = Vec::new();
+        let mut domains = Vec::new();
         for on in &self.hosts {
-            if let Some(domain) = on.running() {
-                copies.push(RunningCopy {
+            if let Some(domain) = on.running_domain() {
+                domains.push(DuplicateDomain {
                     host: on.host.clone(),
                     toolstack: on.toolstack,
                     id: domain.id,
@@ -229,15 +242,15 @@ impl<'a> Domu<'a> {
             }
         }
         if self.is_busy() {
-            Problem::SeenTwiceWhileMigrating(copies)
+            Problem::SeenTwiceWhileMigrating(domains)
         } else {
-            Problem::RunningTwice(copies)
+            Problem::RunningTwice(domains)
         }
     }
 
     /// The problems on one host, while no process works on the domU.
     fn problems_at_rest(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
-        if let Some(problem) = self.probably_twice(on) {
+        if let Some(problem) = self.probably_running_twice(on) {
             return vec![problem];
         }
         let mut problems = Vec::new();
@@ -245,11 +258,11 @@ impl<'a> Domu<'a> {
             problems.extend(self.unfinished_migration_problem(on, entry));
             problems.extend(self.misplacement_problem(on, entry));
         }
-        for copy in &on.copies {
-            problems.extend(self.domain_problem(on, copy));
+        for domain in &on.domains {
+            problems.extend(self.domain_problem(on, domain));
         }
-        if on.snapshot.is_some_and(DomuSnapshot::is_slowed) {
-            problems.push(Problem::Slowed);
+        if on.snapshot.is_some_and(DomuSnapshot::has_migration_cap) {
+            problems.push(Problem::LeftoverCpuCap);
         }
         for disk in &on.disks {
             problems.extend(self.disk_problems(on, disk));
@@ -258,7 +271,7 @@ impl<'a> Domu<'a> {
         if self.may_be_kept_off() {
             problems.retain(|problem| !problem.is_only_a_stop());
         }
-        if on.running().is_some() && (self.is_kept_off() || on.is_kept_off()) {
+        if on.running_domain().is_some() && (self.is_kept_off() || on.is_kept_off()) {
             problems.push(Problem::RunningButKeptOff);
         }
         problems
@@ -266,13 +279,13 @@ impl<'a> Domu<'a> {
 
     /// The problem that somebody has created the domU here although it runs on a host that was not
     /// inspected.
-    fn probably_twice(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
-        if on.running().is_none() || on.is_in_migration() {
+    fn probably_running_twice(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
+        if on.running_domain().is_none() || on.is_in_migration() {
             return None;
         }
         on.disks
             .iter()
-            .filter(|disk| !disk.is_shared && on.sent_to().is_some() || on.lacks(disk))
+            .filter(|disk| !disk.is_shared && on.sent_to().is_some() || on.runs_on_secondary(disk))
             .find_map(|disk| self.link_to_hidden_primary(disk))
             .map(|link| Problem::ProbablyRunningTwice(PeerName::of(link)))
     }
@@ -284,7 +297,7 @@ impl<'a> Domu<'a> {
     ) -> Option<&'d DrbdLink<'a>> {
         disk.links
             .iter()
-            .find(|link| link.is_primary() && self.is_hidden(disk, link))
+            .find(|link| link.is_primary() && self.leads_to_unanswered_host(disk, link))
     }
 
     /// The problem of an unfinished migration in the state file, or of a pending cleanup.
@@ -294,17 +307,17 @@ impl<'a> Domu<'a> {
         entry: &StateEntry,
     ) -> Option<Problem> {
         let host = entry.host.clone();
-        if entry.state.in_flight() {
+        if entry.state.is_in_flight() {
             return Some(Problem::Interrupted(host, interruption(on, entry)));
         }
-        if on.entry_to_end_alone().is_some() && on.is_retired(&host) {
+        if on.entry_recoverable_without_peer().is_some() && on.is_retired(&host) {
             return Some(Problem::OutdatedEntry(entry.clone()));
         }
-        if !entry.open.is_empty() {
-            let is_up = self.reach(&host) == Reach::Answered
+        if !entry.resources_to_restore.is_empty() {
+            let is_up = self.reach(&host) == AnswerStatus::Answered
                 || on.disks.iter().all(|disk| disk.replica.is_connected());
             return Some(Problem::CleanupPending {
-                open: entry.open.clone(),
+                dual_primary_resources: entry.resources_to_restore.clone(),
                 waits_for: (!is_up).then_some(host),
             });
         }
@@ -317,11 +330,11 @@ impl<'a> Domu<'a> {
     fn misplacement_problem(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> Option<Problem> {
         let host = entry.host.clone();
         match entry.state {
-            MigrationState::Away | MigrationState::Passed if on.running().is_some() => {
+            MigrationState::Away | MigrationState::Passed if on.running_domain().is_some() => {
                 Some(Problem::RunsHereButRecordedOn(host))
             }
             MigrationState::Away if self.is_stopped_away(on) => {
-                if self.reach(&host) == Reach::NotAsked {
+                if self.reach(&host) == AnswerStatus::NotAsked {
                     Some(Problem::StoppedOrRebootingAway(host))
                 } else {
                     Some(Problem::StoppedAway(host))
@@ -329,19 +342,21 @@ impl<'a> Domu<'a> {
             }
             MigrationState::Passed
                 if on.has_forwarded_for_retired_home()
-                    && self.reach(&host) == Reach::Answered
+                    && self.reach(&host) == AnswerStatus::Answered
                     && self.state_entries().count() == 1 =>
             {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }
-            MigrationState::Passed if self.is_at_home() => Some(Problem::BackHome {
+            MigrationState::Passed if self.is_at_home() => Some(Problem::ReturnedHomeUnrecorded {
                 home: self.home()?.clone(),
                 recorded: host,
             }),
-            MigrationState::Away | MigrationState::Passed if self.is_outdated(on, entry) => {
+            MigrationState::Away | MigrationState::Passed if self.is_entry_outdated(on, entry) => {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }
-            MigrationState::Visiting if on.copies.is_empty() && user_of_disks(on).is_none() => {
+            MigrationState::Visiting
+                if on.domains.is_empty() && other_domu_using_disks(on).is_none() =>
+            {
                 // If its home reports it as stopped, that is enough: the start that is advised
                 // there corrects both state files.
                 let is_reported_by_home = self.hosts.iter().any(|home| self.is_stopped_away(home));
@@ -355,14 +370,14 @@ impl<'a> Domu<'a> {
     fn is_stopped_away(&self, home: &DomuOnHost<'a>) -> bool {
         home.has_state(MigrationState::Away)
             && self.location == Location::Stopped
-            && (self.is_stopped_for(home) || self.disks().next().is_none())
+            && (self.is_stopped_as_seen_by(home) || self.disks().next().is_none())
     }
 
     /// Whether the entry leads to a host that neither has the domU nor has forwarded it.
-    pub(super) fn is_outdated(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> bool {
+    pub(super) fn is_entry_outdated(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> bool {
         let host = match &self.location {
             Location::On(host, _) => *host,
-            Location::Primary(Some(host)) => host,
+            Location::PrimaryOn(Some(host)) => host,
             _ => return false,
         };
         if host.same_host(&entry.host) || host.same_host(on.host) {
@@ -373,20 +388,22 @@ impl<'a> Domu<'a> {
     }
 
     /// The problem of one domain: it is left over, a second one, or does not run.
-    fn domain_problem(&self, on: &DomuOnHost<'a>, copy: &DomuCopy<'a>) -> Option<Problem> {
-        let (domain, state) = (copy.domain, &copy.domain.state);
-        if copy.called != CopyName::Plain {
-            return Some(Problem::LeftCopy(domain.clone()));
+    fn domain_problem(&self, on: &DomuOnHost<'a>, domu_domain: &DomuDomain<'a>) -> Option<Problem> {
+        let (domain, state) = (domu_domain.domain, &domu_domain.domain.state);
+        if domu_domain.name_kind != DomainNameKind::Plain {
+            return Some(Problem::LeftoverDomain(domain.clone()));
         }
         if self.location.host() != Some(on.host) {
-            return Some(Problem::SecondCopy(domain.clone()));
+            return Some(Problem::SecondDomain(domain.clone()));
         }
         match state.shutdown {
             Some(ShutdownReason::Crash | ShutdownReason::Watchdog) => {
                 Some(Problem::Crashed(domain.id))
             }
             _ if state.dying => None,
-            Some(ShutdownReason::Suspend) if !self.is_in_migration() => Some(Problem::Frozen),
+            Some(ShutdownReason::Suspend) if !self.is_in_migration() => {
+                Some(Problem::DomainSuspended)
+            }
             Some(_) => None,
             // xend gives an incoming domain its final name before it has all of its memory.
             None if state.paused && self.is_only_on(on) && !self.is_in_migration() => {
@@ -396,29 +413,29 @@ impl<'a> Domu<'a> {
             None if state.paused => Some(Problem::PausedAndMayRunElsewhere),
             None => on
                 .snapshot
-                .is_some_and(DomuSnapshot::is_unwatched)
-                .then_some(Problem::Unwatched),
+                .is_some_and(DomuSnapshot::lacks_xl_monitor)
+                .then_some(Problem::NoXlMonitor),
         }
     }
 
     /// Whether it is certain that no other host has a domain of the domU or uses its disks.
     fn is_only_on(&self, on: &DomuOnHost<'a>) -> bool {
-        on.own_disks().all(DiskOnHost::is_secondary_elsewhere)
-            && (!on.is_shared_only() || self.suspect_links().is_empty())
+        on.exclusive_disks().all(DiskOnHost::is_secondary_elsewhere)
+            && (!on.is_only_on_shared_resources() || self.links_to_possible_hosts().is_empty())
             && self
                 .hosts
                 .iter()
-                .all(|other| other.host == on.host || other.copies.is_empty())
+                .all(|other| other.host == on.host || other.domains.is_empty())
     }
 
     /// Whether only a lost connection keeps the domU from being known to be on this host alone.
     fn is_only_cut_off(&self, on: &DomuOnHost<'a>) -> bool {
-        let with_copies = self.hosts.iter().filter(|on| !on.copies.is_empty());
-        with_copies.count() == 1
+        let with_domains = self.hosts.iter().filter(|on| !on.domains.is_empty());
+        with_domains.count() == 1
             && !self.is_in_migration()
             && on
-                .own_links()
-                .all(|link| link.is_secondary() || link.is_lost())
+                .exclusive_disk_links()
+                .all(|link| link.is_secondary() || link.is_trying_to_connect())
     }
 
     /// The problem of a domU that has no domain on this host, if no state file there says where it
@@ -427,27 +444,28 @@ impl<'a> Domu<'a> {
         let is_recorded = on
             .state_entry
             .is_some_and(|entry| entry.state != MigrationState::Here);
-        if !on.copies.is_empty() || is_recorded {
+        if !on.domains.is_empty() || is_recorded {
             return None;
         }
         let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
         match self.location {
-            Location::On(..) | Location::Primary(_) if is_home => {
-                let is_used = self.is_shared_only() || on.own_links().any(DrbdLink::is_primary);
+            Location::On(..) | Location::PrimaryOn(_) if is_home => {
+                let is_used = self.is_only_on_shared_resources()
+                    || on.exclusive_disk_links().any(DrbdLink::is_primary);
                 is_used.then_some(Problem::StartedElsewhere)
             }
             _ if on.missing_disk.is_some() && (is_home || self.is_only_host_to_report(on)) => {
                 disk_missing(on)
             }
             // A lost connection is reported as such.
-            Location::Unknown(_) if is_home && on.is_shared_only() => {
-                let is_lost = on.links().any(DrbdLink::is_lost);
+            Location::Unknown(_) if is_home && on.is_only_on_shared_resources() => {
+                let is_lost = on.links().any(DrbdLink::is_trying_to_connect);
                 (!is_lost).then_some(Problem::NotRunningHere)
             }
             Location::NotFound if is_home => Some(Problem::NotFound),
             Location::Stopped
                 if self
-                    .starter()
+                    .host_to_start_on()
                     .is_some_and(|starter| starter.host == on.host) =>
             {
                 Some(self.older_disk_problem().unwrap_or(Problem::Stopped))
@@ -460,16 +478,16 @@ impl<'a> Domu<'a> {
     fn older_disk_problem(&self) -> Option<Problem> {
         let is_best = |disk: &&DiskOnHost<'_>| {
             let peers = disk.replica.peers.iter();
-            let mut theirs = peers.flat_map(|peer| &peer.volumes);
-            let mut ours = disk.replica.volumes.iter();
-            ours.any(|volume| volume.disk == Disk::Outdated)
+            let mut peer_volumes = peers.flat_map(|peer| &peer.volumes);
+            let mut local_volumes = disk.replica.volumes.iter();
+            local_volumes.any(|volume| volume.disk == Disk::Outdated)
                 && disk.replica.is_connected()
-                && theirs.all(|volume| !volume.disk.may_be_newest())
+                && peer_volumes.all(|volume| !volume.disk.may_be_newest())
         };
         let mut found = Vec::new();
         for on in &self.hosts {
             found.extend(
-                on.own_disks()
+                on.exclusive_disks()
                     .filter(is_best)
                     .map(|disk| (disk.name(), on.host)),
             );
@@ -491,7 +509,7 @@ impl<'a> Domu<'a> {
         let has_home = self.home().is_some_and(|home| self.on(home).is_some());
         on.host == self.here().host
             && !has_home
-            && self.runner().is_none()
+            && self.current_host().is_none()
             && !self.may_be_elsewhere()
     }
 
@@ -502,7 +520,7 @@ impl<'a> Domu<'a> {
     }
 
     /// The host on which a stopped domU can simply be started: its home, if that has answered.
-    fn starter(&self) -> Option<&DomuOnHost<'a>> {
+    fn host_to_start_on(&self) -> Option<&DomuOnHost<'a>> {
         if self.is_in_migration() || self.hosts.iter().any(|on| self.is_stopped_away(on)) {
             return None;
         }
@@ -511,26 +529,26 @@ impl<'a> Domu<'a> {
         // Without a home, something must show that the domU is wanted: an entry, a start at boot,
         // or that somebody has asked about it. A config alone may be that of a retired domU.
         let is_wanted = |on: &&DomuOnHost<'a>| {
-            on.listed.is_some()
-                || on.is_awaited
+            on.table_hosts.is_some()
+                || on.awaits_autostart
                 || on.has_config_for_boot && is_on_drbd
                 || on.snapshot.is_some()
         };
         let home = self.home().and_then(|home| self.on(home));
         home.or_else(|| self.hosts.iter().find(is_wanted))
-            .filter(|on| on.has_config && self.is_stopped_for(on))
+            .filter(|on| on.has_config && self.is_stopped_as_seen_by(on))
     }
 }
 
 /// The warning for a domU that runs here, if it may be running on another host as well.
-pub(crate) fn twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
+pub(crate) fn running_twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
     let domu = Domu::of(snapshot);
     let here = domu.here();
     let problem = here
         .disks
         .iter()
         .find_map(|disk| domu.split_brain_suspect(here, disk))?;
-    Some(domu.seen_on(here, problem).note(here.host))
+    Some(domu.problem_on(here, problem).note(here.host))
 }
 
 /// The problem that a disk of the domU's config is not there, with the steps that may bring it.
@@ -541,7 +559,7 @@ fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
         let disk = on.disk(name);
         let (replica, file) = (
             disk.map(|disk| disk.replica),
-            disk.and_then(|disk| disk.file),
+            disk.and_then(|disk| disk.configured),
         );
         advice.extend(how_to_prepare(name, replica, file));
     }
@@ -556,10 +574,12 @@ fn disk_missing(on: &DomuOnHost<'_>) -> Option<Problem> {
 
 /// The problem that the process which works on the domU is suspended, or was killed.
 fn worker_problem(on: &DomuOnHost<'_>) -> Option<Problem> {
-    let holder = on.snapshot?.worker()?;
+    let holder = on.snapshot?.active_lock_holder()?;
     match (holder.state, holder.pid) {
-        (HolderState::Stopped, Some(pid)) => Some(Problem::WorkerSuspended(holder.clone(), pid)),
-        _ if holder.was_killed_while_migrating() => Some(Problem::WorkerKilled),
+        (LockHolderState::Suspended, Some(pid)) => {
+            Some(Problem::LockHolderSuspended(holder.clone(), pid))
+        }
+        _ if holder.was_killed_while_migrating() => Some(Problem::MigrateProcessKilled),
         _ => None,
     }
 }
@@ -576,7 +596,7 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
         .map(|what| Problem::ReadError(what.clone()))
         .collect();
     if let Some(config) = snapshot.config.found()
-        && let Some(why) = &config.trouble
+        && let Some(why) = &config.read_error
     {
         problems.push(Problem::UnreadableConfig {
             path: config.path.clone(),
@@ -588,8 +608,8 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
 
 /// What an interrupted migration has left on this host.
 fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
-    let is_running = on.running().is_some();
-    if entry.state.comes() {
+    let is_running = on.running_domain().is_some();
+    if entry.state.is_incoming() {
         return if is_running {
             Interruption::RunningOnTarget
         } else {
@@ -597,7 +617,7 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
         };
     }
     let is_handed_over = on
-        .own_links()
+        .exclusive_disk_links()
         .any(|link| link.is_primary() && link.leads_to(&entry.host));
     if is_running {
         Interruption::RunningOnSource
@@ -615,15 +635,16 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
 }
 
 /// Another domU that runs on this host with the domU's disks.
-pub(super) fn user_of_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
-    let mut shared = on.snapshot?.shared.iter();
+pub(super) fn other_domu_using_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
+    let mut shared = on.snapshot?.resources_used_by_others.iter();
     let (_, user) = shared.find(|(name, _)| on.disk(name).is_none_or(|disk| !disk.is_shareable))?;
     Some(user)
 }
 
 impl DomuSnapshot {
     /// Whether the domU runs, and no `xl` process would restart it when it reboots.
-    pub(crate) fn is_unwatched(&self) -> bool {
-        self.running().is_some_and(|copy| copy.unwatched)
+    pub(crate) fn lacks_xl_monitor(&self) -> bool {
+        self.running_domain()
+            .is_some_and(|domain| domain.has_lost_xl_monitor)
     }
 }

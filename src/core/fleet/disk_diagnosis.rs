@@ -1,9 +1,9 @@
 //! Finds what is wrong with one DRBD resource of a domU: its disk, its role and its links. That is
 //! a part of [`Domu::problems`].
 
-use super::diagnosis::user_of_disks;
-use super::disk_in_use::{not_promoted, not_replicated, only_disk_away};
-use super::hosts::Reach;
+use super::diagnosis::other_domu_using_disks;
+use super::disk_in_use::{only_disk_away_problem, replication_problems, unpromoted_target_problem};
+use super::hosts::AnswerStatus;
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
@@ -26,47 +26,52 @@ impl<'a> Domu<'a> {
         let is_pending = on.is_in_migration()
             || on
                 .state_entry
-                .is_some_and(|entry| entry.open.contains(name));
-        if on.running().is_some() {
-            problems.extend(not_replicated(disk));
-            problems.extend(not_promoted(on, disk));
+                .is_some_and(|entry| entry.resources_to_restore.contains(name));
+        if on.running_domain().is_some() {
+            problems.extend(replication_problems(disk));
+            problems.extend(unpromoted_target_problem(on, disk));
             let resource = on.snapshot.and_then(|snapshot| snapshot.any_replica(name));
-            if resource.is_some_and(|resource| resource.is_open()) && !is_pending {
+            if resource.is_some_and(|resource| resource.is_temporarily_dual_primary())
+                && !is_pending
+            {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
-            problems.extend(self.unwritten_peers(on, disk));
+            problems.extend(self.unreplicated_peer_problems(on, disk));
             for peer in &disk.replica.peers {
                 if let Some((end, resource)) = on.snapshot.zip(resource)
-                    && let Some((what, advice)) = verify::differences(end, resource, peer)
-                    && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.file))
+                    && let Some((what, advice)) =
+                        verify::report_differing_blocks(end, resource, peer)
+                    && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.configured))
                 {
                     problems.push(Problem::OutOfSync(Note::new(what, [advice])));
                 }
             }
         }
         // The failed disk of a running domU is reported by the host that runs it, see above.
-        if self.runner().is_none() && disk.file.is_some() && disk.has_failed() {
-            problems.push(only_disk_away(disk).unwrap_or(Problem::PeerDiskFailed {
-                resource: name.clone(),
-                peer: PeerName {
-                    host: Some(on.host.clone()),
-                    called: on.host.to_string(),
-                },
-                is_replicated: disk.second_copy().is_some(),
-            }));
+        if self.current_host().is_none() && disk.configured.is_some() && disk.has_failed() {
+            problems.push(
+                only_disk_away_problem(disk).unwrap_or(Problem::PeerDiskFailed {
+                    resource: name.clone(),
+                    peer: PeerName {
+                        host: Some(on.host.clone()),
+                        display_name: on.host.to_string(),
+                    },
+                    is_replicated: disk.second_up_to_date_link().is_some(),
+                }),
+            );
         }
         for link in &disk.links {
-            if link.is_lost() {
+            if link.is_trying_to_connect() {
                 problems.extend(self.lost_link_problem(on, disk, link));
-            } else if link.peer.is_none() && link.is_wanted {
+            } else if link.peer.is_none() && link.is_configured {
                 problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
         }
         if disk.replica.is_standalone() && !disk.is_shared {
-            let is_tiebreaker = disk.is_diskless() && !on.has_config && on.copies.is_empty();
+            let is_tiebreaker = disk.is_diskless() && !on.has_config && on.domains.is_empty();
             problems.push(if is_tiebreaker {
                 let standalone = disk.links.iter().filter(|link| link.is_standalone());
-                let command = connect::commands(name, disk.file, standalone);
+                let command = connect::commands(name, disk.configured, standalone);
                 Problem::TiebreakerStandAlone(name.clone(), command)
             } else if is_pending {
                 Problem::StandAloneAfterMigration
@@ -81,10 +86,11 @@ impl<'a> Domu<'a> {
     /// The problem of a disk that is Primary without the domU, or Secondary below it.
     fn role_problem(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
         let name = disk.name().clone();
-        if on.lacks(disk) {
-            return Some(Problem::WithoutDisk(name));
+        if on.runs_on_secondary(disk) {
+            return Some(Problem::RunningOnSecondary(name));
         }
-        let may_serve_another = disk.is_shareable && (disk.user.is_some() || !on.copies.is_empty());
+        let may_serve_another =
+            disk.is_shareable && (disk.used_by.is_some() || !on.domains.is_empty());
         if !disk.is_primary() || disk.is_shared || may_serve_another {
             return None;
         }
@@ -94,13 +100,13 @@ impl<'a> Domu<'a> {
         } else {
             PrimaryFix::DemoteHere
         };
-        if on.copies.is_empty() {
+        if on.domains.is_empty() {
             // No problem: this is the leftover config of a domU that runs under a new name.
-            if disk.user.is_some() && self.home().is_none() {
+            if disk.used_by.is_some() && self.home().is_none() {
                 return None;
             }
-            return Some(match user_of_disks(on).or(disk.user) {
-                Some(user) if self.runner().is_some() => {
+            return Some(match other_domu_using_disks(on).or(disk.used_by) {
+                Some(user) if self.current_host().is_some() => {
                     Problem::ConfigHasDiskOf(name, user.clone())
                 }
                 Some(user) => Problem::DiskUsedBy(name, user.clone()),
@@ -125,13 +131,13 @@ impl<'a> Domu<'a> {
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
     ) -> Option<Problem> {
-        if on.running().is_none() || on.in_flight() || disk.is_shared {
+        if on.running_domain().is_none() || on.has_migration_in_flight() || disk.is_shared {
             return None;
         }
         let link = disk
             .links
             .iter()
-            .find(|link| link.is_standalone() && self.is_hidden(disk, link))?;
+            .find(|link| link.is_standalone() && self.leads_to_unanswered_host(disk, link))?;
         Some(Problem::MayRunTwice(PeerName::of(link)))
     }
 
@@ -143,20 +149,22 @@ impl<'a> Domu<'a> {
         disk: &DiskOnHost<'a>,
         link: &DrbdLink<'a>,
     ) -> Option<Problem> {
-        let is_home_without_it =
-            on.is_home() && on.copies.is_empty() && !on.in_flight() && !self.is_kept_off();
+        let is_home_without_it = on.is_home()
+            && on.domains.is_empty()
+            && !on.has_migration_in_flight()
+            && !self.is_kept_off();
         let fix = match link.host().map(|host| (host, self.reach(host))) {
             // That host is the problem, and is reported once for all domUs.
-            Some((_, Reach::Missing | Reach::ReachedBy(_))) => return None,
-            Some((host, Reach::Answered)) => self.fix_between(on, disk, host)?,
+            Some((_, AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_))) => return None,
+            Some((host, AnswerStatus::Answered)) => self.link_fix_towards(on, disk, host)?,
             _ if is_home_without_it && self.may_have_run_on(link) => LinkFix::Failover,
             _ => LinkFix::Nothing,
         };
         let effect = if link.is_diskless {
             LinkEffect::Other
-        } else if on.running().is_some() {
-            match disk.second_copy() {
-                Some(other) => LinkEffect::StillReplicatedTo(other.called()),
+        } else if on.running_domain().is_some() {
+            match disk.second_up_to_date_link() {
+                Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
                 None => LinkEffect::NotReplicated(link.connection()?.clone()),
             }
         } else if is_home_without_it && on.sent_to().is_none() {
@@ -171,7 +179,9 @@ impl<'a> Domu<'a> {
     /// Whether the domU may have run on the host at the other end of this link.
     fn may_have_run_on(&self, link: &DrbdLink<'a>) -> bool {
         match &self.location {
-            Location::Recorded(host) => link.may_lead_to(host) || self.suspects().len() == 1,
+            Location::ByStateFile(host) => {
+                link.may_lead_to(host) || self.possible_unseen_hosts().len() == 1
+            }
             Location::Unknown(_) => true,
             _ => false,
         }
@@ -179,7 +189,7 @@ impl<'a> Domu<'a> {
 
     /// The fix for a lost connection to a host that has answered. `None`: it is reported for that
     /// host.
-    fn fix_between(
+    fn link_fix_towards(
         &self,
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
@@ -188,16 +198,16 @@ impl<'a> Domu<'a> {
         let Some(other) = self.on(host) else {
             return Some(LinkFix::RepairLink);
         };
-        let is_trying = other.disk(disk.name()).is_some_and(|theirs| {
-            theirs
+        let is_trying = other.disk(disk.name()).is_some_and(|other_disk| {
+            other_disk
                 .links
                 .iter()
-                .any(|link| link.is_lost() && link.may_lead_to(on.host))
+                .any(|link| link.is_trying_to_connect() && link.may_lead_to(on.host))
         });
         // If both hosts try to connect, the link is at fault, and only one of them reports it.
         if !is_trying {
             Some(LinkFix::Nothing)
-        } else if self.rank(other) < self.rank(on) {
+        } else if self.reporting_rank(other) < self.reporting_rank(on) {
             None
         } else {
             Some(LinkFix::RepairLink)
@@ -205,8 +215,8 @@ impl<'a> Domu<'a> {
     }
 
     /// Orders the hosts. Of two with the same problem, the one with the lower rank reports it.
-    fn rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
+    fn reporting_rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
         let position = self.hosts.iter().position(|host| host.host == on.host);
-        (on.running().is_none(), !on.is_home(), position)
+        (on.running_domain().is_none(), !on.is_home(), position)
     }
 }

@@ -1,6 +1,7 @@
-//! What is wrong with a disk on which a domU runs.
+//! Finds the problems of a disk that a running domU uses: writes that are blocked or are not
+//! replicated, and a second writer. That is a part of [`Domu::problems`].
 
-use super::hosts::Reach;
+use super::hosts::AnswerStatus;
 use super::links::DrbdLink;
 use super::location::Domu;
 use super::on_host::{DiskOnHost, DomuOnHost};
@@ -9,7 +10,7 @@ use crate::core::drbd::{Disk, Replication};
 use crate::core::names::HostName;
 
 /// The problems of a disk in use whose writes do not reach every replica. A resync is no problem.
-pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
+pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     let name = disk.name();
     let connected = disk
         .links
@@ -17,11 +18,11 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         .filter(|link| link.is_connected())
         .filter_map(|link| Some((link, link.peer?)));
     let mut problems = Vec::new();
-    if disk.file.is_some() && disk.has_failed() {
-        if let Some(problem) = only_disk_away(disk) {
+    if disk.configured.is_some() && disk.has_failed() {
+        if let Some(problem) = only_disk_away_problem(disk) {
             return vec![problem];
         }
-        let Some(link) = substitute(disk) else {
+        let Some(link) = link_to_good_disk(disk) else {
             return vec![without_good_disk(disk)];
         };
         problems.push(Problem::LocalDiskFailed {
@@ -40,19 +41,19 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         .volumes
         .iter()
         .any(|volume| volume.disk == Disk::Inconsistent);
-    let mut theirs = connected.clone().flat_map(|(_, peer)| &peer.volumes);
-    if is_inconsistent && !theirs.any(|volume| volume.disk == Disk::UpToDate) {
+    let mut peer_volumes = connected.clone().flat_map(|(_, peer)| &peer.volumes);
+    if is_inconsistent && !peer_volumes.any(|volume| volume.disk == Disk::UpToDate) {
         problems.push(Problem::ResyncSourceLost(name.clone()));
     }
     for (link, peer) in connected {
         let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
         if volumes().any(|volume| volume.replication == Replication::Ahead) {
-            problems.push(Problem::Behind(PeerName::of(link)));
+            problems.push(Problem::PeerBehind(PeerName::of(link)));
         } else if volumes().any(|volume| volume.disk.is_lost()) {
             problems.push(Problem::PeerDiskFailed {
                 resource: name.clone(),
                 peer: PeerName::of(link),
-                is_replicated: disk.second_copy().is_some(),
+                is_replicated: disk.second_up_to_date_link().is_some(),
             });
         }
     }
@@ -61,15 +62,18 @@ pub(super) fn not_replicated(disk: &DiskOnHost<'_>) -> Vec<Problem> {
 
 /// The problem of a failed disk that must not be replaced yet: no connected host has the data, and
 /// one with a disk is not connected. It also applies to a domU that is down.
-pub(super) fn only_disk_away(disk: &DiskOnHost<'_>) -> Option<Problem> {
+pub(super) fn only_disk_away_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let mut links = disk.links.iter();
     let away = links.find(|link| !link.is_connected() && !link.is_diskless)?;
-    let problem = Problem::OnlyDiskAway(disk.name().clone(), PeerName::of(away));
-    substitute(disk).is_none().then_some(problem)
+    if link_to_good_disk(disk).is_some() {
+        return None;
+    }
+    let peer = PeerName::of(away);
+    Some(Problem::OnlyDiskDisconnected(disk.name().clone(), peer))
 }
 
 /// The connected host whose disk stands in for a failed one.
-fn substitute<'d, 'a>(disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
+fn link_to_good_disk<'d, 'a>(disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
     let mut connected = disk.links.iter().filter(|link| link.is_connected());
     connected.find(|link| {
         let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
@@ -79,7 +83,10 @@ fn substitute<'d, 'a>(disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
 
 /// The problem that a shared resource in use is Secondary on the host to which the domU would
 /// migrate, as after that host's boot.
-pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
+pub(super) fn unpromoted_target_problem(
+    on: &DomuOnHost<'_>,
+    disk: &DiskOnHost<'_>,
+) -> Option<Problem> {
     if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
         return None;
     }
@@ -87,12 +94,15 @@ pub(super) fn not_promoted(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> Option
     if disk.replica.differs_from_a_peer() {
         return None;
     }
-    let mut targets = on.listed.into_iter().flatten().chain(on.home());
+    let mut targets = on.table_hosts.into_iter().flatten().chain(on.home());
     let host = targets.find(|host| {
         let mut links = disk.links.iter();
         links.any(|link| link.leads_to(host) && link.is_up_to_date())
     })?;
-    Some(Problem::NotPromoted(disk.name().clone(), host.clone()))
+    Some(Problem::SharedNotPromoted(
+        disk.name().clone(),
+        host.clone(),
+    ))
 }
 
 /// The problem of a domU that reaches no UpToDate disk. DRBD calls a connected disk UpToDate if it
@@ -110,22 +120,22 @@ fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
 }
 
 /// The problem of a disk in use to which the domU cannot write.
-pub(super) fn blocked(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
+pub(super) fn blocked_io_problem(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Problem> {
     let name = disk.name().clone();
     if disk.lacks_quorum() {
         let missing = disk.links.iter().filter(|link| !link.is_connected());
         return Some(Problem::NoQuorum {
             resource: name,
             missing: missing.map(PeerName::of).collect(),
-            fail_over_without: hosts_to_call_dead(domu, disk).unwrap_or_default(),
+            fail_over_without: hosts_to_declare_dead(domu, disk).unwrap_or_default(),
         });
     }
-    Some(Problem::Suspended(name, disk.suspension()?.clone()))
+    Some(Problem::IoSuspended(name, disk.suspension()?.clone()))
 }
 
 /// The absent hosts of a disk without a quorum. `None`: no failover would be accepted, because one
 /// of them is up or has no name, the disk here is not good, or the resource is shared.
-fn hosts_to_call_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
+fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
     if disk.is_shared || !disk.replica.is_up_to_date() {
         return None;
     }
@@ -133,9 +143,9 @@ fn hosts_to_call_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<Host
     for link in disk.links.iter().filter(|link| !link.is_connected()) {
         let host = link.host()?;
         let may_be_dead = match (domu.reach(host), domu.fleet) {
-            (Reach::Answered | Reach::ReachedBy(_), _) => false,
-            (Reach::Missing, Some(fleet)) => fleet.may_be_dead(host),
-            (_, Some(fleet)) => fleet.here.connected_to(host).is_none(),
+            (AnswerStatus::Answered | AnswerStatus::ReachedBy(_), _) => false,
+            (AnswerStatus::Unanswered, Some(fleet)) => fleet.may_be_dead(host),
+            (_, Some(fleet)) => fleet.here.resource_connected_to(host).is_none(),
             (_, None) => true,
         };
         if !may_be_dead {
@@ -149,7 +159,7 @@ fn hosts_to_call_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<Host
 impl Domu<'_> {
     /// The problem that another domU writes to the same volume, as after an `xl create` of a copied
     /// config.
-    pub(super) fn second_writer(&self) -> Option<DomuProblem> {
+    pub(super) fn second_writer_problem(&self) -> Option<DomuProblem> {
         let mut users = Vec::new();
         for inventory in self.fleet?.inventories() {
             users.extend(
@@ -159,10 +169,11 @@ impl Domu<'_> {
                     .map(|user| (&inventory.host, user)),
             );
         }
-        for (host, ours) in users.iter().filter(|(_, user)| user.domu == self.name) {
-            if let Some((there, other)) = users.iter().find(|(_, user)| ours.collides_with(user)) {
+        for (host, own_use) in users.iter().filter(|(_, user)| user.domu == self.name) {
+            if let Some((there, other)) = users.iter().find(|(_, user)| own_use.collides_with(user))
+            {
                 let problem = Problem::SecondWriter(other.domu.clone(), (*there).clone());
-                return Some(self.seen_on(self.on(host)?, problem));
+                return Some(self.problem_on(self.on(host)?, problem));
             }
         }
         None

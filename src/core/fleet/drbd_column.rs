@@ -38,9 +38,9 @@ pub(crate) enum DrbdHealth {
 impl<'a> Domu<'a> {
     /// Each disk once, as the host that has the domU sees it, or else the first host on which it is
     /// up.
-    pub(crate) fn shown_disks(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
+    pub(crate) fn disks_to_display(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
         let its_host = match &self.location {
-            Location::LeftOver(host) => self.on(host),
+            Location::OnlyLeftoverDomain(host) => self.on(host),
             location => location.host().and_then(|host| self.on(host)),
         };
         let mut shown: Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> = Vec::new();
@@ -64,35 +64,35 @@ impl<'a> Domu<'a> {
 
     /// The state of the domU's worst disk.
     pub(crate) fn drbd_health(&self) -> DrbdHealth {
-        let shown = self.shown_disks();
+        let shown = self.disks_to_display();
         if shown.is_empty() && self.here().has_read_errors() {
             return DrbdHealth::Unknown;
         }
         let mut worst = DrbdHealth::NoDisks;
         for (on, disk) in shown {
             worst = worst.max(health_of_disk(disk));
-            if self.is_split(disk) {
+            if self.has_split_brain(disk) {
                 worst = worst.max(DrbdHealth::SplitBrain);
             }
-            if !self.is_busy() && on.lacks(disk) {
+            if !self.is_busy() && on.runs_on_secondary(disk) {
                 worst = worst.max(DrbdHealth::Secondary);
             }
             if self.is_dual_primary_enabled() {
                 worst = worst.max(DrbdHealth::DualPrimary);
             }
         }
-        if self.disks().any(|disk| disk.stalled_since.is_some()) {
+        if self.disks().any(|disk| disk.resync_stalled_since.is_some()) {
             worst = worst.max(DrbdHealth::ResyncStalled);
         }
         worst
     }
 
     /// Whether two hosts are Primary for this disk, and each has writes that the other lacks.
-    fn is_split(&self, disk: &DiskOnHost<'_>) -> bool {
+    fn has_split_brain(&self, disk: &DiskOnHost<'_>) -> bool {
         let mut primaries = Vec::new();
         for on in &self.hosts {
-            let theirs = on.disk(disk.name()).filter(|disk| disk.is_primary());
-            primaries.extend(theirs.map(|disk| WriteReach::of(on.host, &disk.links)));
+            let primary = on.disk(disk.name()).filter(|disk| disk.is_primary());
+            primaries.extend(primary.map(|disk| WriteReach::of(on.host, &disk.links)));
         }
         WriteReach::any_diverged(&primaries)
     }
@@ -102,20 +102,22 @@ impl<'a> Domu<'a> {
     fn is_dual_primary_enabled(&self) -> bool {
         self.hosts.iter().any(|on| match on.snapshot {
             Some(snapshot) => snapshot.is_dual_primary_enabled(),
-            None => on.state_entry.is_some_and(|entry| !entry.open.is_empty()),
+            None => on
+                .state_entry
+                .is_some_and(|entry| !entry.resources_to_restore.is_empty()),
         })
     }
 }
 
 impl DomuOnHost<'_> {
     /// Whether the domU runs here and writes to this disk, which is Secondary.
-    pub fn lacks(&self, disk: &DiskOnHost<'_>) -> bool {
+    pub fn runs_on_secondary(&self, disk: &DiskOnHost<'_>) -> bool {
         let is_written = self
             .snapshot
             .iter()
             .flat_map(|snapshot| &snapshot.disks)
             .any(|attached| attached.writable && attached.resource.as_ref() == Some(disk.name()));
-        is_written && self.running().is_some() && disk.replica.role == Role::Secondary
+        is_written && self.running_domain().is_some() && disk.replica.role == Role::Secondary
     }
 }
 
@@ -126,7 +128,7 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     // A lost connection is only "degraded" if the Primary is in sight. Otherwise the domU may be
     // writing on the host that is not connected.
     let has_writer = disk.is_primary() || replica.peer_is_primary();
-    let theirs: Vec<&Disk> = replica
+    let peer_disks: Vec<&Disk> = replica
         .peers
         .iter()
         .flat_map(|peer| &peer.volumes)
@@ -141,9 +143,9 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::StandAlone
     } else if !replica.is_up() {
         DrbdHealth::Down
-    } else if disk.has_failed() || theirs.iter().any(|disk| disk.is_lost()) {
+    } else if disk.has_failed() || peer_disks.iter().any(|disk| disk.is_lost()) {
         DrbdHealth::DiskFailed
-    } else if !replica.is_connected() && has_writer && disk.second_copy().is_some() {
+    } else if !replica.is_connected() && has_writer && disk.second_up_to_date_link().is_some() {
         DrbdHealth::Degraded
     } else if !replica.is_connected() {
         DrbdHealth::NotConnected
@@ -151,7 +153,7 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::Resync
     } else if !disk.is_shared && disk.is_primary() && replica.peer_is_primary() {
         DrbdHealth::DualPrimary
-    } else if !is_current || theirs.iter().any(|disk| **disk != Disk::UpToDate) {
+    } else if !is_current || peer_disks.iter().any(|disk| **disk != Disk::UpToDate) {
         DrbdHealth::Outdated
     } else {
         DrbdHealth::Ok

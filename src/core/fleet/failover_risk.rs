@@ -15,7 +15,7 @@ use crate::msg;
 pub(crate) struct FailoverRisk {
     pub domu: DomuName,
     /// The host that runs the domU now, or one that it needs for its quorum or its data.
-    pub dead: HostName,
+    pub dying_host: HostName,
     pub obstacle: FailoverObstacle,
 }
 
@@ -38,12 +38,13 @@ pub(crate) enum FailoverObstacle {
         /// The hosts of the resource that are not connected even now.
         absent: Vec<HostName>,
     },
-    /// The host that runs the domU has `disk none` for this resource, and only one other has the data.
+    /// The host that runs the domU has `disk none` for this resource, and only one other has the
+    /// data.
     NoDiskOfItsOwn(HostName, ResourceName),
 
     // What the survivors know.
     /// The entry has `--ignore disks`, which no list has told the standby.
-    EntryUnknown {
+    IgnoreDisksUnknown {
         standby: HostName,
         /// The host that can send the list.
         sender: Option<HostName>,
@@ -61,9 +62,9 @@ pub(crate) enum FailoverObstacle {
         sender: Option<HostName>,
     },
     /// The config lacks these resources, which the domU uses.
-    OtherDisks(HostName, Vec<ResourceName>),
+    ConfigLacksResources(HostName, Vec<ResourceName>),
     /// The config differs from the running domU in this shared volume.
-    OtherVolume(HostName, String),
+    ConfigVolumeDiffers(HostName, String),
     /// The config has a writable disk outside DRBD.
     LocalDisk(Message),
     CannotBoot(HostName, Message),
@@ -75,18 +76,18 @@ pub(crate) enum FailoverObstacle {
 /// The domUs of a host for which its survivors have no room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemoryShortage {
-    pub dead: HostName,
+    pub dying_host: HostName,
     pub domus: Vec<DomuName>,
     /// The memory that these domUs need together, in MiB.
-    pub needed: u64,
+    pub needed_mib: u64,
     /// Their standbys, each with the MiB that the other domUs would leave.
-    pub left_free: Vec<(HostName, u64)>,
+    pub remaining_mib: Vec<(HostName, u64)>,
 }
 
 impl FailoverObstacle {
     /// Whether the risk follows from a state of DRBD or of the domU that is usually reported as a
     /// problem of its own.
-    pub(super) fn is_consequence(&self) -> bool {
+    pub(super) fn follows_from_other_problem(&self) -> bool {
         if let FailoverObstacle::NoQuorum { absent, .. } = self {
             return !absent.is_empty();
         }
@@ -130,7 +131,7 @@ impl FailoverObstacle {
             FailoverObstacle::NoDiskOfItsOwn(host, resource) => {
                 msg!("DRBD {} has no disk on {}", resource, host)
             }
-            FailoverObstacle::EntryUnknown { standby, .. } => {
+            FailoverObstacle::IgnoreDisksUnknown { standby, .. } => {
                 msg!(
                     "{} does not know that its entry has --ignore disks",
                     standby
@@ -147,10 +148,10 @@ impl FailoverObstacle {
             FailoverObstacle::NoConfig { standby, .. } => {
                 msg!("{} has no config for it", standby)
             }
-            FailoverObstacle::OtherDisks(host, names) => {
+            FailoverObstacle::ConfigLacksResources(host, names) => {
                 msg!("its config on {} lacks DRBD {}", host, join(names, ", "))
             }
-            FailoverObstacle::OtherVolume(host, path) => {
+            FailoverObstacle::ConfigVolumeDiffers(host, path) => {
                 msg!("its config on {} differs in the volume {}", host, path)
             }
             FailoverObstacle::LocalDisk(why) => why.clone(),
@@ -167,9 +168,13 @@ impl FailoverRisk {
         let why = self.obstacle.describe();
         let what = match self.obstacle {
             FailoverObstacle::NoAnswer(_) => {
-                msg!("may not survive the death of {}: {}", self.dead, why)
+                msg!("may not survive the death of {}: {}", self.dying_host, why)
             }
-            _ => msg!("would not survive the death of {}: {}", self.dead, why),
+            _ => msg!(
+                "would not survive the death of {}: {}",
+                self.dying_host,
+                why
+            ),
         };
         Note::new(
             what,
@@ -196,32 +201,32 @@ impl FailoverRisk {
             FailoverObstacle::NoDiskOfItsOwn(..) => {
                 Advice::Do(msg!("Give it a second disk in drbd.conf."))
             }
-            FailoverObstacle::EntryUnknown {
+            FailoverObstacle::IgnoreDisksUnknown {
                 sender: Some(sender),
                 ..
-            } => OwnCommand::Sync.fix().on(sender),
-            FailoverObstacle::EntryUnknown { .. } => {
+            } => OwnCommand::CheckSync.as_fix().on(sender),
+            FailoverObstacle::IgnoreDisksUnknown { .. } => {
                 Advice::Do(msg!("With xm, only a failover by name starts it."))
             }
             FailoverObstacle::NoQemu(host) => {
                 Advice::Do(msg!("Install it on {} (Debian: qemu-system-xen).", host))
             }
             FailoverObstacle::UnknownAtHome(_) => {
-                OwnCommand::Rebalance.when(msg!("{} should run at home", self.domu))
+                OwnCommand::Rebalance.as_fix_if(msg!("{} should run at home", self.domu))
             }
-            FailoverObstacle::Skipped(..) => OwnCommand::Sync.fix().on(&self.dead),
+            FailoverObstacle::Skipped(..) => OwnCommand::CheckSync.as_fix().on(&self.dying_host),
             FailoverObstacle::LocalDisk(_) => Advice::Do(msg!(
                 "Give it a DRBD resource. If both hosts share the disk, add --ignore disks to the domU's entry."
             )),
             FailoverObstacle::NoConfig {
                 sender: Some(sender),
                 ..
-            } => OwnCommand::Sync.fix().on(sender),
+            } => OwnCommand::CheckSync.as_fix().on(sender),
             FailoverObstacle::NoConfig { standby, .. } => {
                 Advice::Do(msg!("Put its config into /etc/xen on {}.", standby))
             }
-            FailoverObstacle::OtherDisks(host, _)
-            | FailoverObstacle::OtherVolume(host, _)
+            FailoverObstacle::ConfigLacksResources(host, _)
+            | FailoverObstacle::ConfigVolumeDiffers(host, _)
             | FailoverObstacle::CannotBoot(host, _) => Advice::Do(msg!("Correct it on {}.", host)),
             FailoverObstacle::NoBridge(host, bridge) => {
                 Advice::Do(msg!("Create {} on {}.", bridge, host))
@@ -234,13 +239,13 @@ impl FailoverRisk {
 impl MemoryShortage {
     /// The warning. Its text follows the name of the host that would die.
     pub(crate) fn note(&self) -> Note {
-        let left = self.left_free.iter();
-        let left = left.map(|(host, free)| msg!("{} MiB on {}", free, host));
+        let standbys = self.remaining_mib.iter();
+        let remaining = standbys.map(|(host, free)| msg!("{} MiB on {}", free, host));
         let what = msg!(
             "if it dies, there is not enough memory for {} ({} MiB needed, left: {})",
             join(&self.domus, ", "),
-            self.needed,
-            Message::join(left, ", ")
+            self.needed_mib,
+            Message::join(remaining, ", ")
         );
         Note::new(what, [accept_low_memory()])
     }

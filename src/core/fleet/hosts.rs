@@ -18,7 +18,7 @@ pub struct Fleet {
     pub others: Vec<HostAnswer>,
     /// Hosts that only other hosts know, that nothing here depends on, and that gave no answer.
     /// They need not accept the key of this host, so they count as not asked.
-    pub strangers: Vec<HostAnswer>,
+    pub unrelated_hosts: Vec<HostAnswer>,
     /// What the hosts that answer say about the silent ones.
     pub probe_results: Vec<ProbeResult>,
 }
@@ -67,11 +67,11 @@ pub struct ProbeResult {
 
 /// Whether a host has answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reach<'a> {
+pub enum AnswerStatus<'a> {
     Answered,
     NotAsked,
-    /// The host was asked in vain.
-    Missing,
+    /// The host was asked, and has not answered.
+    Unanswered,
     /// The host does not answer here, but this other host reaches it.
     ReachedBy(&'a HostName),
 }
@@ -109,7 +109,7 @@ impl Fleet {
         Fleet {
             here,
             others,
-            strangers: Vec::new(),
+            unrelated_hosts: Vec::new(),
             probe_results: Vec::new(),
         }
     }
@@ -127,7 +127,7 @@ impl Fleet {
     }
 
     /// The hosts that were asked and have not answered, under this name or another.
-    pub fn missing(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
+    pub fn unanswered_hosts(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
         self.others
             .iter()
             .filter_map(|other| Some((&other.host, other.answer.as_ref().err()?)))
@@ -136,13 +136,13 @@ impl Fleet {
 
     /// The hosts that gave no answer, but respond to ssh or to DRBD.
     pub(crate) fn up_without_answer(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
-        self.missing().filter(|(host, no_answer)| {
-            no_answer.may_have_responded() || self.here.connected_to(host).is_some()
+        self.unanswered_hosts().filter(|(host, no_answer)| {
+            no_answer.may_have_responded() || self.here.resource_connected_to(host).is_some()
         })
     }
 
-    pub(crate) fn is_complete(&self) -> bool {
-        self.missing().next().is_none()
+    pub(crate) fn have_all_answered(&self) -> bool {
+        self.unanswered_hosts().next().is_none()
     }
 
     pub(crate) fn has_answered(&self, host: &HostName) -> bool {
@@ -168,20 +168,20 @@ impl Fleet {
     }
 
     pub(crate) fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
-        self.missing()
+        self.unanswered_hosts()
             .find(|(missing, _)| missing.same_host(host))
             .map(|(_, no_answer)| no_answer)
     }
 
-    pub fn reach(&self, host: &HostName) -> Reach<'_> {
+    pub fn answer_status(&self, host: &HostName) -> AnswerStatus<'_> {
         if self.has_answered(host) {
-            Reach::Answered
+            AnswerStatus::Answered
         } else if self.no_answer(host).is_none() {
-            Reach::NotAsked
-        } else if let Some((witness, _)) = self.reached_by(host) {
-            Reach::ReachedBy(witness)
+            AnswerStatus::NotAsked
+        } else if let Some((witness, _)) = self.witness_that_reaches(host) {
+            AnswerStatus::ReachedBy(witness)
         } else {
-            Reach::Missing
+            AnswerStatus::Unanswered
         }
     }
 
@@ -189,8 +189,8 @@ impl Fleet {
     pub(crate) fn may_be_dead(&self, host: &HostName) -> bool {
         self.no_answer(host)
             .is_some_and(|no_answer| !no_answer.may_have_responded())
-            && self.here.connected_to(host).is_none()
-            && self.reached_by(host).is_none()
+            && self.here.resource_connected_to(host).is_none()
+            && self.witness_that_reaches(host).is_none()
     }
 
     /// The other hosts that have answered, by the names under which they were reached.
@@ -210,7 +210,7 @@ impl Fleet {
     }
 
     /// A witness that can reach `host`, and how it knows that.
-    pub(crate) fn reached_by(&self, host: &HostName) -> Option<(&HostName, &str)> {
+    pub(crate) fn witness_that_reaches(&self, host: &HostName) -> Option<(&HostName, &str)> {
         self.probe_results_for(host)
             .find_map(|result| match &result.reachability {
                 Reachability::Alive(how) => Some((&result.witness, how.as_str())),
@@ -238,7 +238,7 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
 
 /// The hosts that must be asked to find the domUs of this inventory: those of its state file, and
 /// those that may use one of its disks.
-pub(crate) fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
+pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for entry in &inventory.state_entries {
         add_host(&mut hosts, &entry.host);
@@ -250,7 +250,7 @@ pub(crate) fn hosts_to_follow(inventory: &Inventory) -> Vec<HostName> {
             }
         }
     }
-    for (_, host) in &inventory.unshown {
+    for (_, host) in &inventory.peers_with_unknown_role {
         if let Some(Ok(host)) = host.as_deref().map(str::parse) {
             add_host(&mut hosts, &host);
         }
@@ -297,7 +297,7 @@ impl NoAnswer {
     }
 
     /// The reason with the host's name: `dom0-beta is unreachable (No route to host)`.
-    pub(crate) fn about(&self, host: &HostName) -> Message {
+    pub(crate) fn describe_with_host(&self, host: &HostName) -> Message {
         if self.is_silence() {
             msg!("{} is unreachable ({})", host, self.in_one_line())
         } else if self.kind == NoAnswerKind::NoKey {
@@ -309,7 +309,7 @@ impl NoAnswer {
 
     /// The advice, unless the host is silent. A silent host may be dead, and then advice about ssh
     /// would not help.
-    pub fn fix(&self) -> Option<Advice> {
+    pub fn advice_unless_silent(&self) -> Option<Advice> {
         if self.is_silence() {
             return None;
         }
@@ -329,8 +329,8 @@ impl fmt::Display for NoAnswer {
 
 /// Marks the host names that may be mistyped: only the table has them, and they have no address.
 /// Nothing is known about such a host, so it gets no advice for a dead one.
-pub(crate) fn find_mistyped(here: &Inventory, answers: &mut [HostAnswer]) {
-    let mut known = here.hosts_of_disks();
+pub(crate) fn mark_mistyped_hosts(here: &Inventory, answers: &mut [HostAnswer]) {
+    let mut known = here.drbd_peer_hosts();
     known.extend(here.state_entries.iter().map(|entry| entry.host.clone()));
     for HostAnswer { host, answer } in answers.iter() {
         if !matches!(answer, Err(no_answer) if no_answer.kind == NoAnswerKind::NoAddress) {

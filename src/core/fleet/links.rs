@@ -1,9 +1,9 @@
-//! Which host a DRBD peer is.
+//! Finds out which host a DRBD peer is, wherever a connection has to be matched with a host.
 //!
 //! DRBD 8 does not name its only peer. DRBD 9 names each connection: after its host, unless
 //! drbd.conf gives it another name. So only drbd.conf can tell.
 
-use crate::core::drbd::{Configured, ConfiguredPeer, Connection, Disk, Peer, Replica, Role};
+use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
 use crate::core::names::{HostName, ResourceName, add_host, has_host};
 use std::collections::HashMap;
@@ -17,23 +17,27 @@ pub struct DrbdLink<'a> {
     /// The connection as the kernel shows it. `None`: only drbd.conf has it.
     pub peer: Option<&'a Peer>,
     /// drbd.conf has a connection between the two. DRBD 9 allows replicas without one.
-    pub is_wanted: bool,
+    pub is_configured: bool,
     /// The peer has no disk on purpose. Such a tiebreaker need not be a Dom0.
     pub is_diskless: bool,
 }
 
-/// The peers that the kernel shows, and then those that only drbd.conf has.
-pub fn links<'a>(replica: &'a Replica, file: Option<&Configured>) -> Vec<DrbdLink<'a>> {
+/// The links of a replica: first to the peers that the kernel shows, then to those that only
+/// drbd.conf has. `configured` is the resource as drbd.conf defines it.
+pub fn links<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) -> Vec<DrbdLink<'a>> {
     let mut links: Vec<DrbdLink<'a>> = replica
         .peers
         .iter()
-        .map(|peer| DrbdLink::of(peer, file))
+        .map(|peer| DrbdLink::of(peer, configured))
         .collect();
-    for section in file.iter().flat_map(|file| file.unshown_peers(replica)) {
+    for section in configured
+        .iter()
+        .flat_map(|configured| configured.peers_missing_in_kernel(replica))
+    {
         links.push(DrbdLink {
             hosts: hosts_of_section(section),
             peer: None,
-            is_wanted: section.connected,
+            is_configured: section.has_connection,
             is_diskless: section.diskless,
         });
     }
@@ -41,9 +45,9 @@ pub fn links<'a>(replica: &'a Replica, file: Option<&Configured>) -> Vec<DrbdLin
 }
 
 /// A resource that is connected to `host`, which proves that `host` is up.
-pub(crate) fn connected_to<'a>(
+pub(crate) fn resource_connected_to<'a>(
     replicas: &'a [Replica],
-    files: &[Configured],
+    files: &[ResourceConfig],
     host: &HostName,
 ) -> Option<&'a ResourceName> {
     all_links(replicas, files)
@@ -57,7 +61,7 @@ pub(crate) fn connected_to<'a>(
 /// Whether the replica is connected to the host of a request or a migration.
 pub(crate) fn is_connected_to_partner(
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
     partner: &HostName,
 ) -> bool {
     links(replica, Some(file))
@@ -67,9 +71,9 @@ pub(crate) fn is_connected_to_partner(
 
 fn all_links<'a>(
     replicas: &'a [Replica],
-    files: &[Configured],
+    files: &[ResourceConfig],
 ) -> Vec<(&'a ResourceName, DrbdLink<'a>)> {
-    let files: HashMap<&ResourceName, &Configured> =
+    let files: HashMap<&ResourceName, &ResourceConfig> =
         files.iter().map(|file| (&file.resource, file)).collect();
     let mut all = Vec::new();
     for replica in replicas {
@@ -87,27 +91,27 @@ impl Inventory {
         all.into_iter().map(|(_, link)| link)
     }
 
-    pub(crate) fn connected_to(&self, host: &HostName) -> Option<&ResourceName> {
-        connected_to(&self.replicas, &self.configured, host)
+    pub(crate) fn resource_connected_to(&self, host: &HostName) -> Option<&ResourceName> {
+        resource_connected_to(&self.replicas, &self.configured, host)
     }
 
     /// The hosts among `hosts` that may have one of the disks here, and that DRBD does not show to
     /// be up.
     pub(crate) fn unconnected_among(&self, hosts: &[HostName]) -> Vec<HostName> {
         let (connected, lost): (Vec<_>, Vec<_>) = self.links().partition(DrbdLink::is_connected);
-        let with_disks = self.hosts_of_disks();
+        let with_disks = self.drbd_peer_hosts();
         let mut found = hosts.to_vec();
         found.retain(|host| {
             has_host(&with_disks, host) || lost.iter().any(|link| link.may_lead_to(host))
         });
-        for up in connected.iter().filter_map(DrbdLink::host) {
-            found.retain(|host| !host.same_host(up));
+        for connected_host in connected.iter().filter_map(DrbdLink::host) {
+            found.retain(|host| !host.same_host(connected_host));
         }
         found
     }
 
     /// The other hosts that drbd.conf names for the resources of this host.
-    pub(crate) fn hosts_of_disks(&self) -> Vec<HostName> {
+    pub(crate) fn drbd_peer_hosts(&self) -> Vec<HostName> {
         let sections = self.configured.iter().flat_map(|file| &file.peers);
         let mut hosts = Vec::new();
         for host in sections.flat_map(hosts_of_section) {
@@ -129,8 +133,10 @@ fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
 
 impl<'a> DrbdLink<'a> {
     /// The link of a connection that the kernel shows, with the hosts that drbd.conf has for it.
-    pub fn of(peer: &'a Peer, file: Option<&Configured>) -> DrbdLink<'a> {
-        let sections = file.map(|file| &file.peers[..]).unwrap_or_default();
+    pub fn of(peer: &'a Peer, configured: Option<&ResourceConfig>) -> DrbdLink<'a> {
+        let sections = configured
+            .map(|configured| &configured.peers[..])
+            .unwrap_or_default();
         let section = match sections {
             [only] if !peer.is_named() => Some(only),
             _ => sections
@@ -145,7 +151,7 @@ impl<'a> DrbdLink<'a> {
         DrbdLink {
             hosts,
             peer: Some(peer),
-            is_wanted: true,
+            is_configured: true,
             is_diskless: peer.is_client() || section.is_some_and(|section| section.diskless),
         }
     }
@@ -173,18 +179,18 @@ impl<'a> DrbdLink<'a> {
     }
 
     /// Whether the kernel has a name for the connection (DRBD 9).
-    pub(crate) fn is_named(&self) -> bool {
+    pub(crate) fn has_connection_name(&self) -> bool {
         self.peer.is_some_and(Peer::is_named)
     }
 
     /// Whether this link leads to `partner`, the other host of a request or migration. With DRBD 8
     /// it always does, because there is only one peer.
     pub(crate) fn is_to_partner(&self, partner: &HostName) -> bool {
-        self.peer.is_some() && (!self.is_named() || self.leads_to(partner))
+        self.peer.is_some() && (!self.has_connection_name() || self.leads_to(partner))
     }
 
     /// The peer's name in messages.
-    pub fn called(&self) -> String {
+    pub fn display_name(&self) -> String {
         match (self.host(), self.peer) {
             (Some(host), _) => host.to_string(),
             (None, Some(peer)) if peer.is_named() => peer.name.clone(),
@@ -201,7 +207,7 @@ impl<'a> DrbdLink<'a> {
     }
 
     /// The host, if it is connected and meant to have a disk.
-    pub(crate) fn connected_disk(&self) -> Option<&HostName> {
+    pub(crate) fn connected_host_with_disk(&self) -> Option<&HostName> {
         self.host()
             .filter(|_| self.is_connected() && !self.is_diskless)
     }
@@ -210,8 +216,8 @@ impl<'a> DrbdLink<'a> {
         self.connection() == Some(&Connection::StandAlone)
     }
 
-    /// Whether DRBD tries to connect, in vain so far.
-    pub fn is_lost(&self) -> bool {
+    /// Whether the kernel has the connection, and it is neither Connected nor StandAlone.
+    pub fn is_trying_to_connect(&self) -> bool {
         self.peer.is_some() && !self.is_connected() && !self.is_standalone()
     }
 

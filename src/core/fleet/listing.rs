@@ -1,34 +1,36 @@
-//! Which domUs a fleet has, and what each host has of them.
+//! Lists the domUs of a fleet, and builds a [`Domu`] for each from the inventories of the hosts.
 
 use super::hosts::Fleet;
 use super::links::DrbdLink;
 use super::location::Domu;
-use super::on_host::{Activity, DiskOnHost, DomuCopy, DomuOnHost};
-use crate::core::drbd::{Configured, Replica};
-use crate::core::inventory::{Config, Inventory, domu_of};
+use super::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
+use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
 use crate::core::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{CopyName, DomuSnapshot, copy_name};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, domain_name_kind};
 use crate::core::status_file::StateEntry;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 impl Fleet {
     /// The domUs of the table and the state file here, then all others on DRBD by name.
     pub fn domus(&self) -> Vec<Domu<'_>> {
-        self.domus_with(&[])
+        self.domus_including(&[])
     }
 
-    /// Like `domus`, with those of `named` that only a config file knows.
-    pub(crate) fn domus_with(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
+    /// Like `domus`, but also includes those of `named` that are known only from a config file.
+    pub(crate) fn domus_including(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
         let indexes = self.indexes();
         let mut others = BTreeSet::new();
         for index in &indexes {
-            others.extend(index.entries());
+            others.extend(index.domus_with_entry());
             others.extend(index.inventory.taken_over.keys());
-            others.extend(&index.inventory.waiting);
+            others.extend(&index.inventory.awaiting_autostart);
             let on_drbd = index.configs_on_drbd();
             others.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, &indexes)));
-            for (domu, copies) in &index.copies {
-                let migrates = copies.iter().any(|copy| copy.called != CopyName::Plain);
+            for (domu, domains) in &index.domains {
+                let migrates = domains
+                    .iter()
+                    .any(|domain| domain.name_kind != DomainNameKind::Plain);
                 // A domU without DRBD is listed only if it has a domain of a migration.
                 if migrates || !has_only_local_disks(domu, &indexes) {
                     others.insert(domu);
@@ -40,7 +42,7 @@ impl Fleet {
             .filter(|domu| indexes.iter().any(|index| index.configs.contains_key(domu)));
         let mut seen = HashSet::new();
         indexes[0]
-            .entries()
+            .domus_with_entry()
             .chain(others)
             .chain(with_config)
             .filter(|domu| seen.insert(*domu))
@@ -49,7 +51,7 @@ impl Fleet {
     }
 
     /// The domUs with these names, whether or not a host knows them.
-    pub fn named<'n>(&self, names: impl IntoIterator<Item = &'n DomuName>) -> Vec<Domu<'_>> {
+    pub fn domus_named<'n>(&self, names: impl IntoIterator<Item = &'n DomuName>) -> Vec<Domu<'_>> {
         let indexes = self.indexes();
         names
             .into_iter()
@@ -57,7 +59,7 @@ impl Fleet {
             .collect()
     }
 
-    /// The domU with this name. For several, [`Fleet::named`] is faster.
+    /// The domU with this name. For several, [`Fleet::domus_named`] is faster.
     pub fn domu(&self, name: &DomuName) -> Domu<'_> {
         self.assemble(name, &self.indexes())
     }
@@ -76,7 +78,10 @@ impl Fleet {
             indexes.iter().map(|index| index.on_host(domu)).collect();
         // A host without a config, or with an old one, does not know which disks are the domU's. So
         // each host also gets those that the others know.
-        let known: Vec<DiskOnHost<'a>> = hosts.iter().flat_map(|on| on.disks.clone()).collect();
+        let known: Vec<DiskOnHost<'a>> = hosts
+            .iter()
+            .flat_map(|on_host| on_host.disks.clone())
+            .collect();
         // A disk counts as shareable only if it is so on every host that knows it.
         let mut read_only: Vec<&ResourceName> = known.iter().map(DiskOnHost::name).collect();
         read_only.retain(|name| {
@@ -84,40 +89,37 @@ impl Fleet {
                 .iter()
                 .all(|other| other.name() != *name || other.is_shareable)
         });
-        for (on, index) in hosts.iter_mut().zip(indexes) {
+        for (on_host, index) in hosts.iter_mut().zip(indexes) {
             for disk in &known {
-                if on.disk(disk.name()).is_none() && disk.may_be_on(on.host) {
-                    let theirs = index.disk(disk.name());
-                    on.disks.extend(theirs.map(|other| {
-                        if disk.is_shared {
-                            other.shared()
-                        } else {
-                            other
-                        }
-                    }));
+                if on_host.disk(disk.name()).is_none() && disk.may_be_on(on_host.host) {
+                    match index.disk(disk.name()) {
+                        Some(added) if disk.is_shared => on_host.disks.push(added.into_shared()),
+                        Some(added) => on_host.disks.push(added),
+                        None => {}
+                    }
                 }
             }
             // A resource that is shared on this host is so even for a domU whose config names the
             // whole device: its role does not tell where that domU is, and must not be changed.
-            for disk in &mut on.disks {
+            for disk in &mut on_host.disks {
                 disk.is_shared |= index.shared.contains(disk.name());
             }
-            on.mark_shareable(&read_only);
-            on.mark_disconnected_for_move();
+            on_host.mark_shareable(&read_only);
+            on_host.mark_disconnected_for_move();
             // Add what only the inventory knows about each disk.
-            for disk in &mut on.disks {
+            for disk in &mut on_host.disks {
                 let (name, inventory) = (disk.name(), index.inventory);
-                disk.user = index.users.get(name).copied();
-                disk.stalled_since = inventory.stalled.get(name).copied();
+                disk.used_by = index.users.get(name).copied();
+                disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
                 let guests = inventory
                     .guests_while_disconnected
                     .get(name)
                     .map(Vec::as_slice);
-                disk.guests = disk.guests.or(guests);
-                disk.is_ahead = inventory.ahead.contains(name);
+                disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
+                disk.is_ahead_of_absent_peers = inventory.consistent_but_newest.contains(name);
                 for dead in &inventory.dead_hosts {
                     if dead.disks.contains_key(name) {
-                        disk.dead.push(&dead.host);
+                        disk.dead_hosts.push(&dead.host);
                     }
                 }
             }
@@ -132,73 +134,77 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         .iter()
         .filter_map(|index| index.configs.get(domu))
         .collect();
-    let is_local = |config: &Config| config.all_resources().next().is_none();
+    let is_local = |config: &ConfigSummary| config.all_resources().next().is_none();
     // A host that lacks a disk can only guess that it is on a shared resource. The host that runs
     // the domU sees that disk, so its config overrules the guess.
     let runs_locally = indexes.iter().any(|index| {
-        index.copies.contains_key(domu)
+        index.domains.contains_key(domu)
             && index
                 .configs
                 .get(domu)
                 .is_some_and(|config| is_local(config))
     });
-    let is_guess = |config: &Config| config.missing_disk.is_some() && config.resources.is_empty();
+    let is_guess =
+        |config: &ConfigSummary| config.missing_disk.is_some() && config.resources.is_empty();
     !configs.is_empty()
         && configs
             .iter()
             .all(|config| is_local(config) || runs_locally && is_guess(config))
 }
 
-/// An inventory by names, so that the time grows linearly with the number of domUs.
+/// Looks up the parts of an inventory by name, so that the time to list the domUs grows only
+/// linearly with their number.
 struct InventoryIndex<'a> {
     inventory: &'a Inventory,
-    copies: HashMap<DomuName, Vec<DomuCopy<'a>>>,
+    domains: HashMap<DomuName, Vec<DomuDomain<'a>>>,
     state_entries: HashMap<&'a DomuName, &'a StateEntry>,
-    listed: HashMap<&'a DomuName, &'a [HostName]>,
-    configs: HashMap<&'a DomuName, &'a Config>,
+    table_hosts: HashMap<&'a DomuName, &'a [HostName]>,
+    configs: HashMap<&'a DomuName, &'a ConfigSummary>,
     snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
     activities: HashMap<&'a DomuName, Activity>,
-    awaited: HashSet<&'a DomuName>,
+    awaiting_autostart: HashSet<&'a DomuName>,
     /// The domUs that have a domain here, by the resources in their configs.
     users: HashMap<&'a ResourceName, &'a DomuName>,
     /// The resources on which some domU has a volume or an image.
     shared: HashSet<&'a ResourceName>,
     replicas: HashMap<&'a ResourceName, &'a Replica>,
-    files: HashMap<&'a ResourceName, &'a Configured>,
-    unshown: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
+    resource_configs: HashMap<&'a ResourceName, &'a ResourceConfig>,
+    unnamed_peer_hosts: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
 }
 
 impl<'a> InventoryIndex<'a> {
     fn new(inventory: &'a Inventory) -> InventoryIndex<'a> {
-        let mut copies: HashMap<DomuName, Vec<DomuCopy<'a>>> = HashMap::new();
+        let mut domains: HashMap<DomuName, Vec<DomuDomain<'a>>> = HashMap::new();
         for domain in &inventory.domains {
             if let Some(domu) = domu_of(&domain.name)
-                && let Some(called) = copy_name(&domu, &domain.name)
+                && let Some(name_kind) = domain_name_kind(&domu, &domain.name)
             {
-                let copy = DomuCopy { called, domain };
-                copies.entry(domu).or_default().push(copy);
+                domains
+                    .entry(domu)
+                    .or_default()
+                    .push(DomuDomain { name_kind, domain });
             }
         }
         let mut unshown: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
-        for (resource, host) in &inventory.unshown {
+        for (resource, host) in &inventory.peers_with_unknown_role {
             let host = host.as_ref().and_then(|host| host.parse().ok());
             unshown.entry(resource).or_default().push(host);
         }
         let mut activities = HashMap::new();
         activities.extend(
             inventory
-                .working
+                .busy_domus
                 .iter()
                 .map(|holder| (holder, Activity::Working)),
         );
         for domu in &inventory.receiving {
             activities.insert(domu, Activity::Receiving);
         }
-        let checked = inventory.health.iter().flat_map(|health| &health.ends);
-        let snapshots = inventory.ends.iter().chain(checked);
+        let checked = inventory.health.iter().flat_map(|health| &health.snapshots);
+        let snapshots = inventory.snapshots.iter().chain(checked);
         let mut users = HashMap::new();
         for config in &inventory.configs {
-            if copies.contains_key(&config.domu) {
+            if domains.contains_key(&config.domu) {
                 users.extend(config.resources.iter().map(|name| (name, &config.domu)));
             }
         }
@@ -210,15 +216,17 @@ impl<'a> InventoryIndex<'a> {
         InventoryIndex {
             inventory,
             users,
-            shared: with_disks.flat_map(|config| &config.shared).collect(),
-            copies,
+            shared: with_disks
+                .flat_map(|config| &config.shared_resources)
+                .collect(),
+            domains,
             state_entries: inventory
                 .state_entries
                 .iter()
                 .map(|entry| (&entry.domu, entry))
                 .collect(),
-            listed: inventory
-                .listed
+            table_hosts: inventory
+                .table_entries
                 .iter()
                 .map(|entry| (&entry.domu, &entry.hosts[..]))
                 .collect(),
@@ -231,24 +239,24 @@ impl<'a> InventoryIndex<'a> {
                 .map(|snapshot| (&snapshot.domu, snapshot))
                 .collect(),
             activities,
-            awaited: inventory.waiting.iter().collect(),
+            awaiting_autostart: inventory.awaiting_autostart.iter().collect(),
             replicas: inventory
                 .replicas
                 .iter()
                 .map(|replica| (&replica.resource, replica))
                 .collect(),
-            files: inventory
+            resource_configs: inventory
                 .configured
                 .iter()
                 .map(|file| (&file.resource, file))
                 .collect(),
-            unshown,
+            unnamed_peer_hosts: unshown,
         }
     }
 
     /// The domUs of the table and of the state file.
-    fn entries(&self) -> impl Iterator<Item = &DomuName> {
-        let listed = self.inventory.listed.iter().map(|entry| &entry.domu);
+    fn domus_with_entry(&self) -> impl Iterator<Item = &DomuName> {
+        let listed = self.inventory.table_entries.iter().map(|entry| &entry.domu);
         listed.chain(
             self.inventory
                 .state_entries
@@ -276,24 +284,24 @@ impl<'a> InventoryIndex<'a> {
     /// inventory.
     fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
         let inventory = self.inventory;
-        let is_awaited = self.awaited.contains(domu);
+        let is_awaited = self.awaiting_autostart.contains(domu);
         let damaged_mark = inventory.damaged_marks.get(domu).map(String::as_str);
         if let Some(snapshot) = self.snapshots.get(domu) {
             return DomuOnHost {
-                is_awaited,
-                damaged_mark,
+                awaits_autostart: is_awaited,
+                stop_mark_error: damaged_mark,
                 bridges: Some(&inventory.bridges),
                 read_errors: &inventory.read_errors,
                 ..DomuOnHost::of(snapshot)
             };
         }
         let config = self.configs.get(domu);
-        let mut on = DomuOnHost {
+        let mut on_host = DomuOnHost {
             host: &inventory.host,
             toolstack: inventory.toolstack,
-            copies: self.copies.get(domu).cloned().unwrap_or_default(),
+            domains: self.domains.get(domu).cloned().unwrap_or_default(),
             state_entry: self.state_entries.get(domu).copied(),
-            listed: self.listed.get(domu).copied(),
+            table_hosts: self.table_hosts.get(domu).copied(),
             has_config: config.is_some(),
             config_path: config.map(|config| config.path.as_str()),
             has_config_for_boot: config.is_some_and(|config| config.is_for_boot()),
@@ -304,9 +312,9 @@ impl<'a> InventoryIndex<'a> {
                 .collect(),
             missing_disk: config.and_then(|config| config.missing_disk.as_ref()),
             activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
-            is_awaited,
-            mark: inventory.marks.get(domu),
-            damaged_mark,
+            awaits_autostart: is_awaited,
+            stop_mark: inventory.marks.get(domu),
+            stop_mark_error: damaged_mark,
             takeover: inventory.taken_over.get(domu),
             is_in_maintenance: inventory.maintenance.is_some(),
             release: inventory.release(),
@@ -314,29 +322,33 @@ impl<'a> InventoryIndex<'a> {
             read_errors: &inventory.read_errors,
             snapshot: None,
         };
-        let shared = config.iter().flat_map(|config| &config.shared);
-        on.disks
-            .extend(shared.filter_map(|name| Some(self.disk(name)?.shared())));
+        let shared = config.iter().flat_map(|config| &config.shared_resources);
+        on_host
+            .disks
+            .extend(shared.filter_map(|name| Some(self.disk(name)?.into_shared())));
         let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
-        on.mark_shareable(&read_only);
-        on
+        on_host.mark_shareable(&read_only);
+        on_host
     }
 
     /// The resource on this host, with its links. `None`: the host does not have it.
     fn disk(&self, name: &ResourceName) -> Option<DiskOnHost<'a>> {
-        let mut disk = DiskOnHost::new(self.replicas.get(name)?, self.files.get(name).copied());
-        if disk.file.is_some() {
+        let mut disk = DiskOnHost::new(
+            self.replicas.get(name)?,
+            self.resource_configs.get(name).copied(),
+        );
+        if disk.configured.is_some() {
             return Some(disk);
         }
         // Older releases send, instead of drbd.conf, the hosts that the kernel does not name.
-        for host in self.unshown.get(name).into_iter().flatten() {
+        for host in self.unnamed_peer_hosts.get(name).into_iter().flatten() {
             let hosts = host.iter().cloned().collect();
             match disk.links.iter_mut().find(|link| link.hosts.is_empty()) {
                 Some(unnamed) => unnamed.hosts = hosts,
                 None => disk.links.push(DrbdLink {
                     hosts,
                     peer: None,
-                    is_wanted: false,
+                    is_configured: false,
                     is_diskless: false,
                 }),
             }

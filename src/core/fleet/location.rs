@@ -1,6 +1,10 @@
-//! Where a domU is.
+//! [`Domu`] joins what all hosts show of one domU, and [`Location`] says where it is. If no host
+//! that has answered has its domain, the location is inferred from DRBD's roles and the state
+//! files.
+//!
+//! An *unanswered* host is one that has given no answer, or was not asked.
 
-use super::hosts::{Fleet, NoAnswer, Reach};
+use super::hosts::{AnswerStatus, Fleet, NoAnswer};
 use super::links::DrbdLink;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::contact::Ability;
@@ -32,15 +36,15 @@ pub enum Location<'a> {
     /// A host that has answered has this domain. It need not run.
     On(&'a HostName, &'a Domain),
     /// The domU runs on each of these hosts.
-    Twice(Vec<&'a HostName>),
+    RunningTwice(Vec<&'a HostName>),
     /// DRBD shows its disks Primary on a host that has not answered, or was not asked. `None`:
     /// nothing names that host.
-    Primary(Option<HostName>),
+    PrimaryOn(Option<HostName>),
     /// A state file has it on a host that has not answered, or was not asked, and DRBD cannot tell.
-    Recorded(&'a HostName),
+    ByStateFile(&'a HostName),
     /// There are only domains under other names, left by a migration. The variant has a host with
     /// such a domain: the source, if that has one.
-    LeftOver(&'a HostName),
+    OnlyLeftoverDomain(&'a HostName),
     /// On none of the hosts that have answered. It may be on one of these, or, if there are none,
     /// on a host that nothing names.
     Unknown(Vec<HostName>),
@@ -54,8 +58,8 @@ impl Location<'_> {
     /// The one host that has the domU, as far as that is known.
     pub fn host(&self) -> Option<&HostName> {
         match self {
-            Location::On(host, _) | Location::Recorded(host) => Some(host),
-            Location::Primary(host) => host.as_ref(),
+            Location::On(host, _) | Location::ByStateFile(host) => Some(host),
+            Location::PrimaryOn(host) => host.as_ref(),
             _ => None,
         }
     }
@@ -89,11 +93,11 @@ impl<'a> Domu<'a> {
 
     /// The domU as one host sees it.
     pub fn of(here: &'a DomuSnapshot) -> Domu<'a> {
-        Domu::of_several(here, [])
+        Domu::from_snapshots(here, [])
     }
 
     /// The domU as this host and others see it in their snapshots.
-    pub(crate) fn of_several(
+    pub(crate) fn from_snapshots(
         here: &'a DomuSnapshot,
         others: impl IntoIterator<Item = &'a DomuSnapshot>,
     ) -> Domu<'a> {
@@ -102,7 +106,7 @@ impl<'a> Domu<'a> {
     }
 
     /// This domU with a new snapshot of this host.
-    pub(crate) fn with_here(&self, here: &'a DomuSnapshot) -> Domu<'a> {
+    pub(crate) fn with_local_snapshot(&self, here: &'a DomuSnapshot) -> Domu<'a> {
         let mut hosts = self.hosts.clone();
         hosts[0] = DomuOnHost::of(here);
         Domu::new(self.name.clone(), hosts, self.fleet)
@@ -118,11 +122,13 @@ impl<'a> Domu<'a> {
     }
 
     pub fn on(&self, host: &HostName) -> Option<&DomuOnHost<'a>> {
-        self.hosts.iter().find(|on| on.host.same_host(host))
+        self.hosts
+            .iter()
+            .find(|on_host| on_host.host.same_host(host))
     }
 
     /// The last `stop` or `start` that a host knows of.
-    pub fn mark(&self) -> Option<&StopMark> {
+    pub fn stop_mark(&self) -> Option<&StopMark> {
         self.placement.mark.as_ref()
     }
 
@@ -136,35 +142,36 @@ impl<'a> Domu<'a> {
     }
 
     /// The hosts that could start the domU, and have not heard of its last `stop` or `start`.
-    pub(crate) fn misinformed(&self) -> impl Iterator<Item = &DomuOnHost<'a>> {
+    pub(crate) fn hosts_with_stale_stop_mark(&self) -> impl Iterator<Item = &DomuOnHost<'a>> {
         let is_kept_off = self.is_kept_off();
-        self.hosts.iter().filter(move |on| {
-            let can_know = on.release.has(Ability::Lifecycle) && on.damaged_mark.is_none();
-            let mut files = on.disks.iter().filter_map(|disk| disk.file);
+        self.hosts.iter().filter(move |on_host| {
+            let can_know =
+                on_host.release.supports(Ability::Lifecycle) && on_host.stop_mark_error.is_none();
+            let mut files = on_host.disks.iter().filter_map(|disk| disk.configured);
             let is_tiebreaker = files.any(|file| file.is_diskless());
-            on.has_config && !is_tiebreaker && can_know && on.is_kept_off() != is_kept_off
+            on_host.has_config && !is_tiebreaker && can_know && on_host.is_kept_off() != is_kept_off
         })
     }
 
     /// The host that has its domain, or is between two domains of a reboot.
-    pub(crate) fn runner(&self) -> Option<&DomuOnHost<'a>> {
+    pub(crate) fn current_host(&self) -> Option<&DomuOnHost<'a>> {
         match self.location {
             Location::On(host, _) => self.on(host),
-            Location::Twice(_) => None,
-            _ => self.hosts.iter().find(|on| on.is_rebooting()),
+            Location::RunningTwice(_) => None,
+            _ => self.hosts.iter().find(|on_host| on_host.is_rebooting()),
         }
     }
 
     pub(crate) fn is_rebooting(&self) -> bool {
-        self.runner().is_some_and(DomuOnHost::is_rebooting)
+        self.current_host().is_some_and(DomuOnHost::is_rebooting)
     }
 
     /// The hosts without an answer that may run the domU or keep something of it, and what happened
     /// when they were asked. If it has no disks here, that can be any host.
     pub(crate) fn missing_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
         let here = self.here();
-        let mut named = self.suspects();
-        named.extend(here.listed.into_iter().flatten().cloned());
+        let mut named = self.possible_unseen_hosts();
+        named.extend(here.table_hosts.into_iter().flatten().cloned());
         for entry in self.state_entries() {
             named.push(entry.host.clone());
             named.extend(entry.home.clone());
@@ -172,7 +179,7 @@ impl<'a> Domu<'a> {
         for link in here.links().filter(|link| !link.is_diskless) {
             named.extend(link.hosts.iter().cloned());
         }
-        let missing = self.fleet.into_iter().flat_map(Fleet::missing);
+        let missing = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
         missing
             .filter(|(host, _)| here.disks.is_empty() || has_host(&named, host))
             .collect()
@@ -182,11 +189,12 @@ impl<'a> Domu<'a> {
     /// Another host with its disks may be absent, so this does not permit a start.
     pub(crate) fn has_ended_on_last_host(&self) -> bool {
         let here = self.here();
-        let was_last = |on: &DomuOnHost<'_>| {
-            on.has_state(MigrationState::Visiting)
-                && here
-                    .own_disks()
-                    .all(|disk| disk.link_to(on.host).is_some_and(DrbdLink::is_secondary))
+        let was_last = |on_host: &DomuOnHost<'_>| {
+            on_host.has_state(MigrationState::Visiting)
+                && here.exclusive_disks().all(|disk| {
+                    disk.link_to(on_host.host)
+                        .is_some_and(DrbdLink::is_secondary)
+                })
         };
         matches!(self.location, Location::Stopped | Location::Unknown(_))
             && !here.disks.is_empty()
@@ -195,41 +203,46 @@ impl<'a> Domu<'a> {
 
     /// Whether DRBD here shows that another host uses the domU's disks.
     pub(crate) fn is_used_elsewhere(&self) -> bool {
-        self.here().own_links().any(DrbdLink::is_primary)
+        self.here().exclusive_disk_links().any(DrbdLink::is_primary)
     }
 
     /// Whether DRBD shows the domU's disks Primary on a host that has not answered.
-    pub(crate) fn has_hidden_primary(&self) -> bool {
-        self.hidden_user().is_some()
+    pub(crate) fn has_primary_on_unanswered_host(&self) -> bool {
+        self.link_to_unanswered_primary().is_some()
     }
 
     /// The link to a host that has not answered, and is Primary for a disk of the domU. On a shared
     /// resource that role means nothing.
-    fn hidden_user(&self) -> Option<&DrbdLink<'a>> {
-        let mut suspects = self.suspect_links().into_iter();
-        suspects.find(|link| link.is_primary() && !self.is_shared_only())
+    fn link_to_unanswered_primary(&self) -> Option<&DrbdLink<'a>> {
+        let mut possible_links = self.links_to_possible_hosts().into_iter();
+        possible_links.find(|link| link.is_primary() && !self.is_only_on_shared_resources())
     }
 
-    /// See [`DomuOnHost::is_shared_only`].
-    pub(crate) fn is_shared_only(&self) -> bool {
+    /// See [`DomuOnHost::is_only_on_shared_resources`].
+    pub(crate) fn is_only_on_shared_resources(&self) -> bool {
         self.disks().any(|disk| disk.is_shared) && self.disks().all(|disk| disk.is_shareable)
     }
 
-    pub fn reach(&self, host: &HostName) -> Reach<'a> {
+    pub fn reach(&self, host: &HostName) -> AnswerStatus<'a> {
         match self.fleet {
-            Some(fleet) => fleet.reach(host),
-            None if self.on(host).is_some() => Reach::Answered,
-            None => Reach::NotAsked,
+            Some(fleet) => fleet.answer_status(host),
+            None if self.on(host).is_some() => AnswerStatus::Answered,
+            None => AnswerStatus::NotAsked,
         }
     }
 
-    /// Whether a host with the domU's disks was asked in vain.
+    /// Whether a host with the domU's disks was asked, and has not answered.
     pub(crate) fn has_silent_host(&self) -> bool {
         let links = self.hosts.iter().flat_map(DomuOnHost::links);
         let mut hosts = links
             .filter(|link| !link.is_diskless)
             .filter_map(DrbdLink::host);
-        hosts.any(|host| matches!(self.reach(host), Reach::Missing | Reach::ReachedBy(_)))
+        hosts.any(|host| {
+            matches!(
+                self.reach(host),
+                AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_)
+            )
+        })
     }
 
     /// The home, if something names it.
@@ -243,7 +256,7 @@ impl<'a> Domu<'a> {
 
     /// Whether a host or DRBD shows the domU on its home. A state file alone does not count.
     pub(super) fn is_at_home(&self) -> bool {
-        let is_seen = matches!(self.location, Location::On(..) | Location::Primary(_));
+        let is_seen = matches!(self.location, Location::On(..) | Location::PrimaryOn(_));
         match (self.location.host(), self.home()) {
             (Some(host), Some(home)) => is_seen && host.same_host(home),
             _ => false,
@@ -251,11 +264,11 @@ impl<'a> Domu<'a> {
     }
 
     /// The hosts whose tables have the domU as their own.
-    pub(super) fn claimants(&self) -> Vec<&'a HostName> {
+    pub(super) fn hosts_with_own_entry(&self) -> Vec<&'a HostName> {
         self.hosts
             .iter()
-            .filter(|on| on.lists_as_own())
-            .map(|on| on.host)
+            .filter(|on_host| on_host.has_own_entry())
+            .map(|on_host| on_host.host)
             .collect()
     }
 
@@ -268,7 +281,7 @@ impl<'a> Domu<'a> {
     }
 
     pub(super) fn state_entries(&self) -> impl Iterator<Item = &'a StateEntry> {
-        self.hosts.iter().filter_map(|on| on.state_entry)
+        self.hosts.iter().filter_map(|on_host| on_host.state_entry)
     }
 
     /// Whether a migration has not ended, or has left a domain.
@@ -278,10 +291,10 @@ impl<'a> Domu<'a> {
 
     /// Whether a process migrates, recovers or starts the domU.
     pub fn is_busy(&self) -> bool {
-        self.hosts.iter().any(|on| match on.activity {
+        self.hosts.iter().any(|on_host| match on_host.activity {
             Activity::Idle => false,
             Activity::Working => true,
-            Activity::Receiving => !self.has_sender_ended(on),
+            Activity::Receiving => !self.has_sender_ended(on_host),
         })
     }
 
@@ -296,105 +309,118 @@ impl<'a> Domu<'a> {
                 || sender.has_state(MigrationState::Here))
     }
 
-    /// Whether the link leads to a *hidden* host: one that has not answered, or was not asked.
-    pub(crate) fn is_hidden(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
+    /// Whether the link leads to an unanswered host: one that has not answered, or was not asked.
+    pub(crate) fn leads_to_unanswered_host(
+        &self,
+        disk: &DiskOnHost<'_>,
+        link: &DrbdLink<'_>,
+    ) -> bool {
         if link.hosts.is_empty() {
             // drbd.conf does not name this peer, so count instead: the disk has one replica more
-            // than links, and one is hidden unless that many hosts have answered.
-            let answered = self.hosts.iter().filter_map(|on| on.disk(disk.name()));
+            // than links, and one is unanswered unless that many hosts have answered.
+            let answered = self
+                .hosts
+                .iter()
+                .filter_map(|on_host| on_host.disk(disk.name()));
             return answered.count() <= disk.links.len();
         }
         link.hosts
             .iter()
-            .all(|host| self.reach(host) != Reach::Answered)
+            .all(|host| self.reach(host) != AnswerStatus::Answered)
     }
 
-    /// The links to hidden hosts that may use a disk: no host sees them Secondary, or has declared
-    /// them dead.
-    pub(super) fn suspect_links(&self) -> Vec<&DrbdLink<'a>> {
-        let mut suspects = Vec::new();
-        let is_shared_only = self.is_shared_only();
+    /// The links to unanswered hosts that may be using a disk of the domU. A host is ruled out if
+    /// another one sees it as Secondary, or has declared it dead.
+    pub(super) fn links_to_possible_hosts(&self) -> Vec<&DrbdLink<'a>> {
+        let mut possible_links = Vec::new();
+        let is_shared_only = self.is_only_on_shared_resources();
         // Only the domU's own disks tell where it is. If it has none, the shared ones must do.
         let tells_location =
             |disk: &&DiskOnHost<'_>| !disk.is_shareable || is_shared_only && disk.is_shared;
         for disk in self.disks().filter(tells_location) {
             for link in &disk.links {
-                if self.is_hidden(disk, link)
+                if self.leads_to_unanswered_host(disk, link)
                     && !self.is_seen_secondary(disk, link)
-                    && !self.is_dead(disk, link)
+                    && !self.leads_to_dead_host(disk, link)
                 {
-                    suspects.push(link);
+                    possible_links.push(link);
                 }
             }
         }
-        suspects
+        possible_links
     }
 
-    /// Whether this host has no domain of it, and sees that only hosts which count as dead could be
-    /// using its disks.
-    pub(super) fn is_stopped_for(&self, on: &DomuOnHost<'_>) -> bool {
+    /// Whether that host has no domain of the domU, and sees that only hosts which count as dead
+    /// could be using its disks.
+    pub(super) fn is_stopped_as_seen_by(&self, on_host: &DomuOnHost<'_>) -> bool {
         let is_unused = |disk: &DiskOnHost<'_>| {
             disk.replica.role == Role::Secondary
-                && disk.is_fully_shown()
+                && disk.is_state_fully_known()
                 && !disk.links.is_empty()
                 && disk
                     .links
                     .iter()
-                    .all(|link| link.is_secondary() || self.is_dead(disk, link))
+                    .all(|link| link.is_secondary() || self.leads_to_dead_host(disk, link))
         };
-        on.copies.is_empty() && !on.disks.is_empty() && on.own_disks().all(is_unused)
+        on_host.domains.is_empty()
+            && !on_host.disks.is_empty()
+            && on_host.exclusive_disks().all(is_unused)
     }
 
     /// Whether the link is lost, and some host counts its other end as dead for this disk.
-    fn is_dead(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
+    fn leads_to_dead_host(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         let same = self.disks().filter(|other| other.name() == disk.name());
-        let mut dead = same.flat_map(|other| &other.dead);
-        link.is_lost() && dead.any(|host| link.leads_only_to(host))
+        let mut dead = same.flat_map(|other| &other.dead_hosts);
+        link.is_trying_to_connect() && dead.any(|host| link.leads_only_to(host))
     }
 
     /// Whether some host that has answered sees the other end of the link as Secondary.
     fn is_seen_secondary(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         if link.is_secondary() {
-            return disk.is_fully_shown();
+            return disk.is_state_fully_known();
         }
         let Some(host) = link.host().filter(|_| !link.is_primary()) else {
             return false;
         };
         self.disks()
-            .filter(|other| other.name() == disk.name() && other.is_fully_shown())
+            .filter(|other| other.name() == disk.name() && other.is_state_fully_known())
             .any(|other| other.link_to(host).is_some_and(DrbdLink::is_secondary))
     }
 
     /// The hosts that may run the domU without being seen.
-    pub(crate) fn suspects(&self) -> Vec<HostName> {
-        let mut suspects: Vec<HostName> = Vec::new();
-        for host in self.suspect_links().iter().flat_map(|link| &link.hosts) {
-            if !suspects.iter().any(|known| known.same_host(host)) {
-                suspects.push(host.clone());
+    pub(crate) fn possible_unseen_hosts(&self) -> Vec<HostName> {
+        let mut hosts: Vec<HostName> = Vec::new();
+        for host in self
+            .links_to_possible_hosts()
+            .iter()
+            .flat_map(|link| &link.hosts)
+        {
+            if !hosts.iter().any(|known| known.same_host(host)) {
+                hosts.push(host.clone());
             }
         }
-        suspects
+        hosts
     }
 
     /// The domU's disks on all hosts.
     pub fn disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
-        self.hosts.iter().flat_map(|on| &on.disks)
+        self.hosts.iter().flat_map(|on_host| &on_host.disks)
     }
 
     fn locate(&self) -> Location<'a> {
         let running: Vec<_> = self
             .hosts
             .iter()
-            .filter_map(|on| Some((on.host, on.running()?)))
+            .filter_map(|on_host| Some((on_host.host, on_host.running_domain()?)))
             .collect();
         match running[..] {
             [] => {}
             [(host, domain)] => return Location::On(host, domain),
-            _ => return Location::Twice(running.iter().map(|(host, _)| *host).collect()),
+            _ => return Location::RunningTwice(running.iter().map(|(host, _)| *host).collect()),
         }
-        for on in &self.hosts {
-            if let Some(domain) = on.domain() {
-                return Location::On(on.host, domain);
+        for on_host in &self.hosts {
+            if let Some(domain) = on_host.domain() {
+                return Location::On(on_host.host, domain);
             }
         }
         self.locate_without_domain()
@@ -402,72 +428,81 @@ impl<'a> Domu<'a> {
 
     /// Where a domU is that has no domain under its own name on any host that has answered.
     fn locate_without_domain(&self) -> Location<'a> {
-        let suspects = self.suspect_links();
-        let recorded = self.recorded_host(&suspects);
-        let left_over = self
+        let possible_links = self.links_to_possible_hosts();
+        let recorded = self.recorded_host(&possible_links);
+        // Of the hosts with a domain that a migration has left, the source is preferred.
+        let host_with_leftover = self
             .hosts
             .iter()
-            .filter(|on| !on.copies.is_empty())
-            .min_by_key(|on| (!on.has_state(MigrationState::Leaving), on.host));
-        let primary = self.hidden_user();
-        // A hidden Primary has the domU, unless a migration has left a domain on a host that has
-        // answered. Then the Primary may only be the other half of that migration.
-        if let (Some(link), None) = (primary, left_over) {
-            let host = link.host().or(recorded).or_else(|| self.only_missing());
-            return Location::Primary(host.cloned());
+            .filter(|on_host| !on_host.domains.is_empty())
+            .min_by_key(|on_host| (!on_host.has_state(MigrationState::Leaving), on_host.host));
+        let primary = self.link_to_unanswered_primary();
+        // An unanswered host that is Primary has the domU, unless a migration has left a domain on
+        // a host that has answered. Then the Primary may only be the other half of that migration.
+        if let (Some(link), None) = (primary, host_with_leftover) {
+            let host = link
+                .host()
+                .or(recorded)
+                .or_else(|| self.only_missing_host());
+            return Location::PrimaryOn(host.cloned());
         }
         if let Some(host) = recorded {
-            return Location::Recorded(host);
+            return Location::ByStateFile(host);
         }
-        if let Some(on) = left_over {
-            return Location::LeftOver(on.host);
+        if let Some(on_host) = host_with_leftover {
+            return Location::OnlyLeftoverDomain(on_host.host);
         }
-        if !suspects.is_empty() {
-            return Location::Unknown(self.suspects());
+        if !possible_links.is_empty() {
+            return Location::Unknown(self.possible_unseen_hosts());
         }
         if self.disks().any(|disk| !disk.links.is_empty()) {
             return Location::Stopped;
         }
         // No disk tells which hosts could have it.
-        let missing = self.missing();
+        let missing = self.all_missing_hosts();
         let is_unclear = self.here().has_read_errors() || self.here().missing_disk.is_some();
         if !missing.is_empty() || self.hosts.len() == 1 && is_unclear {
             Location::Unknown(missing.into_iter().cloned().collect())
-        } else if self.hosts.iter().any(DomuOnHost::has_any_part) {
+        } else if self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) {
             Location::Stopped
         } else {
             Location::NotFound
         }
     }
 
-    /// The hidden host on which a state file has the domU, unless DRBD contradicts that.
-    fn recorded_host(&self, suspects: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
+    /// The unanswered host on which a state file has the domU, unless DRBD contradicts that.
+    fn recorded_host(&self, possible_links: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
         let host = self
             .state_entries()
             .filter(|entry| !matches!(entry.state, MigrationState::Visiting | MigrationState::Here))
             .map(|entry| &entry.host)
-            .find(|host| self.reach(host) != Reach::Answered)?;
-        if suspects.is_empty() {
-            // DRBD shows that no hidden host uses its disks. The entry counts only if it has none.
-            return self.disks().next().is_none().then_some(host);
+            .find(|host| self.reach(host) != AnswerStatus::Answered)?;
+        if possible_links.is_empty() {
+            // DRBD shows no unanswered host that may use its disks. So the entry is believed only
+            // for a domU without disks.
+            let has_disks = self.disks().next().is_some();
+            return if has_disks { None } else { Some(host) };
         }
         // It may have been forwarded to a host to which DRBD here has no connection.
-        let is_possible = suspects
+        let is_possible = possible_links
             .iter()
-            .any(|link| link.may_lead_to(host) || !link.is_wanted);
+            .any(|link| link.may_lead_to(host) || !link.is_configured);
         let is_secondary = self
             .disks()
             .any(|disk| disk.link_to(host).is_some_and(DrbdLink::is_secondary));
-        (is_possible || !is_secondary).then_some(host)
+        if is_secondary && !is_possible {
+            return None;
+        }
+        Some(host)
     }
 
-    fn missing(&self) -> Vec<&'a HostName> {
-        let missing = self.fleet.into_iter().flat_map(Fleet::missing);
+    fn all_missing_hosts(&self) -> Vec<&'a HostName> {
+        let missing = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
         missing.map(|(host, _)| host).collect()
     }
 
-    fn only_missing(&self) -> Option<&'a HostName> {
-        match self.missing()[..] {
+    fn only_missing_host(&self) -> Option<&'a HostName> {
+        match self.all_missing_hosts()[..] {
             [only] => Some(only),
             _ => None,
         }
@@ -475,20 +510,20 @@ impl<'a> Domu<'a> {
 
     /// Whether the domU's host has not answered, but DRBD is connected to it and shows it Primary.
     pub(crate) fn is_shown_by_drbd(&self) -> bool {
-        matches!(self.location, Location::Primary(_))
+        matches!(self.location, Location::PrimaryOn(_))
             && self
-                .suspect_links()
+                .links_to_possible_hosts()
                 .iter()
                 .any(|link| link.is_primary() && link.is_connected())
     }
 
     /// The host that runs the domU, if this one only has its disks and is not its home.
-    pub(crate) fn standby_for(&self) -> Option<String> {
+    pub(crate) fn primary_host_if_standby(&self) -> Option<String> {
         let here = self.here();
-        if !here.copies.is_empty() || here.home().is_some() {
+        if !here.domains.is_empty() || here.home().is_some() {
             return None;
         }
-        let link = here.own_links().find(|link| link.is_primary())?;
-        Some(link.called())
+        let link = here.exclusive_disk_links().find(|link| link.is_primary())?;
+        Some(link.display_name())
     }
 }

@@ -1,9 +1,10 @@
-//! The entries that a host has lost, as when it was replaced.
+//! Detects that a host has lost the table entries or boot configs of its domUs, as after it was
+//! replaced. The other hosts still know them, from its lists and from their own state files.
 
 use super::hosts::Fleet;
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
-use crate::core::inventory::{Config, HostProblem, Inventory};
+use crate::core::inventory::{ConfigSummary, HostProblem, Inventory};
 use crate::core::names::{DomuName, HostName, join};
 use crate::core::standby::delivery::lost_starts_at_boot;
 use crate::core::standby::list::DomuList;
@@ -12,39 +13,39 @@ use crate::msg;
 use std::collections::BTreeSet;
 
 impl Fleet {
-    /// The problem of a host that lacks entries or boot configs of which the others know. `own`:
-    /// see [`Fleet::lost_domus`].
-    pub(crate) fn lost_entries(
+    /// The problem of a host that lacks entries or boot configs of which the others know. For
+    /// `home_list` see [`Fleet::domus_with_lost_entry`].
+    pub(crate) fn lost_entries_problem(
         &self,
         home: &Inventory,
-        own: Option<&DomuList>,
+        home_list: Option<&DomuList>,
     ) -> Option<HostProblem> {
         // The host may have found that out itself.
-        if home.problems.iter().any(HostProblem::is_for_init) {
+        if home.problems.iter().any(HostProblem::is_fixed_by_init) {
             return None;
         }
-        let lost = self.lost_domus(home, own);
+        let lost = self.domus_with_lost_entry(home, home_list);
         if lost.is_empty() {
-            return lost_starts_at_boot(&self.no_longer_at_boot(home, own?));
+            return lost_starts_at_boot(&self.no_longer_at_boot(home, home_list?));
         }
         let what = msg!(
             "no longer has the entries of its domUs: {}",
             join(lost, ", ")
         );
-        Some(HostProblem::new(what, Some(OwnCommand::Init.fix())))
+        Some(HostProblem::new(what, Some(OwnCommand::InitWrite.as_fix())))
     }
 
     /// The domUs that started at boot by the list that `home` once sent, and that have got a new
     /// entry since it lost that list.
-    fn no_longer_at_boot(&self, home: &Inventory, own: &DomuList) -> BTreeSet<&DomuName> {
+    fn no_longer_at_boot(&self, home: &Inventory, home_list: &DomuList) -> BTreeSet<&DomuName> {
         let mut domus = BTreeSet::new();
         for other in self.inventories() {
-            let sent = other.lists.get(&home.host).into_iter();
-            for (domu, listed) in sent.flat_map(DomuList::all_kept) {
-                if listed.starts_from_boot_folder()
-                    && !own.domus.contains_key(domu)
-                    && home.listed.iter().any(|entry| entry.domu == *domu)
-                    && !home.config(domu).is_some_and(Config::is_for_boot)
+            let sent = other.received_lists.get(&home.host).into_iter();
+            for (domu, list_item) in sent.flat_map(DomuList::current_records) {
+                if list_item.starts_from_boot_folder()
+                    && !home_list.domus.contains_key(domu)
+                    && home.table_entries.iter().any(|entry| entry.domu == *domu)
+                    && !home.config(domu).is_some_and(ConfigSummary::is_for_boot)
                 {
                     domus.insert(domu);
                 }
@@ -54,52 +55,52 @@ impl Fleet {
     }
 
     /// Why a command about the domU fails, if its home has lost its entry.
-    pub(crate) fn lost_entry(
+    pub(crate) fn lost_entry_note(
         &self,
         home: &HostName,
         domu: &DomuName,
-        own: Option<&DomuList>,
+        home_list: Option<&DomuList>,
     ) -> Option<Note> {
         let mut inventories = self.inventories().into_iter();
-        let home = inventories.find(|it| it.host.same_host(home))?;
-        if !self.lost_domus(home, own).contains(domu) {
+        let home = inventories.find(|inventory| inventory.host.same_host(home))?;
+        if !self.domus_with_lost_entry(home, home_list).contains(domu) {
             return None;
         }
         let what = msg!("{} has lost its entry of {}.", home.host, domu);
-        let init = OwnCommand::Init.fix().on(&home.host);
+        let init = OwnCommand::InitWrite.as_fix().on(&home.host);
         Some(Note::new(what, [init.as_seen_from(&self.here.host)]))
     }
 
-    /// The domUs that belong to `home` by the files of other hosts, and that no table has. `own` is
-    /// the list of `home`, which tells what was removed on purpose. Without it, only the domUs count
-    /// that another host keeps for `home`.
-    fn lost_domus<'a>(
+    /// The domUs that belong to `home` according to the files of other hosts, and that no table
+    /// has. `home_list` is the current list of `home`, which tells what was removed on purpose.
+    /// Without it, only the domUs count that another host keeps for `home`.
+    fn domus_with_lost_entry<'a>(
         &'a self,
         home: &'a Inventory,
-        own: Option<&DomuList>,
+        home_list: Option<&DomuList>,
     ) -> BTreeSet<&'a DomuName> {
         let mut lost = BTreeSet::new();
         for other in self.inventories() {
-            let kept = other.kept_for(&home.host);
-            let listed = other.lists.get(&home.host).into_iter();
-            for (domu, listed) in listed.flat_map(DomuList::all_kept) {
+            let kept = other.domus_hosted_for(&home.host);
+            let received_list = other.received_lists.get(&home.host).into_iter();
+            for (domu, list_item) in received_list.flat_map(DomuList::current_records) {
                 let is_kept = kept.contains(&domu) || other.taken_over.contains_key(domu);
-                if listed.entry.is_some() && (is_kept || own.is_some()) {
+                if list_item.entry.is_some() && (is_kept || home_list.is_some()) {
                     lost.insert(domu);
                 }
             }
-            if own.is_some() {
+            if home_list.is_some() {
                 lost.extend(kept);
             }
         }
-        if let Some(own) = own {
+        if let Some(home_list) = home_list {
             lost.extend(home.kept_elsewhere_by_lists());
-            lost.retain(|domu| !own.domus.contains_key(*domu));
+            lost.retain(|domu| !home_list.domus.contains_key(*domu));
         }
         lost.retain(|domu| {
             home.state_entry(domu).is_none()
-                && home.listed.iter().all(|entry| entry.domu != **domu)
-                && self.domu(domu).claimants().is_empty()
+                && home.table_entries.iter().all(|entry| entry.domu != **domu)
+                && self.domu(domu).hosts_with_own_entry().is_empty()
         });
         lost
     }
@@ -107,7 +108,7 @@ impl Fleet {
 
 impl Inventory {
     /// The domUs that visit this host from `home`, or that it has taken over from there.
-    pub(crate) fn kept_for(&self, home: &HostName) -> Vec<&DomuName> {
+    pub(crate) fn domus_hosted_for(&self, home: &HostName) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for entry in &self.state_entries {
             if entry.state == MigrationState::Visiting && entry.home_for(&self.host).same_host(home)
@@ -116,7 +117,11 @@ impl Inventory {
             }
         }
         for (domu, takeover) in &self.taken_over {
-            if takeover.home.as_ref().is_some_and(|it| it.same_host(home)) {
+            if takeover
+                .home
+                .as_ref()
+                .is_some_and(|their_home| their_home.same_host(home))
+            {
                 domus.push(domu);
             }
         }
@@ -126,10 +131,17 @@ impl Inventory {
     /// The domUs that other hosts keep for this one, by the lists that they have sent.
     fn kept_elsewhere_by_lists(&self) -> Vec<&DomuName> {
         let mut domus = Vec::new();
-        for (domu, listed) in self.lists.values().flat_map(DomuList::all_kept) {
-            if let Some(home) = &listed.home
+        for (domu, list_item) in self
+            .received_lists
+            .values()
+            .flat_map(DomuList::current_records)
+        {
+            if let Some(home) = &list_item.home
                 && home.same_host(&self.host)
-                && !self.lists.values().any(|list| list.has_entry(domu))
+                && !self
+                    .received_lists
+                    .values()
+                    .any(|list| list.has_entry(domu))
             {
                 domus.push(domu);
             }

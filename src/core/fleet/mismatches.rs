@@ -7,7 +7,7 @@ use super::problem::{DomuProblem, Problem};
 use crate::core::advice::{Advice, Note};
 use crate::core::contact::Ability;
 use crate::core::drbd::mismatch::{self, HostReplica, ReplicaMismatch};
-use crate::core::drbd::{Configured, Peer, verify};
+use crate::core::drbd::{Peer, ResourceConfig, verify};
 use crate::core::names::{HostName, ResourceName, unique};
 use crate::msg;
 
@@ -17,18 +17,18 @@ impl<'a> Domu<'a> {
         let mut found = Vec::new();
         for name in unique(self.disks().map(DiskOnHost::name)) {
             let mut replicas = Vec::new();
-            for on in &self.hosts {
-                if let Some(disk) = on.disk(name)
-                    && let Some(file) = disk.file
+            for on_host in &self.hosts {
+                if let Some(disk) = on_host.disk(name)
+                    && let Some(file) = disk.configured
                 {
                     replicas.push(HostReplica {
-                        host: on.host,
+                        host: on_host.host,
                         replica: disk.replica,
                         file,
                     });
                 }
             }
-            found.extend(mismatch::among(&replicas));
+            found.extend(mismatch::find_mismatches(&replicas));
         }
         found
     }
@@ -39,19 +39,19 @@ impl<'a> Domu<'a> {
         let mut found = Vec::new();
         for disk in &self.here().disks {
             if !disk
-                .file
-                .is_some_and(|file| disk.replica.needs_comparing(file))
+                .configured
+                .is_some_and(|file| disk.replica.may_have_hidden_mismatch(file))
             {
                 continue;
             }
             let in_step = disk
                 .links
                 .iter()
-                .filter(|link| link.peer.is_some_and(Peer::is_in_step));
+                .filter(|link| link.peer.is_some_and(Peer::is_in_sync));
             for host in in_step.filter_map(DrbdLink::host) {
-                let theirs = self.on(host).and_then(|on| on.disk(disk.name()));
+                let peer_disk = self.on(host).and_then(|on_host| on_host.disk(disk.name()));
                 if disk.replica.data_generation.is_none()
-                    || theirs.is_none_or(|theirs| theirs.replica.data_generation.is_none())
+                    || peer_disk.is_none_or(|peer_disk| peer_disk.replica.data_generation.is_none())
                 {
                     found.push((disk.name(), host.clone()));
                 }
@@ -62,24 +62,26 @@ impl<'a> Domu<'a> {
 
     /// Whether a host that was asked for its data generations has failed to read one.
     pub(crate) fn has_unread_generation(&self) -> bool {
-        let able = self
+        let reporting_hosts = self
             .hosts
             .iter()
-            .filter(|on| on.release.has(Ability::DataGenerations));
-        able.flat_map(|on| &on.disks).any(|disk| {
-            disk.replica.data_generation.is_none()
-                && disk
-                    .file
-                    .is_some_and(|file| disk.replica.needs_comparing(file))
-        })
+            .filter(|on_host| on_host.release.supports(Ability::DataGenerations));
+        reporting_hosts
+            .flat_map(|on_host| &on_host.disks)
+            .any(|disk| {
+                disk.replica.data_generation.is_none()
+                    && disk
+                        .configured
+                        .is_some_and(|file| disk.replica.may_have_hidden_mismatch(file))
+            })
     }
 
     /// Where `recover` is best run for a mismatch. A third replica may not know the domU.
     pub(crate) fn host_to_repair_on(&self, mismatch: &ReplicaMismatch<'a>) -> &'a HostName {
         let home = self.home().and_then(|home| self.on(home));
-        let with_config = self.hosts.iter().find(|on| on.has_config);
-        let best = self.runner().or(home).or(with_config);
-        best.map_or(mismatch.source.host, |on| on.host)
+        let with_config = self.hosts.iter().find(|on_host| on_host.has_config);
+        let best = self.current_host().or(home).or(with_config);
+        best.map_or(mismatch.source.host, |on_host| on_host.host)
     }
 
     /// One problem for each disk that disagrees with others.
@@ -100,37 +102,38 @@ impl<'a> Domu<'a> {
             } else {
                 Problem::OutOfSync(note)
             };
-            problems.push(self.seen_on(self.here(), problem));
+            problems.push(self.problem_on(self.here(), problem));
         }
         problems
     }
 
-    /// The connected disks that DRBD does not keep equal to the one which the domU uses on `on`.
-    pub(super) fn unwritten_peers(
+    /// The connected disks that DRBD does not keep equal to the one which the domU uses on that
+    /// host.
+    pub(super) fn unreplicated_peer_problems(
         &self,
-        on: &DomuOnHost<'_>,
+        on_host: &DomuOnHost<'_>,
         disk: &DiskOnHost<'_>,
     ) -> Vec<Problem> {
         let mut problems = Vec::new();
-        if let Some((peer, file)) = disk.replica.peer_without_resync().zip(disk.file) {
+        if let Some((peer, file)) = disk.replica.peer_without_resync().zip(disk.configured) {
             let what = msg!(
                 "not replicated to {}, whose disk is Inconsistent and gets no resync",
-                DrbdLink::of(peer, disk.file).called()
+                DrbdLink::of(peer, disk.configured).display_name()
             );
             let resync = Advice::Fix(verify::resync_command(file, &peer.name));
             problems.push(Problem::OutOfSync(Note::new(what, [resync])));
         }
         for link in &disk.links {
             if let Some(peer) = link.peer
-                && peer.is_in_step()
-                && peer.is_only_consistent()
-                && peer.marked_kib() > 0
-                && disk.file.is_some_and(Configured::has_three_disks)
-                && !self.has_mismatch(on, disk, link)
+                && peer.is_in_sync()
+                && peer.has_consistent_disk()
+                && peer.out_of_sync_kib() > 0
+                && disk.configured.is_some_and(ResourceConfig::has_three_disks)
+                && !self.has_mismatch(on_host, disk, link)
             {
                 let what = msg!(
                     "not replicated to {}, whose disk is only Consistent",
-                    link.called()
+                    link.display_name()
                 );
                 problems.push(Problem::OutOfSync(Note::new(
                     what,
@@ -145,14 +148,14 @@ impl<'a> Domu<'a> {
     /// replaces what one end alone would report.
     pub(super) fn has_mismatch(
         &self,
-        on: &DomuOnHost<'_>,
+        on_host: &DomuOnHost<'_>,
         disk: &DiskOnHost<'_>,
         link: &DrbdLink<'_>,
     ) -> bool {
         self.mismatches().iter().any(|mismatch| {
             let ends = [mismatch.source.host, mismatch.target.host];
             mismatch.resource() == disk.name()
-                && ends.contains(&on.host)
+                && ends.contains(&on_host.host)
                 && ends.iter().any(|end| link.leads_to(end))
         })
     }

@@ -6,7 +6,7 @@
 //!
 //! | question | answer | file |
 //! | --- | --- | --- |
-//! | which hosts have answered | [`Reach`] | `hosts.rs` |
+//! | which hosts have answered | [`AnswerStatus`] | `hosts.rs` |
 //! | which host is this DRBD peer | [`DrbdLink`] | `links.rs` |
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing.rs` |
@@ -14,7 +14,7 @@
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
 //! | what is wrong | [`Problem`] | `diagnosis.rs`, `disk_diagnosis.rs`, `disk_in_use.rs`; its words and advice: `problem.rs` |
-//! | whose entries are lost, or were moved | [`Fleet::lost_entries`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
+//! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
 //! | whether a resync stands still | [`stalled_resyncs`] | `resync.rs` |
 //! | how urgent it is | [`Problem::severity`] | `severity.rs` |
@@ -62,15 +62,15 @@ pub(crate) mod testing;
 mod tests;
 
 pub(crate) use dependents::{Certainty, Dependency, DependencyFacts, Dependent};
-pub(crate) use diagnosis::twice_warning;
+pub(crate) use diagnosis::running_twice_warning;
 pub(crate) use drbd_column::DrbdHealth;
+pub(crate) use hosts::{AnswerStatus, hosts_that_may_have_domus, mark_mistyped_hosts};
 pub use hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
-pub(crate) use hosts::{Reach, find_mistyped, hosts_to_follow};
 pub use links::links;
-pub(crate) use links::{DrbdLink, connected_to, is_connected_to_partner};
+pub(crate) use links::{DrbdLink, is_connected_to_partner, resource_connected_to};
 pub use location::Domu;
 pub(crate) use location::Location;
-pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_left_over};
+pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;
 pub(crate) use orphans::Orphans;
 pub(crate) use problem::DomuProblem;
@@ -79,5 +79,5 @@ pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{ResyncProgress, is_resyncing, resync_progress, stalled_resyncs};
 pub(crate) use state_column::DomuState;
-pub(crate) use trail::{Leads, Trail, third_primary};
+pub(crate) use trail::{Trail, TrailSources, third_primary};
 pub(crate) use write_reach::WriteReach;

@@ -3,13 +3,15 @@
 use super::links::{DrbdLink, links};
 use crate::core::contact::Release;
 use crate::core::dead_host::DeadHost;
-use crate::core::drbd::{Configured, Disk, NO_DISK, Replica, Role, Suspension};
+use crate::core::drbd::{Disk, NO_DISK, Replica, ResourceConfig, Role, Suspension};
 use crate::core::lifecycle::notes::{StopMark, Takeover};
-use crate::core::lock_holder::Holder;
+use crate::core::lock_holder::LockHolder;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::network::Bridges;
 use crate::core::placement::HostRecords;
-use crate::core::snapshot::{CopyName, DiskSnapshot, DomuSnapshot, ResourceSnapshot, resources_of};
+use crate::core::snapshot::{
+    DiskSnapshot, DomainNameKind, DomuSnapshot, ResourceSnapshot, resources_of,
+};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::core::xen::{Domain, Toolstack};
 
@@ -18,11 +20,11 @@ use crate::core::xen::{Domain, Toolstack};
 pub struct DomuOnHost<'a> {
     pub host: &'a HostName,
     pub toolstack: Toolstack,
-    pub copies: Vec<DomuCopy<'a>>,
+    pub domains: Vec<DomuDomain<'a>>,
     /// The domU's entry in the state file.
     pub state_entry: Option<&'a StateEntry>,
-    /// The hosts of its entry in the table.
-    pub listed: Option<&'a [HostName]>,
+    /// The hosts of its entry in the table. `None`: the table has no entry for it.
+    pub table_hosts: Option<&'a [HostName]>,
     pub has_config: bool,
     pub config_path: Option<&'a str>,
     /// The config is in the folder of `xen-drbd-auto`.
@@ -32,11 +34,11 @@ pub struct DomuOnHost<'a> {
     pub missing_disk: Option<&'a DiskSnapshot>,
     pub activity: Activity,
     /// `xen-drbd-auto` waits to start it.
-    pub is_awaited: bool,
+    pub awaits_autostart: bool,
     /// The last `stop` or `start` that this host knows of.
-    pub mark: Option<&'a StopMark>,
+    pub stop_mark: Option<&'a StopMark>,
     /// Why the file with that mark cannot be read.
-    pub damaged_mark: Option<&'a str>,
+    pub stop_mark_error: Option<&'a str>,
     /// This host keeps the domU in place of its home.
     pub takeover: Option<&'a Takeover>,
     pub is_in_maintenance: bool,
@@ -51,8 +53,8 @@ pub struct DomuOnHost<'a> {
 
 /// A domain under one of the domU's names.
 #[derive(Debug, Clone, Copy)]
-pub struct DomuCopy<'a> {
-    pub called: CopyName,
+pub struct DomuDomain<'a> {
+    pub name_kind: DomainNameKind,
     pub domain: &'a Domain,
 }
 
@@ -60,17 +62,18 @@ pub struct DomuCopy<'a> {
 #[derive(Debug, Clone)]
 pub struct DiskOnHost<'a> {
     pub replica: &'a Replica,
-    /// `None`: the host has a release that does not send its drbd.conf.
-    pub file: Option<&'a Configured>,
+    /// The resource as drbd.conf defines it. `None`: the host has a release that does not send its
+    /// drbd.conf.
+    pub configured: Option<&'a ResourceConfig>,
     pub links: Vec<DrbdLink<'a>>,
     /// A domU that has a domain on this host and the resource in its config, if that is known.
-    pub user: Option<&'a DomuName>,
+    pub used_by: Option<&'a DomuName>,
     /// Since when the resync has made no progress, if that is long.
-    pub stalled_since: Option<Moment>,
+    pub resync_stalled_since: Option<Moment>,
     /// The hosts that count as dead for it on this host.
-    pub dead: Vec<&'a HostName>,
+    pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
-    pub is_ahead: bool,
+    pub is_ahead_of_absent_peers: bool,
     /// The resource is StandAlone only towards third hosts that an unfinished migration has
     /// disconnected.
     pub is_disconnected_for_move: bool,
@@ -80,7 +83,7 @@ pub struct DiskOnHost<'a> {
     /// The domU's volume or image lies on it, and it is Primary on two hosts permanently.
     pub is_shared: bool,
     /// All domUs that run on it here, if it is shared and not connected.
-    pub guests: Option<&'a [DomuName]>,
+    pub guests_while_disconnected: Option<&'a [DomuName]>,
 }
 
 /// What a process on the host is doing with the domU.
@@ -96,7 +99,7 @@ pub enum Activity {
 impl<'a> DomuOnHost<'a> {
     /// The domU as a snapshot shows it.
     pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
-        let activity = match (&snapshot.busy, snapshot.worker()) {
+        let activity = match (&snapshot.locked_by, snapshot.active_lock_holder()) {
             (Some(_), _) => Activity::Working,
             (None, Some(_)) => Activity::Receiving,
             (None, None) => Activity::Idle,
@@ -104,25 +107,25 @@ impl<'a> DomuOnHost<'a> {
         let written = resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
         let mut read_only = resources_of(snapshot.disks.iter());
         read_only.retain(|name| !written.contains(name));
-        let mut on = DomuOnHost {
+        let mut on_host = DomuOnHost {
             host: &snapshot.host,
             toolstack: snapshot.toolstack,
-            copies: snapshot
-                .copies
+            domains: snapshot
+                .domains
                 .iter()
-                .map(|copy| DomuCopy {
-                    called: copy.called,
-                    domain: &copy.domain,
+                .map(|named| DomuDomain {
+                    name_kind: named.name_kind,
+                    domain: &named.domain,
                 })
                 .collect(),
             state_entry: snapshot.state_entry.as_ref(),
-            listed: snapshot.listed.as_deref(),
+            table_hosts: snapshot.table_hosts.as_deref(),
             has_config: snapshot.config.found().is_some(),
             config_path: snapshot.config.found().map(|config| config.path.as_str()),
             has_config_for_boot: snapshot
                 .config
                 .found()
-                .is_some_and(|config| config.is_for_boot()),
+                .is_some_and(|config| config.is_in_boot_folder()),
             disks: snapshot
                 .replicas
                 .iter()
@@ -130,38 +133,39 @@ impl<'a> DomuOnHost<'a> {
                 .collect(),
             missing_disk: snapshot.disks.iter().find(|disk| disk.is_missing()),
             activity,
-            is_awaited: false,
-            mark: snapshot.mark(),
-            damaged_mark: None,
+            awaits_autostart: false,
+            stop_mark: snapshot.mark(),
+            stop_mark_error: None,
             takeover: snapshot.takeover(),
             is_in_maintenance: snapshot.maintenance.is_some(),
-            release: snapshot.contact().release,
+            release: snapshot.capabilities().release,
             bridges: snapshot.bridges(),
             read_errors: &[],
             snapshot: Some(snapshot),
         };
         for resource in &snapshot.shared_replicas {
-            let mut disk = DiskOnHost::new(&resource.replica, Some(&resource.configured)).shared();
-            disk.guests = snapshot
+            let mut disk =
+                DiskOnHost::new(&resource.replica, Some(&resource.configured)).into_shared();
+            disk.guests_while_disconnected = snapshot
                 .guests_while_disconnected
                 .get(disk.name())
                 .map(Vec::as_slice);
-            on.disks.push(disk);
+            on_host.disks.push(disk);
         }
-        on.mark_shareable(&read_only);
-        on.mark_disconnected_for_move();
-        on
+        on_host.mark_shareable(&read_only);
+        on_host.mark_disconnected_for_move();
+        on_host
     }
 
     /// Marks the disks that an unfinished migration has disconnected from third hosts. No migration
     /// begins beside a third host that is StandAlone, so only the migration can have caused it.
     pub(super) fn mark_disconnected_for_move(&mut self) {
-        let Some(entry) = self.state_entry.filter(|entry| entry.state.in_flight()) else {
+        let Some(entry) = self.state_entry.filter(|entry| entry.state.is_in_flight()) else {
             return;
         };
         for disk in &mut self.disks {
             let mut standalone = disk.links.iter().filter(|link| link.is_standalone());
-            disk.is_disconnected_for_move = entry.open.contains(disk.name())
+            disk.is_disconnected_for_move = entry.resources_to_restore.contains(disk.name())
                 && disk.replica.is_standalone()
                 && disk.link_to(&entry.host).is_some()
                 && standalone.all(|link| !link.may_lead_to(&entry.host));
@@ -181,21 +185,21 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether the domU is only on shared resources. Then no role shows where it is, and only the
     /// answers of the other hosts do.
-    pub(crate) fn is_shared_only(&self) -> bool {
-        self.disks.iter().any(|disk| disk.is_shared) && self.own_disks().next().is_none()
+    pub(crate) fn is_only_on_shared_resources(&self) -> bool {
+        self.disks.iter().any(|disk| disk.is_shared) && self.exclusive_disks().next().is_none()
     }
 
     /// The domain under the domU's own name.
     pub fn domain(&self) -> Option<&'a Domain> {
-        let copy = self
-            .copies
+        let plain = self
+            .domains
             .iter()
-            .find(|copy| copy.called == CopyName::Plain)?;
-        Some(copy.domain)
+            .find(|domain| domain.name_kind == DomainNameKind::Plain)?;
+        Some(plain.domain)
     }
 
-    pub fn running(&self) -> Option<&'a Domain> {
-        self.domain().filter(|domain| domain.state.executes())
+    pub fn running_domain(&self) -> Option<&'a Domain> {
+        self.domain().filter(|domain| domain.state.is_executing())
     }
 
     pub(crate) fn is_rebooting(&self) -> bool {
@@ -204,7 +208,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether this host was told to keep the domU off. It may not have heard of a later `start`.
     pub(crate) fn is_kept_off(&self) -> bool {
-        self.mark.is_some_and(|mark| mark.off)
+        self.stop_mark.is_some_and(|mark| mark.off)
     }
 
     pub(crate) fn has_state(&self, state: MigrationState) -> bool {
@@ -217,36 +221,36 @@ impl<'a> DomuOnHost<'a> {
         matches!(entry.state, MigrationState::Away | MigrationState::Passed).then_some(&entry.host)
     }
 
-    pub(crate) fn in_flight(&self) -> bool {
+    pub(crate) fn has_migration_in_flight(&self) -> bool {
         self.state_entry
-            .is_some_and(|entry| entry.state.in_flight())
+            .is_some_and(|entry| entry.state.is_in_flight())
     }
 
     /// Whether a migration has not ended, or has left a domain.
     pub(crate) fn is_in_migration(&self) -> bool {
-        self.in_flight()
+        self.has_migration_in_flight()
             || self
-                .copies
+                .domains
                 .iter()
-                .any(|copy| copy.called != CopyName::Plain)
+                .any(|domain| domain.name_kind != DomainNameKind::Plain)
     }
 
     /// What the host's files say about where the domU belongs.
     pub(crate) fn records(&self) -> HostRecords<'a> {
         HostRecords {
-            entry: self.listed,
+            table_hosts: self.table_hosts,
             state_entry: self.state_entry,
             config_path: self.config_path,
             takeover: self.takeover,
-            mark: self.mark,
-            damage: self.damaged_mark,
+            stop_mark: self.stop_mark,
+            notes_read_error: self.stop_mark_error,
             ..HostRecords::empty(self.host)
         }
     }
 
-    /// See [`HostRecords::has_own_entry`].
-    pub(crate) fn lists_as_own(&self) -> bool {
-        self.records().has_own_entry()
+    /// See [`HostRecords::has_own_table_entry`].
+    pub(crate) fn has_own_entry(&self) -> bool {
+        self.records().has_own_table_entry()
     }
 
     /// See [`HostRecords::home`].
@@ -257,7 +261,7 @@ impl<'a> DomuOnHost<'a> {
     /// Whether the table has the domU as its own, and does not just forward a visitor. The state
     /// file alone does not tell: a domU whose home is unknown arrives as if it came home.
     pub(crate) fn is_home_by_table(&self) -> bool {
-        self.lists_as_own() && self.is_home()
+        self.has_own_entry() && self.is_home()
     }
 
     /// Whether the domU runs here since a takeover from that host, or from an unknown one, and the
@@ -269,13 +273,15 @@ impl<'a> DomuOnHost<'a> {
                 .as_ref()
                 .is_none_or(|other| other.same_host(home))
         };
-        self.running().is_some() && self.takeover.is_some_and(is_from_there) && !self.lists_as_own()
+        self.running_domain().is_some()
+            && self.takeover.is_some_and(is_from_there)
+            && !self.has_own_entry()
     }
 
     /// The state entry of a finished migration, such as away or visiting, if the domU runs nowhere.
     pub(crate) fn entry_of_ended_visit(&self) -> Option<&'a StateEntry> {
         self.state_entry
-            .filter(|entry| !entry.is_unfinished() && self.shows_no_trace())
+            .filter(|entry| !entry.is_unfinished() && self.seems_stopped_everywhere())
     }
 
     /// The home by the state file, if drbd.conf no longer names it.
@@ -287,25 +293,25 @@ impl<'a> DomuOnHost<'a> {
 
     /// The state entry of a migration that this host can end alone, because it is clear without the
     /// other host that the domU belongs here.
-    pub(crate) fn entry_to_end_alone(&self) -> Option<&'a StateEntry> {
+    pub(crate) fn entry_recoverable_without_peer(&self) -> Option<&'a StateEntry> {
         let entry = self.state_entry?;
         let is_here = match entry.state {
             MigrationState::Here => true,
             MigrationState::Visiting => entry.is_unfinished(),
             MigrationState::Away | MigrationState::Passed => false,
             MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => {
-                self.running().is_some()
+                self.running_domain().is_some()
             }
         };
-        let has_stale_copy = self
-            .copies
+        let has_leftover_domain = self
+            .domains
             .iter()
-            .any(|copy| copy.called != CopyName::Plain);
-        (is_here && !has_stale_copy).then_some(entry)
+            .any(|domain| domain.name_kind != DomainNameKind::Plain);
+        (is_here && !has_leftover_domain).then_some(entry)
     }
 
-    /// Whether `host` has disks of the domU, and these declarations call it dead for all of them.
-    pub(crate) fn is_called_dead(&self, host: &HostName, declarations: &[DeadHost]) -> bool {
+    /// Whether `host` has disks of the domU, and is declared dead for all of them.
+    pub(crate) fn is_declared_dead(&self, host: &HostName, declarations: &[DeadHost]) -> bool {
         let is_declared_dead = |disk: &DiskOnHost<'_>| {
             let mut declarations = declarations.iter();
             declarations.any(|declaration| {
@@ -322,9 +328,9 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether neither the table nor drbd.conf names the host any more.
     pub(crate) fn is_retired(&self, host: &HostName) -> bool {
-        let mut listed = self.listed.into_iter().flatten();
+        let mut table_hosts = self.table_hosts.into_iter().flatten();
         !host.same_host(self.host)
-            && !listed.any(|other| other.same_host(host))
+            && !table_hosts.any(|other| other.same_host(host))
             && !self.disks.is_empty()
             && self.disks.iter().all(|disk| !disk.may_be_on(host))
     }
@@ -348,17 +354,17 @@ impl<'a> DomuOnHost<'a> {
         self.disks.iter().flat_map(|disk| &disk.links)
     }
 
-    /// The hosts with one of its disks that DRBD tries in vain to reach, and that do not count as
-    /// dead for it.
-    pub(crate) fn absent_and_not_dead(&self) -> Vec<HostName> {
+    /// The hosts with one of its disks that DRBD is still trying to connect to, and that do not
+    /// count as dead for it.
+    pub(crate) fn absent_hosts_not_declared_dead(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for disk in &self.disks {
             let lost = disk
                 .links
                 .iter()
-                .filter(|link| link.is_lost() && !link.is_diskless);
+                .filter(|link| link.is_trying_to_connect() && !link.is_diskless);
             for host in lost.filter_map(DrbdLink::host) {
-                if !disk.dead.iter().any(|dead| dead.same_host(host)) {
+                if !disk.dead_hosts.iter().any(|dead| dead.same_host(host)) {
                     add_host(&mut hosts, host);
                 }
             }
@@ -366,29 +372,32 @@ impl<'a> DomuOnHost<'a> {
         hosts
     }
 
-    /// The disks whose roles tell where the domU is.
-    pub(crate) fn own_disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
+    /// The disks that no other domU may use at the same time. Their roles tell where the domU is.
+    pub(crate) fn exclusive_disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
         self.disks.iter().filter(|disk| !disk.is_shareable)
     }
 
-    pub(crate) fn own_links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
-        self.own_disks().flat_map(|disk| &disk.links)
+    pub(crate) fn exclusive_disk_links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
+        self.exclusive_disks().flat_map(|disk| &disk.links)
     }
 
     /// Whether no domain is here, and DRBD shows that no host is Primary.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         let mut shared = self.disks.iter().filter(|disk| disk.is_shared);
-        self.shows_no_trace()
-            && (!self.is_shared_only() || shared.all(DiskOnHost::is_secondary_elsewhere))
+        self.seems_stopped_everywhere()
+            && (!self.is_only_on_shared_resources()
+                || shared.all(DiskOnHost::is_secondary_elsewhere))
     }
 
     /// Whether the domU runs nowhere, as far as DRBD can tell. On a shared resource, another host
     /// may have it.
-    pub(crate) fn shows_no_trace(&self) -> bool {
-        self.copies.is_empty()
+    pub(crate) fn seems_stopped_everywhere(&self) -> bool {
+        self.domains.is_empty()
             && !self.disks.is_empty()
-            && !(self.is_shared_only() && self.is_rebooting())
-            && self.own_disks().all(DiskOnHost::is_secondary_everywhere)
+            && !(self.is_only_on_shared_resources() && self.is_rebooting())
+            && self
+                .exclusive_disks()
+                .all(DiskOnHost::is_secondary_everywhere)
     }
 
     /// Whether something could not be found out, so there may be more of the domU than is shown.
@@ -400,8 +409,8 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// Whether the host has more of the domU than an entry in its table.
-    pub(crate) fn has_any_part(&self) -> bool {
-        !self.copies.is_empty()
+    pub(crate) fn has_more_than_table_entry(&self) -> bool {
+        !self.domains.is_empty()
             || self.state_entry.is_some()
             || self.has_config
             || !self.disks.is_empty()
@@ -409,24 +418,24 @@ impl<'a> DomuOnHost<'a> {
 }
 
 impl<'a> DiskOnHost<'a> {
-    pub fn new(replica: &'a Replica, file: Option<&'a Configured>) -> DiskOnHost<'a> {
+    pub fn new(replica: &'a Replica, file: Option<&'a ResourceConfig>) -> DiskOnHost<'a> {
         DiskOnHost {
             replica,
-            user: None,
-            stalled_since: None,
-            dead: Vec::new(),
-            is_ahead: false,
+            used_by: None,
+            resync_stalled_since: None,
+            dead_hosts: Vec::new(),
+            is_ahead_of_absent_peers: false,
             is_disconnected_for_move: false,
             is_shareable: false,
             is_shared: false,
-            guests: None,
-            file,
+            guests_while_disconnected: None,
+            configured: file,
             links: links(replica, file),
         }
     }
 
     /// The same disk, marked as a shared resource.
-    pub(super) fn shared(self) -> DiskOnHost<'a> {
+    pub(super) fn into_shared(self) -> DiskOnHost<'a> {
         DiskOnHost {
             is_shared: true,
             is_shareable: true,
@@ -454,12 +463,12 @@ impl<'a> DiskOnHost<'a> {
 
     /// Whether this host has no disk on purpose, by `disk none` in drbd.conf (DRBD 9).
     pub(crate) fn is_diskless(&self) -> bool {
-        self.file.is_some_and(Configured::is_diskless)
+        self.configured.is_some_and(ResourceConfig::is_diskless)
     }
 
     /// Whether a volume that should have a disk here has lost it.
     pub(crate) fn has_failed(&self) -> bool {
-        let volumes = self.file.iter().flat_map(|file| &file.volumes);
+        let volumes = self.configured.iter().flat_map(|file| &file.volumes);
         let without_disk = volumes.filter(|volume| volume.disk == NO_DISK);
         let clients: Vec<u32> = without_disk.map(|volume| volume.number).collect();
         let mut volumes = self.replica.volumes.iter();
@@ -470,12 +479,12 @@ impl<'a> DiskOnHost<'a> {
     pub(super) fn reaches_no_disk(&self) -> bool {
         let connected = self.links.iter().filter(|link| link.is_connected());
         let peers = connected.filter_map(|link| link.peer);
-        let theirs = peers.flat_map(|peer| &peer.volumes);
-        let good: Vec<u32> = theirs
+        let peer_volumes = peers.flat_map(|peer| &peer.volumes);
+        let good: Vec<u32> = peer_volumes
             .filter(|volume| volume.disk == Disk::UpToDate)
             .map(|volume| volume.number)
             .collect();
-        let mut volumes = self.file.iter().flat_map(|file| &file.volumes);
+        let mut volumes = self.configured.iter().flat_map(|file| &file.volumes);
         volumes.any(|volume| volume.disk == NO_DISK && !good.contains(&volume.number))
     }
 
@@ -495,21 +504,25 @@ impl<'a> DiskOnHost<'a> {
 
     /// The link to the second of two hosts that have every write, if there are two. The first is
     /// this host, or a peer if the disk here is not UpToDate.
-    pub(super) fn second_copy(&self) -> Option<&DrbdLink<'a>> {
-        let mut current = self.links.iter().filter(|link| link.is_up_to_date());
-        current.nth(usize::from(!self.replica.is_up_to_date()))
+    pub(super) fn second_up_to_date_link(&self) -> Option<&DrbdLink<'a>> {
+        let mut up_to_date = self.links.iter().filter(|link| link.is_up_to_date());
+        if self.replica.is_up_to_date() {
+            up_to_date.next()
+        } else {
+            up_to_date.nth(1)
+        }
     }
 
     /// Whether DRBD's output was understood, and has every volume of drbd.conf.
-    pub(crate) fn is_fully_shown(&self) -> bool {
-        self.replica.strange.is_none()
+    pub(crate) fn is_state_fully_known(&self) -> bool {
+        self.replica.unrecognized_line.is_none()
             && self
-                .file
-                .is_none_or(|file| file.unshown_volumes(self.replica).is_empty())
+                .configured
+                .is_none_or(|file| file.volumes_missing_in_kernel(self.replica).is_empty())
     }
 
     pub(crate) fn is_secondary_elsewhere(&self) -> bool {
-        self.is_fully_shown()
+        self.is_state_fully_known()
             && !self.links.is_empty()
             && self.links.iter().all(DrbdLink::is_secondary)
     }
@@ -521,50 +534,55 @@ impl<'a> DiskOnHost<'a> {
 
 /// Whether a domain is useless once the other host of its migration is dead, so that `failover`
 /// removes it. The caller must hold the domU's lock, so that no `xl migrate` continues with it.
-pub(crate) fn is_left_over(copy: &Domain, entry: &StateEntry) -> bool {
-    entry.state.comes() && has_never_run(&entry.domu, copy) || has_left(copy, entry)
+pub(crate) fn is_useless_migration_domain(domain: &Domain, entry: &StateEntry) -> bool {
+    let is_unused_incoming = entry.state.is_incoming() && has_never_run(&entry.domu, domain);
+    is_unused_incoming || is_migrated_away_domain(domain, entry)
 }
 
 /// Whether this is an incoming domain that has never run. `xl` renames it and lets it run only when
 /// its memory is complete and the sender has permitted it.
-pub(super) fn has_never_run(domu: &DomuName, copy: &Domain) -> bool {
-    let state = &copy.state;
-    copy.name == domu.incoming() && state.paused && state.shutdown.is_none() && !state.dying
+pub(super) fn has_never_run(domu: &DomuName, domain: &Domain) -> bool {
+    let state = &domain.state;
+    domain.name == domu.incoming_name() && state.paused && state.shutdown.is_none() && !state.dying
 }
 
 /// Whether this is the domain that is left here when the target of a migration dies at the end.
 /// `xl` gives it this name when the target has received everything, and then the target runs. So
 /// this domain is older than the disks.
-pub(super) fn has_left(copy: &Domain, entry: &StateEntry) -> bool {
+pub(super) fn is_migrated_away_domain(domain: &Domain, entry: &StateEntry) -> bool {
     entry.state == MigrationState::Leaving
-        && copy.name == entry.domu.migrated_away()
-        && copy.state.is_suspended()
-        && !copy.state.dying
+        && domain.name == entry.domu.migrated_away_name()
+        && domain.state.is_suspended()
+        && !domain.state.dying
 }
 
 impl DomuSnapshot {
     /// The process that migrates, recovers or starts the domU.
-    pub fn holder(&self) -> Option<&Holder> {
-        self.busy.as_ref().or(self.receiving.as_ref())
+    pub fn lock_holder(&self) -> Option<&LockHolder> {
+        self.locked_by
+            .as_ref()
+            .or(self.receive_lock_holder.as_ref())
     }
 
-    /// Like `holder`, but a receiver does not count if DRBD is not connected to its sender: that
-    /// migration cannot succeed any more.
-    pub fn worker(&self) -> Option<&Holder> {
+    /// Like `lock_holder`, but a receiver does not count if DRBD is not connected to its sender:
+    /// that migration cannot succeed any more.
+    pub fn active_lock_holder(&self) -> Option<&LockHolder> {
         if let Some(entry) = &self.state_entry
-            && entry.state.in_flight()
+            && entry.state.is_in_flight()
             && self
                 .all_replicas()
                 .any(|resource| resource.is_cut_off_from(&entry.host))
         {
-            return self.busy.as_ref();
+            return self.locked_by.as_ref();
         }
-        self.holder()
+        self.lock_holder()
     }
 
     /// Whether dual-primary mode is enabled for a migration, not by drbd.conf.
     pub(crate) fn is_dual_primary_enabled(&self) -> bool {
-        self.replicas.iter().any(ResourceSnapshot::is_open)
+        self.replicas
+            .iter()
+            .any(ResourceSnapshot::is_temporarily_dual_primary)
     }
 
     pub(crate) fn is_in_migration(&self) -> bool {
@@ -579,8 +597,8 @@ impl DomuSnapshot {
         DomuOnHost::of(self).is_stopped_everywhere()
     }
 
-    pub(crate) fn shows_no_trace(&self) -> bool {
-        DomuOnHost::of(self).shows_no_trace()
+    pub(crate) fn seems_stopped_everywhere(&self) -> bool {
+        DomuOnHost::of(self).seems_stopped_everywhere()
     }
 }
 

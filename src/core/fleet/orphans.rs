@@ -1,15 +1,16 @@
-//! Which domUs a dead host leaves behind, and where each can start.
+//! Finds the domUs that are down after a host's death, and the host on which each can start. This
+//! is the plan of `failover ALL`, and of its rehearsal.
 
-use super::hosts::{Fleet, Reach};
+use super::hosts::{AnswerStatus, Fleet};
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
-use super::on_host::{DiskOnHost, DomuOnHost, has_left, has_never_run};
+use super::on_host::{DiskOnHost, DomuOnHost, has_never_run, is_migrated_away_domain};
 use crate::core::advice::Note;
-use crate::core::drbd::{Configured, Disk};
+use crate::core::drbd::{Disk, ResourceConfig};
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
-use crate::core::placement::{Keeper, Wanted};
+use crate::core::placement::{DesiredState, Keeper};
 use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
 use crate::core::status_file::MigrationState;
 use crate::msg;
@@ -25,17 +26,18 @@ pub(crate) struct Orphans {
     /// purpose.
     pub stopped_at_home: Vec<Orphan>,
     /// The domUs that may be running on other hosts, which do not answer either.
-    pub elsewhere: Vec<(DomuName, Vec<HostName>)>,
-    /// The domUs that `xen-migrate stop` has stopped, so that they are not missed.
+    pub maybe_running_elsewhere: Vec<(DomuName, Vec<HostName>)>,
+    /// The domUs that `xen-migrate stop` has stopped, and that are therefore meant to be down.
     pub kept_off: Vec<(DomuName, StopMark)>,
     /// The domUs that may have been stopped on purpose: a host cannot read their mark, for this
     /// reason.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
-    /// The domUs whose start the lists of the dead hosts speak against, or the gate.
+    /// The domUs that are not started, because of the lists of the dead hosts or because the gate
+    /// refuses.
     pub skipped: Vec<(Orphan, SkipReason)>,
     /// The domUs of `to_start` of which it is only a guess that they ran: a config names the disks
     /// of a dead host.
-    pub guessed: Vec<DomuName>,
+    pub guessed_to_have_run: Vec<DomuName>,
 }
 
 /// A domU that is down after a host's death, and where it can start.
@@ -46,7 +48,7 @@ pub struct Orphan {
     /// after that its home. `None`: no host that answers has both.
     pub start_on: Option<HostName>,
     /// The state of its disk there, if its last writes may be missing. It can be UpToDate: see
-    /// [`DiskOnHost::may_be_left_behind`].
+    /// [`DiskOnHost::may_have_stale_data`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
 }
@@ -66,44 +68,48 @@ impl Orphans {
                 continue;
             }
             // First the domUs that should not run, or may not.
-            if let Some(reason) = domu.removal_after_stop() {
-                orphans.skipped.push((domu.orphan(), reason));
+            if let Some(reason) = domu.skip_reason_if_removed() {
+                orphans.skipped.push((domu.to_orphan(), reason));
                 continue;
             }
-            match &domu.placement.wanted {
-                Wanted::Running => {}
-                Wanted::Stopped(mark) => {
+            match &domu.placement.desired_state {
+                DesiredState::Running => {}
+                DesiredState::Stopped(mark) => {
                     orphans.kept_off.push((domu.name.clone(), mark.clone()));
                     continue;
                 }
-                Wanted::Unreadable { host, why } => {
+                DesiredState::Unreadable { host, why } => {
                     let why = msg!("{}: {}", host, why);
-                    orphans.maybe_kept_off.push((domu.orphan(), why));
+                    orphans.maybe_kept_off.push((domu.to_orphan(), why));
                     continue;
                 }
             }
-            let mut other_suspects = domu.suspects();
-            other_suspects.retain(|host| !is_dead(host));
-            let was_sent = domu.state_entries().any(|entry| is_dead(&entry.host));
-            let home = domu.hosts.iter().find(|on| on.is_home());
+            let mut other_possible_hosts = domu.possible_unseen_hosts();
+            other_possible_hosts.retain(|host| !is_dead(host));
+            let entry_names_dead_host = domu.state_entries().any(|entry| is_dead(&entry.host));
+            let home = domu.hosts.iter().find(|on_host| on_host.is_home());
             // The others are sorted by where they were last, and by who wants them to run.
-            if let Location::Recorded(host) = domu.location
+            if let Location::ByStateFile(host) = domu.location
                 && !is_dead(host)
             {
                 let hosts = vec![host.clone()];
-                orphans.elsewhere.push((domu.name.clone(), hosts));
-            } else if was_sent {
+                orphans
+                    .maybe_running_elsewhere
+                    .push((domu.name.clone(), hosts));
+            } else if entry_names_dead_host {
                 orphans.add_wanted(domu);
             } else if home.is_none() {
-                orphans.add_homeless(domu);
-            } else if domu.is_awaited() {
+                orphans.add_with_absent_home(domu);
+            } else if domu.awaits_autostart() {
                 awaited.push(domu);
-            } else if other_suspects.is_empty() && domu.was_kept_by_dead_host() {
+            } else if other_possible_hosts.is_empty() && domu.was_kept_by_dead_host() {
                 orphans.add_wanted(domu);
-            } else if other_suspects.is_empty() {
-                orphans.stopped_at_home.push(domu.orphan());
+            } else if other_possible_hosts.is_empty() {
+                orphans.stopped_at_home.push(domu.to_orphan());
             } else {
-                orphans.elsewhere.push((domu.name.clone(), other_suspects));
+                orphans
+                    .maybe_running_elsewhere
+                    .push((domu.name.clone(), other_possible_hosts));
             }
         }
         for domu in awaited {
@@ -114,18 +120,18 @@ impl Orphans {
 
     /// Adds a domU whose home has not answered. Unless a survivor wants to run it, the lists
     /// decide.
-    fn add_homeless(&mut self, domu: &Domu<'_>) {
-        let orphan = domu.orphan();
+    fn add_with_absent_home(&mut self, domu: &Domu<'_>) {
+        let orphan = domu.to_orphan();
         let mut hosts = domu.hosts.iter();
         let is_wanted_here = domu.placement.keeper != Keeper::Home
-            || hosts.any(|on| on.is_awaited || on.has_config_for_boot);
+            || hosts.any(|on_host| on_host.awaits_autostart || on_host.has_config_for_boot);
         if is_wanted_here {
             return self.add_wanted(domu);
         }
-        match domu.selection(orphan.start_on.as_ref()) {
+        match domu.failover_selection(orphan.start_on.as_ref()) {
             Selection::Skip(reason) => self.skipped.push((orphan, reason)),
-            Selection::Guess => {
-                self.guessed.push(domu.name.clone());
+            Selection::DecideByLocalConfig => {
+                self.guessed_to_have_run.push(domu.name.clone());
                 self.add_if_permitted(domu);
             }
             Selection::Start => self.add_if_permitted(domu),
@@ -135,8 +141,8 @@ impl Orphans {
     /// Adds a domU that a living host wants to run. The lists cannot overrule that, except by
     /// showing that its config has the wrong disks.
     fn add_wanted(&mut self, domu: &Domu<'_>) {
-        let orphan = domu.orphan();
-        match domu.other_disks(orphan.start_on.as_ref()) {
+        let orphan = domu.to_orphan();
+        match domu.skip_reason_for_other_disks(orphan.start_on.as_ref()) {
             Some(reason) => self.skipped.push((orphan, reason)),
             None => self.add_if_permitted(domu),
         }
@@ -144,7 +150,7 @@ impl Orphans {
 
     /// Adds a domU that should start, unless the gate of the host that would start it refuses.
     fn add_if_permitted(&mut self, domu: &Domu<'_>) {
-        let orphan = domu.orphan();
+        let orphan = domu.to_orphan();
         let host = orphan.start_on.as_ref();
         match host.and_then(|host| domu.failover_refusal(host)) {
             Some(why) => self.skipped.push((orphan, SkipReason::Refused(why))),
@@ -153,8 +159,11 @@ impl Orphans {
     }
 
     /// How many domUs are down that may have been running.
-    pub(crate) fn missed(&self) -> usize {
-        let skipped = self.skipped.iter().filter(|(_, why)| why.may_be_missed());
+    pub(crate) fn missed_domu_count(&self) -> usize {
+        let skipped = self
+            .skipped
+            .iter()
+            .filter(|(_, why)| why.may_have_been_running());
         self.to_start.len() + self.maybe_kept_off.len() + skipped.count()
     }
 
@@ -165,11 +174,11 @@ impl Orphans {
             .chain(self.maybe_kept_off.iter().map(|(orphan, _)| orphan))
             .chain(self.skipped.iter().map(|(orphan, _)| orphan))
             .map(|orphan| &orphan.domu)
-            .chain(self.elsewhere.iter().map(|(domu, _)| domu))
+            .chain(self.maybe_running_elsewhere.iter().map(|(domu, _)| domu))
     }
 
     /// Whether the domU is not started, because it was or may have been stopped on purpose.
-    pub(crate) fn has_as_stopped(&self, domu: &DomuName) -> bool {
+    pub(crate) fn counts_as_stopped_on_purpose(&self, domu: &DomuName) -> bool {
         self.kept_off.iter().any(|(name, _)| name == domu)
             || self
                 .stopped_at_home
@@ -179,27 +188,32 @@ impl Orphans {
 
     /// Whether no domU is down that may be wanted.
     pub(crate) fn is_empty(&self) -> bool {
-        self.missed() == 0 && self.stopped_at_home.is_empty() && self.elsewhere.is_empty()
+        self.missed_domu_count() == 0
+            && self.stopped_at_home.is_empty()
+            && self.maybe_running_elsewhere.is_empty()
     }
 }
 
 impl Fleet {
     /// The domUs that were running on these hosts by their lists, and of which no host that answers
     /// has a usable config.
-    pub(crate) fn listed_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
+    pub(crate) fn wanted_domus_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
         let mut wanted = BTreeSet::new();
         for (_, list) in self
             .here
-            .lists
+            .received_lists
             .iter()
             .filter(|(host, _)| has_host(dead, host))
         {
-            let running = list.all_kept().filter(|(_, listed)| listed.should_run);
+            let running = list
+                .current_records()
+                .filter(|(_, list_item)| list_item.should_run);
             wanted.extend(running.map(|(domu, _)| domu));
         }
-        let mut domus = self.named(wanted);
-        domus
-            .retain(|domu| !domu.hosts.iter().any(DomuOnHost::has_any_part) && !domu.is_kept_off());
+        let mut domus = self.domus_named(wanted);
+        domus.retain(|domu| {
+            !domu.hosts.iter().any(DomuOnHost::has_more_than_table_entry) && !domu.is_kept_off()
+        });
         domus.into_iter().map(|domu| domu.name).collect()
     }
 }
@@ -225,24 +239,27 @@ impl Orphan {
 
 impl Domu<'_> {
     /// What the lists on a host say about starting the domU. `None` stands for this host.
-    pub(crate) fn selection(&self, host: Option<&HostName>) -> Selection {
+    pub(crate) fn failover_selection(&self, host: Option<&HostName>) -> Selection {
         let host = host.unwrap_or(self.here().host);
         let mut inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
-        let (Some(inventory), Some(on)) = (
+        let (Some(inventory), Some(on_host)) = (
             inventories.find(|inventory| inventory.host == *host),
             self.on(host),
         ) else {
-            return Selection::Guess;
+            return Selection::DecideByLocalConfig;
         };
         let Some(config) = inventory.config(&self.name) else {
-            return Selection::Guess;
+            return Selection::DecideByLocalConfig;
         };
         let mut absent = Vec::new();
-        for link in on.links().filter(|link| !link.is_diskless) {
+        for link in on_host.links().filter(|link| !link.is_diskless) {
             // A `floating` peer can be any host.
-            let unnamed = inventory.lists.keys().filter(|_| link.hosts.is_empty());
+            let unnamed = inventory
+                .received_lists
+                .keys()
+                .filter(|_| link.hosts.is_empty());
             for host in link.hosts.iter().chain(unnamed) {
-                if self.reach(host) != Reach::Answered {
+                if self.reach(host) != AnswerStatus::Answered {
                     add_host(&mut absent, host);
                 }
             }
@@ -254,16 +271,19 @@ impl Domu<'_> {
             domu: &self.name,
             resources: &resources,
             own_resources: &own_resources,
-            lists: &inventory.lists,
-            absent: &absent,
+            lists: &inventory.received_lists,
+            absent_hosts: &absent,
         })
     }
 
-    /// The reason to skip the domU if its config on a host lacks disks that were last in use by the
-    /// lists. That does not apply after a takeover, because the lists are then older than the
-    /// config.
-    pub(crate) fn other_disks(&self, host: Option<&HostName>) -> Option<SkipReason> {
-        match self.selection(host) {
+    /// The reason to skip the domU if its config on a host lacks disks that, according to the
+    /// lists, it was last using. That does not apply after a takeover, because the lists are then
+    /// older than the config.
+    pub(crate) fn skip_reason_for_other_disks(
+        &self,
+        host: Option<&HostName>,
+    ) -> Option<SkipReason> {
+        match self.failover_selection(host) {
             Selection::Skip(reason @ SkipReason::OtherDisks(_)) if !self.is_taken_over() => {
                 Some(reason)
             }
@@ -275,17 +295,17 @@ impl Domu<'_> {
     fn failover_refusal(&self, host: &HostName) -> Option<Note> {
         let mut inventories = self.fleet?.inventories().into_iter();
         let inventory = inventories.find(|inventory| inventory.host == *host)?;
-        Some(inventory.failover_refusals.get(&self.name)?.note())
+        Some(inventory.failover_refusals.get(&self.name)?.to_note())
     }
 
     /// The reason to skip a stopped domU that has been removed since, so that only a leftover
     /// config here still names it.
-    fn removal_after_stop(&self) -> Option<SkipReason> {
+    fn skip_reason_if_removed(&self) -> Option<SkipReason> {
         let is_claimed = self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home);
         if !self.is_kept_off() || is_claimed {
             return None;
         }
-        match self.selection(None) {
+        match self.failover_selection(None) {
             Selection::Skip(reason @ (SkipReason::Removed(_) | SkipReason::DisksOf(_))) => {
                 Some(reason)
             }
@@ -297,20 +317,21 @@ impl Domu<'_> {
     /// may be from before the domU went home.
     fn was_kept_by_dead_host(&self) -> bool {
         let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
-        let mut lists = inventories.flat_map(|inventory| &inventory.lists);
+        let mut lists = inventories.flat_map(|inventory| &inventory.received_lists);
         lists.any(|(host, list)| {
             let is_kept = list
-                .kept(&self.name)
-                .is_some_and(|listed| listed.should_run);
-            is_kept && list.is_kept_current && self.reach(host) != Reach::Answered
+                .current_record(&self.name)
+                .is_some_and(|list_item| list_item.should_run);
+            is_kept && list.is_kept_current && self.reach(host) != AnswerStatus::Answered
         })
     }
 
     /// Whether the domU's home waits to start it, or the host that it is visiting does.
-    fn is_awaited(&self) -> bool {
-        self.hosts
-            .iter()
-            .any(|on| on.is_awaited && (on.is_home() || on.has_state(MigrationState::Visiting)))
+    fn awaits_autostart(&self) -> bool {
+        self.hosts.iter().any(|on_host| {
+            on_host.awaits_autostart
+                && (on_host.is_home() || on_host.has_state(MigrationState::Visiting))
+        })
     }
 
     /// Whether a state file names that host, or a disk has a replica there and is not connected to
@@ -320,7 +341,7 @@ impl Domu<'_> {
             || self
                 .hosts
                 .iter()
-                .filter(|on| on.has_config)
+                .filter(|on_host| on_host.has_config)
                 .flat_map(DomuOnHost::links)
                 .any(|link| link.leads_to(dead) && !link.is_connected())
     }
@@ -329,11 +350,13 @@ impl Domu<'_> {
     /// were a dead host.
     pub(crate) fn may_be_orphan_of(&self, dead: &[HostName]) -> bool {
         let has_lost_unnamed = |disk: &DiskOnHost<'_>| {
-            disk.file.is_some_and(Configured::is_floating)
+            disk.configured.is_some_and(ResourceConfig::is_floating)
                 && !disk.links.iter().all(DrbdLink::is_connected)
         };
-        let with_config = self.hosts.iter().filter(|on| on.has_config);
-        with_config.flat_map(|on| &on.disks).any(has_lost_unnamed)
+        let with_config = self.hosts.iter().filter(|on_host| on_host.has_config);
+        with_config
+            .flat_map(|on_host| &on_host.disks)
+            .any(has_lost_unnamed)
             && !dead.iter().any(|host| self.depends_on(host))
             && !self.is_alive_without(dead)
             && !self.is_kept_off()
@@ -344,36 +367,43 @@ impl Domu<'_> {
         if self.is_rebooting() {
             return true;
         }
-        if let Location::Primary(host) = &self.location {
+        if let Location::PrimaryOn(host) = &self.location {
             return host.as_ref().is_none_or(|host| !has_host(dead, host));
         }
-        self.hosts.iter().any(|on| {
-            let entry = on.state_entry.filter(|entry| has_host(dead, &entry.host));
-            on.copies.iter().any(|copy| {
-                !has_never_run(&self.name, copy.domain)
-                    && !entry.is_some_and(|entry| has_left(copy.domain, entry))
+        self.hosts.iter().any(|on_host| {
+            let entry = on_host
+                .state_entry
+                .filter(|entry| has_host(dead, &entry.host));
+            on_host.domains.iter().any(|named| {
+                !has_never_run(&self.name, named.domain)
+                    && !entry.is_some_and(|entry| is_migrated_away_domain(named.domain, entry))
             })
         })
     }
 
     /// The domU as an orphan, with the best host to start it on. While a host has an interrupted
     /// migration of it, no other may start it.
-    fn orphan(&self) -> Orphan {
+    fn to_orphan(&self) -> Orphan {
         let best = self
             .hosts
             .iter()
-            .filter(|on| on.can_start())
-            .map(|on| (on, on.disks.iter().find_map(state_if_maybe_old)))
-            .min_by_key(|(on, old)| {
-                let is_refused = self.failover_refusal(on.host).is_some();
+            .filter(|on_host| on_host.can_start())
+            .map(|on_host| (on_host, on_host.disks.iter().find_map(state_if_maybe_old)))
+            .min_by_key(|(on_host, stale_state)| {
+                let is_refused = self.failover_refusal(on_host.host).is_some();
                 // `false` sorts first: the newest data, then an interrupted migration, then the
                 // home, then a gate that has nothing against it.
-                (old.is_some(), !on.in_flight(), !on.is_home(), is_refused)
+                (
+                    stale_state.is_some(),
+                    !on_host.has_migration_in_flight(),
+                    !on_host.is_home(),
+                    is_refused,
+                )
             });
         Orphan {
             domu: self.name.clone(),
-            start_on: best.as_ref().map(|(on, _)| on.host.clone()),
-            disk: best.and_then(|(_, old)| old),
+            start_on: best.as_ref().map(|(on_host, _)| on_host.host.clone()),
+            disk: best.and_then(|(_, stale_state)| stale_state),
         }
     }
 }
@@ -398,7 +428,7 @@ impl DomuOnHost<'_> {
 impl DiskOnHost<'_> {
     /// Whether another host may have newer data than this disk. Without fencing, DRBD calls it
     /// UpToDate however long another host has gone on without it.
-    pub(crate) fn may_be_left_behind(&self) -> bool {
+    pub(crate) fn may_have_stale_data(&self) -> bool {
         !self.is_shared
             && !self.is_primary()
             && self.replica.is_standalone()
@@ -408,10 +438,10 @@ impl DiskOnHost<'_> {
 
 /// The state of the disk if its data may be old. `None`: it has the newest data.
 fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
-    if disk.replica.is_up_to_date() || disk.is_ahead {
-        return disk.may_be_left_behind().then_some(Disk::UpToDate);
+    if disk.replica.is_up_to_date() || disk.is_ahead_of_absent_peers {
+        return disk.may_have_stale_data().then_some(Disk::UpToDate);
     }
     let volumes = &disk.replica.volumes;
-    let old = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);
-    Some(old.map_or(Disk::Unknown, |volume| volume.disk.clone()))
+    let stale_volume = volumes.iter().find(|volume| volume.disk != Disk::UpToDate);
+    Some(stale_volume.map_or(Disk::Unknown, |volume| volume.disk.clone()))
 }

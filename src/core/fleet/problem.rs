@@ -5,12 +5,12 @@ use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect::ConnectRefusal;
 use crate::core::drbd::{Connection, Suspension};
 use crate::core::lifecycle::notes::AbandonedData;
-use crate::core::lock_holder::Holder;
+use crate::core::lock_holder::LockHolder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::network::LostUplink;
 use crate::core::status_file::{Moment, StateEntry};
-use crate::core::storage::shared::SharedSplit;
+use crate::core::storage::shared::SharedSplitBrain;
 use crate::core::xen::{Domain, Toolstack};
 use crate::msg;
 
@@ -36,14 +36,14 @@ pub struct DomuProblem {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
     // Where it is.
-    RunningTwice(Vec<RunningCopy>),
+    RunningTwice(Vec<DuplicateDomain>),
     /// The domU was seen on two hosts, but a migration may have ended between their answers.
-    SeenTwiceWhileMigrating(Vec<RunningCopy>),
+    SeenTwiceWhileMigrating(Vec<DuplicateDomain>),
     /// The domU runs here, where it should not, and a host that was not seen uses its disks.
     ProbablyRunningTwice(PeerName),
     /// The domU runs here, and DRBD is StandAlone towards a host that was not seen.
     MayRunTwice(PeerName),
-    SecondCopy(Domain),
+    SecondDomain(Domain),
     TwoHomes(HostName, HostName),
     /// The domU visits from this host, and its only entry is where it runs.
     RehomedWhileAway(HostName),
@@ -74,7 +74,7 @@ pub enum Problem {
     // The mark of `stop` and `start`. Each has the host on which to repeat that command.
     MissedStop(HostName),
     MissedStart {
-        teller: HostName,
+        repeat_on: HostName,
         is_running: bool,
     },
     /// The stop mark on this host cannot be read, for this reason.
@@ -83,7 +83,7 @@ pub enum Problem {
     // The state file.
     Interrupted(HostName, Interruption),
     CleanupPending {
-        open: Vec<ResourceName>,
+        dual_primary_resources: Vec<ResourceName>,
         /// The host without which `recover` can do nothing.
         waits_for: Option<HostName>,
     },
@@ -91,7 +91,7 @@ pub enum Problem {
     PeerNotNotified(HostName),
     RunsHereButRecordedOn(HostName),
     /// The domU was forwarded from here, and went home from there.
-    BackHome {
+    ReturnedHomeUnrecorded {
         home: HostName,
         recorded: HostName,
     },
@@ -102,7 +102,7 @@ pub enum Problem {
 
     // Its domain, and the process that works on it.
     /// A migration has left this domain behind, under another name than the domU's.
-    LeftCopy(Domain),
+    LeftoverDomain(Domain),
     /// With the id of the domain.
     Crashed(u32),
     Paused,
@@ -112,27 +112,27 @@ pub enum Problem {
     /// involved, so there is nothing to recover.
     PausedAndCutOff,
     /// Suspended, without a migration in the state file.
-    Frozen,
+    DomainSuspended,
     /// No `xl` process would restart the domU when it reboots. Up to Xen 4.19 this follows a
     /// migration that failed at its end.
-    Unwatched,
+    NoXlMonitor,
     /// The domU has the cap of a migration that was killed.
-    Slowed,
+    LeftoverCpuCap,
     /// The process that works on the domU is suspended. With its pid.
-    WorkerSuspended(Holder, u32),
-    WorkerKilled,
+    LockHolderSuspended(LockHolder, u32),
+    MigrateProcessKilled,
 
     // Its network.
     NoUplink {
         lost: LostUplink,
-        /// None of its bridges is left.
+        /// All bridges of the domU have lost their uplink.
         is_cut_off: bool,
     },
 
     // Its disks.
     DrbdDown(ResourceName),
     /// The domU runs, and this disk is Secondary.
-    WithoutDisk(ResourceName),
+    RunningOnSecondary(ResourceName),
     DiskUsedBy(ResourceName, DomuName),
     /// The domU runs on another host, and its config here names a disk of the given domU.
     ConfigHasDiskOf(ResourceName, DomuName),
@@ -144,11 +144,11 @@ pub enum Problem {
     /// A tiebreaker is StandAlone. It has no data to lose, and its `recover` does not know the
     /// domU. With the command that connects it.
     TiebreakerStandAlone(ResourceName, String),
-    SharedSplit(SharedSplit),
+    SharedSplit(SharedSplitBrain),
     /// This other domU runs on its volume or image.
     SecondWriter(DomuName, HostName),
     /// No other host has this shared resource as Primary. The given host could be promoted.
-    NotPromoted(ResourceName, HostName),
+    SharedNotPromoted(ResourceName, HostName),
     /// A volume is not active, or a file system is not mounted.
     DiskMissing(Note),
     NotConnected {
@@ -165,7 +165,7 @@ pub enum Problem {
     NoDiskLeft(ResourceName),
     ResyncSourceLost(ResourceName),
     /// The disk here has failed, and the given peer, which has another, is not connected.
-    OnlyDiskAway(ResourceName, PeerName),
+    OnlyDiskDisconnected(ResourceName, PeerName),
     /// This host has no disk on purpose, and reaches no good one. These peers have a disk.
     NoDiskReached(ResourceName, Vec<PeerName>),
     /// The local disk has failed, and that of this peer lacks the last writes.
@@ -182,11 +182,11 @@ pub enum Problem {
         /// The hosts that a failover would have to call dead. Empty if none would be accepted.
         fail_over_without: Vec<HostName>,
     },
-    Suspended(ResourceName, Suspension),
+    IoSuspended(ResourceName, Suspension),
     ResyncStalled(ResourceName, Moment),
     /// The peer lags behind because of `on-congestion pull-ahead` (drbd.conf(5)). DRBD copies the
     /// rest when the guest writes less.
-    Behind(PeerName),
+    PeerBehind(PeerName),
     /// Blocks are marked as out of sync between two disks that are UpToDate.
     OutOfSync(Note),
     /// Two connected disks have different data generations.
@@ -204,7 +204,7 @@ pub enum Problem {
 
 /// One of the domains of a domU that runs twice.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RunningCopy {
+pub struct DuplicateDomain {
     pub host: HostName,
     pub toolstack: Toolstack,
     pub id: u32,
@@ -214,14 +214,14 @@ pub struct RunningCopy {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerName {
     pub host: Option<HostName>,
-    pub called: String,
+    pub display_name: String,
 }
 
 impl PeerName {
     pub(super) fn of(link: &DrbdLink<'_>) -> PeerName {
         PeerName {
             host: link.host().cloned(),
-            called: link.called(),
+            display_name: link.display_name(),
         }
     }
 }
@@ -238,7 +238,7 @@ pub enum Interruption {
     NotOnTarget,
 }
 
-/// What helps against a Primary too many.
+/// How to fix a resource that is Primary on a host where it should not be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PrimaryFix {
     Recover,
@@ -260,7 +260,7 @@ pub enum LinkEffect {
     Other,
 }
 
-/// What helps against a lost connection.
+/// How to fix a lost connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LinkFix {
     /// The domU may have run on the peer, and the peer may be dead.
@@ -287,9 +287,11 @@ impl Problem {
     }
 
     /// Whether `recover` solves the problem, or says how. Until then a migration would be refused.
-    pub(crate) fn is_for_recover(&self) -> bool {
+    pub(crate) fn needs_recover(&self) -> bool {
         match self {
-            Problem::CleanupPending { .. } | Problem::PeerNotNotified(_) | Problem::Slowed => true,
+            Problem::CleanupPending { .. }
+            | Problem::PeerNotNotified(_)
+            | Problem::LeftoverCpuCap => true,
             Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
             Problem::SharedSplit(_) => true,
             problem => problem.only_needs_recover(),
@@ -299,14 +301,14 @@ impl Problem {
     fn only_needs_recover(&self) -> bool {
         matches!(
             self,
-            Problem::SecondCopy(_)
+            Problem::SecondDomain(_)
                 | Problem::Interrupted(..)
                 | Problem::RunsHereButRecordedOn(_)
-                | Problem::BackHome { .. }
+                | Problem::ReturnedHomeUnrecorded { .. }
                 | Problem::OutdatedEntry(_)
                 | Problem::VisitorGone(_)
-                | Problem::LeftCopy(_)
-                | Problem::WorkerKilled
+                | Problem::LeftoverDomain(_)
+                | Problem::MigrateProcessKilled
                 | Problem::PrimaryWithoutDomu(_, PrimaryFix::Recover)
                 | Problem::DualPrimary(_, PrimaryFix::Recover)
                 | Problem::StandAlone
@@ -319,7 +321,7 @@ impl Problem {
         matches!(
             self,
             Problem::NoQuorum { .. }
-                | Problem::Suspended(..)
+                | Problem::IoSuspended(..)
                 | Problem::NoDiskReached(..)
                 | Problem::ResyncStalled(..)
         )
@@ -338,7 +340,7 @@ impl Problem {
         self.is_running_twice()
             || matches!(
                 self,
-                Problem::SecondCopy(_)
+                Problem::SecondDomain(_)
                     | Problem::TwoHomes(..)
                     | Problem::RehomedWhileAway(_)
                     | Problem::MissedStop(_)
@@ -349,7 +351,7 @@ impl Problem {
                     | Problem::StoppedAway(..)
                     | Problem::OutdatedEntry(_)
                     | Problem::SharedSplit(_)
-                    | Problem::NotPromoted(..)
+                    | Problem::SharedNotPromoted(..)
                     | Problem::NoUplink { .. }
             )
     }
@@ -372,20 +374,23 @@ impl DomuProblem {
 
     fn what(&self) -> Message {
         match &self.problem {
-            Problem::RunningTwice(copies) | Problem::SeenTwiceWhileMigrating(copies) => {
-                let hosts = copies
+            Problem::RunningTwice(domains) | Problem::SeenTwiceWhileMigrating(domains) => {
+                let hosts = domains
                     .iter()
-                    .map(|copy| format!("{} (id {})", copy.host, copy.id));
+                    .map(|domain| format!("{} (id {})", domain.host, domain.id));
                 msg!("RUNNING TWICE on {}", join(hosts, " and "))
             }
             Problem::ProbablyRunningTwice(peer) => msg!(
                 "probably RUNNING TWICE: it runs here, and {} uses its disks",
-                peer.called
+                peer.display_name
             ),
             Problem::MayRunTwice(peer) => {
-                msg!("split brain, may be RUNNING on {} as well", peer.called)
+                msg!(
+                    "split brain, may be RUNNING on {} as well",
+                    peer.display_name
+                )
             }
-            Problem::SecondCopy(domain) => {
+            Problem::SecondDomain(domain) => {
                 msg!("second domain on {}: {}", self.host, domain.describe())
             }
             Problem::TwoHomes(one, other) => {
@@ -427,7 +432,7 @@ impl DomuProblem {
                 msg!("not running here; a shared resource does not show whether it runs elsewhere")
             }
             Problem::SharedSplit(split) => split.note().what,
-            Problem::NotPromoted(name, host) => {
+            Problem::SharedNotPromoted(name, host) => {
                 msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
             }
             Problem::SecondWriter(other, host) => {
@@ -438,7 +443,10 @@ impl DomuProblem {
             }
             Problem::DiskMissing(note) => note.what.clone(),
             Problem::Interrupted(host, interruption) => interruption.describe(host),
-            Problem::CleanupPending { open, .. } => msg!(
+            Problem::CleanupPending {
+                dual_primary_resources: open,
+                ..
+            } => msg!(
                 "cleanup pending, dual-primary mode of {} is still enabled",
                 join(open, ", ")
             ),
@@ -448,7 +456,7 @@ impl DomuProblem {
             Problem::RunsHereButRecordedOn(host) => {
                 msg!("running here, but the state file says it is on {}", host)
             }
-            Problem::BackHome { home, recorded } => msg!(
+            Problem::ReturnedHomeUnrecorded { home, recorded } => msg!(
                 "running on {}, but the state file says it is on {}",
                 home,
                 recorded
@@ -462,23 +470,25 @@ impl DomuProblem {
             Problem::VisitorGone(host) => {
                 msg!("migrated here from {}, no longer running here", host)
             }
-            Problem::LeftCopy(domain) => {
+            Problem::LeftoverDomain(domain) => {
                 msg!("a migration has left a domain here: {}", domain.describe())
             }
             Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
             Problem::Paused | Problem::PausedAndMayRunElsewhere | Problem::PausedAndCutOff => {
                 msg!("paused")
             }
-            Problem::Frozen => msg!("down, frozen (suspended)"),
-            Problem::Unwatched => {
+            Problem::DomainSuspended => msg!("down, frozen (suspended)"),
+            Problem::NoXlMonitor => {
                 msg!("its xl process has ended, so it will not restart when it reboots")
             }
-            Problem::WorkerSuspended(holder, _) => msg!("{} is suspended", holder),
-            Problem::Slowed => msg!("still slowed by the CPU cap of a migration"),
-            Problem::WorkerKilled => msg!("xen-migrate was killed, and xl continues the migration"),
+            Problem::LockHolderSuspended(holder, _) => msg!("{} is suspended", holder),
+            Problem::LeftoverCpuCap => msg!("still slowed by the CPU cap of a migration"),
+            Problem::MigrateProcessKilled => {
+                msg!("xen-migrate was killed, and xl continues the migration")
+            }
             Problem::NoUplink { lost, .. } => lost.describe(&self.host),
             Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
-            Problem::WithoutDisk(name) => {
+            Problem::RunningOnSecondary(name) => {
                 msg!("running without its disk: DRBD {} is Secondary here", name)
             }
             Problem::DiskUsedBy(name, user) | Problem::ConfigHasDiskOf(name, user) => {
@@ -500,7 +510,7 @@ impl DomuProblem {
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }
-            Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.called),
+            Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.display_name),
             Problem::LocalDiskFailed {
                 resource: name,
                 peer,
@@ -508,7 +518,7 @@ impl DomuProblem {
             } => msg!(
                 "local disk of {} failed, running on the disk of {}",
                 name,
-                peer.called
+                peer.display_name
             ),
             Problem::NoDiskLeft(name) => {
                 msg!("no disk of {} is left, neither here nor connected", name)
@@ -520,30 +530,30 @@ impl DomuProblem {
             Problem::OnlyOlderDisk(name, peer) => msg!(
                 "local disk of {} failed, and {} has only older data",
                 name,
-                peer.called
+                peer.display_name
             ),
-            Problem::OnlyDiskAway(name, peer) => msg!(
+            Problem::OnlyDiskDisconnected(name, peer) => msg!(
                 "local disk of {} failed, and {} is not connected",
                 name,
-                peer.called
+                peer.display_name
             ),
             Problem::PeerDiskFailed {
                 peer,
                 is_replicated: true,
                 ..
             } => {
-                msg!("its disk on {} failed; still replicated", peer.called)
+                msg!("its disk on {} failed; still replicated", peer.display_name)
             }
             Problem::PeerDiskFailed { peer, .. } => {
-                msg!("not replicated, its disk on {} failed", peer.called)
+                msg!("not replicated, its disk on {} failed", peer.display_name)
             }
             Problem::NoQuorum { resource: name, .. } => {
                 msg!("cannot write: DRBD {} has lost its quorum", name)
             }
-            Problem::Suspended(name, Suspension::Unexplained) => {
+            Problem::IoSuspended(name, Suspension::Unexplained) => {
                 msg!("hangs: DRBD {} has suspended I/O", name)
             }
-            Problem::Suspended(name, why) => {
+            Problem::IoSuspended(name, why) => {
                 msg!("hangs: DRBD {} has suspended I/O ({})", name, why)
             }
             Problem::ResyncStalled(name, since) => {
@@ -553,13 +563,13 @@ impl DomuProblem {
                     since
                 )
             }
-            Problem::Behind(peer) => msg!(
+            Problem::PeerBehind(peer) => msg!(
                 "replication to {} is behind (Ahead), the link is too slow",
-                peer.called
+                peer.display_name
             ),
             Problem::NotAdjusted(_, peer) => msg!(
                 "not replicated to {}, which only drbd.conf knows",
-                peer.called
+                peer.display_name
             ),
             Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
             Problem::ReadError(what) => Message::plain(what),

@@ -1,4 +1,4 @@
-//! What to do about each problem of a domU.
+//! The advice for each [`Problem`] of a domU: the commands that are printed below its message.
 
 use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
 use crate::core::advice::Advice;
@@ -6,7 +6,7 @@ use crate::core::command::OwnCommand;
 use crate::core::drbd::Suspension;
 use crate::core::drbd::connect;
 use crate::core::fleet::DomuOnHost;
-use crate::core::migration::by_hand::pause_all;
+use crate::core::migration::by_hand::advice_to_pause_all;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
@@ -40,13 +40,13 @@ impl DomuProblem {
                 "Attach no disk until the other replicas are connected again."
             ))];
         }
-        connect::unless_refused(self.usual_advice(), self.connect_refusal.as_ref())
+        connect::guard_connect_advice(self.usual_advice(), self.connect_refusal.as_ref())
     }
 
     /// Advises to restart a domU that hangs without a quorum. Only the forced promotion of a
     /// failover brings it back. The failover is a separate command, because it needs a reason from
     /// the operator.
-    fn restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
+    fn advice_to_restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
         let condition = match dead {
             [] => return Vec::new(),
             [only] => msg!("{} is dead", only),
@@ -68,12 +68,15 @@ impl DomuProblem {
 
     fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
-        let recover = OwnCommand::Recover(domu).fix();
-        let inspect_command = OwnCommand::Where(domu).see();
+        let recover = OwnCommand::Recover(domu).as_fix();
+        let inspect_command = OwnCommand::Where(domu).as_see();
         match &self.problem {
-            Problem::RunningTwice(copies) => {
-                pause_all(domu, copies.iter().map(|copy| (&copy.host, copy.toolstack)))
-            }
+            Problem::RunningTwice(domains) => advice_to_pause_all(
+                domu,
+                domains
+                    .iter()
+                    .map(|domain| (&domain.host, domain.toolstack)),
+            ),
             Problem::SeenTwiceWhileMigrating(_) => vec![inspect_command],
             Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {
                 let mut advice = self.pause_if_twice(peer);
@@ -86,17 +89,17 @@ impl DomuProblem {
             Problem::RehomedWhileAway(former) => {
                 // Only its return ends the visit.
                 let reverse = OwnCommand::Reverse(domu);
-                let end_visit = reverse.when(msg!("{} is to be its home", self.host));
+                let end_visit = reverse.as_fix_if(msg!("{} is to be its home", self.host));
                 vec![
                     end_visit.on(former),
                     Advice::Then(reverse.to_string()),
                     Advice::Do(msg!("Else move its entry back to {}.", former)),
                 ]
             }
-            Problem::NotFound => vec![OwnCommand::Check.see()],
+            Problem::NotFound => vec![OwnCommand::Check.as_see()],
             Problem::NotRunningHere => vec![inspect_command],
             Problem::SharedSplit(split) => split.note().advice,
-            Problem::NotPromoted(name, host) => {
+            Problem::SharedNotPromoted(name, host) => {
                 vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
             }
             Problem::SecondWriter(..) => vec![Advice::Do(msg!(
@@ -107,19 +110,22 @@ impl DomuProblem {
             }
             Problem::DiskMissing(note) => note.advice.clone(),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
-            Problem::DamagedMark(_, teller) => start_or_stop(domu, teller),
-            Problem::MissedStop(teller) => vec![OwnCommand::Stop(domu).fix().on(teller)],
-            Problem::MissedStart { teller, is_running } => {
+            Problem::DamagedMark(_, repeat_on) => start_or_stop(domu, repeat_on),
+            Problem::MissedStop(repeat_on) => vec![OwnCommand::Stop(domu).as_fix().on(repeat_on)],
+            Problem::MissedStart {
+                repeat_on,
+                is_running,
+            } => {
                 let start = OwnCommand::Start(domu);
                 if *is_running {
-                    vec![start.fix().on(teller)]
+                    vec![start.as_fix().on(repeat_on)]
                 } else {
-                    vec![start.when(msg!("it should run")).on(teller)]
+                    vec![start.as_fix_if(msg!("it should run")).on(repeat_on)]
                 }
             }
             Problem::Stopped => vec![self.how_to_start.clone()],
             Problem::StoppedOnOldData(_) => {
-                vec![OwnCommand::failover(domu).when(msg!("the newer data cannot be rescued"))]
+                vec![OwnCommand::failover(domu).as_fix_if(msg!("the newer data cannot be rescued"))]
             }
             Problem::StoppedWithOlderDisk {
                 resource,
@@ -129,39 +135,39 @@ impl DomuProblem {
             Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
             Problem::StoppedOrRebootingAway(_) => vec![inspect_command, self.how_to_start.clone()],
             Problem::StartedElsewhere if self.is_in_maintenance => {
-                vec![OwnCommand::Reverse(domu).fix().after_maintenance()]
+                vec![OwnCommand::Reverse(domu).as_fix().after_maintenance()]
             }
             Problem::StartedElsewhere => {
-                vec![OwnCommand::Reverse(domu).when(msg!("{} should run at home", domu))]
+                vec![OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))]
             }
             Problem::CleanupPending {
                 waits_for: Some(host),
                 ..
             }
-            | Problem::PeerNotNotified(host) => vec![recover.once(host)],
+            | Problem::PeerNotNotified(host) => vec![recover.once_host_is_up(host)],
             Problem::Crashed(id) => vec![Advice::If(
                 msg!("its memory need not be examined"),
                 format!("{tool} destroy {id}"),
             )],
-            Problem::WithoutDisk(_) => vec![Advice::restart_with_disks(tool, domu)],
+            Problem::RunningOnSecondary(_) => vec![Advice::restart_with_disks(tool, domu)],
             Problem::Paused => vec![Advice::If(
                 msg!("it was not paused on purpose"),
                 format!("{tool} unpause {domu}"),
             )],
             Problem::PausedAndCutOff => vec![inspect_command],
-            Problem::Frozen => vec![Advice::If(
+            Problem::DomainSuspended => vec![Advice::If(
                 msg!("it is not being saved or migrated by hand"),
                 format!("{tool} destroy {domu}"),
             )],
-            Problem::Slowed => vec![recover],
+            Problem::LeftoverCpuCap => vec![recover],
             Problem::NoUplink { lost, .. } => vec![lost.advice()],
-            Problem::Unwatched => vec![Advice::Do(msg!(
+            Problem::NoXlMonitor => vec![Advice::Do(msg!(
                 "Migrate it once, or shut it down and start it again."
             ))],
-            Problem::WorkerSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
+            Problem::LockHolderSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
             Problem::DrbdDown(name) => {
                 let up = Advice::Fix(format!("drbdadm up {name}"));
-                vec![up, Advice::up_on_new_disks(&[name])]
+                vec![up, Advice::bring_up_on_new_disks(&[name])]
             }
             Problem::ConfigHasDiskOf(..) => {
                 vec![Advice::Do(msg!("Correct its config on {}.", self.host))]
@@ -178,7 +184,7 @@ impl DomuProblem {
                 )),
             ],
             Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
-                self.against_primary(name, fix)
+                self.advice_for_extra_primary(name, fix)
             }
             Problem::TiebreakerStandAlone(_, command) => {
                 vec![Advice::Fix(command.clone())]
@@ -187,7 +193,7 @@ impl DomuProblem {
                 vec![Advice::Fix(format!("drbdadm adjust {name}"))]
             }
             Problem::NotConnected { peer, fix, .. } => match fix {
-                LinkFix::Failover => vec![Advice::failover_if_dead(&peer.called, domu)],
+                LinkFix::Failover => vec![Advice::failover_if_dead(&peer.display_name, domu)],
                 LinkFix::RepairLink => vec![Advice::Do(msg!(
                     "Both hosts are up: repair the link, start nothing."
                 ))],
@@ -213,7 +219,7 @@ impl DomuProblem {
                 vec![attach_again(name), Advice::Do(restore)]
             }
             Problem::NoDiskReached(_, peers) => {
-                let hosts = join(peers.iter().map(|peer| &peer.called), ", ");
+                let hosts = join(peers.iter().map(|peer| &peer.display_name), ", ");
                 vec![Advice::Do(msg!(
                     "Bring back a disk or its link: {}. The domU may then need a restart.",
                     hosts
@@ -225,10 +231,10 @@ impl DomuProblem {
                     "Else shut the domU down, and choose between that data and a backup."
                 )),
             ],
-            Problem::OnlyDiskAway(name, peer) => vec![
+            Problem::OnlyDiskDisconnected(name, peer) => vec![
                 Advice::Do(msg!(
                     "Bring {} back: it may have the only good disk.",
-                    peer.called
+                    peer.display_name
                 )),
                 Advice::rescue_failed_disk(name, &self.host),
             ],
@@ -238,18 +244,18 @@ impl DomuProblem {
                 fail_over_without,
                 ..
             } => {
-                let hosts = join(missing.iter().map(|peer| &peer.called), ", ");
+                let hosts = join(missing.iter().map(|peer| &peer.display_name), ", ");
                 let mut advice = vec![Advice::Do(msg!("Restore the connection to {}.", hosts))];
-                advice.extend(self.restart_without(fail_over_without));
+                advice.extend(self.advice_to_restart_without(fail_over_without));
                 advice.push(inspect_command);
                 advice
             }
-            Problem::Suspended(name, Suspension::User) => vec![Advice::If(
+            Problem::IoSuspended(name, Suspension::User) => vec![Advice::If(
                 msg!("no snapshot is being taken"),
                 format!("drbdadm resume-io {name}"),
             )],
             // `resume-io` is not advised here: after a failed fencing it could let two hosts write.
-            Problem::Suspended(..) | Problem::ResyncStalled(..) => {
+            Problem::IoSuspended(..) | Problem::ResyncStalled(..) => {
                 vec![Advice::See("dmesg | grep drbd".to_string())]
             }
             Problem::PeerDiskFailed {
@@ -262,26 +268,28 @@ impl DomuProblem {
                 .map(|host| Advice::replace_disk(name).on(host))
                 .collect(),
             Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
-            Problem::Behind(_) | Problem::ReadError(_) | Problem::UnreadableConfig { .. } => vec![],
-            Problem::SecondCopy(_)
+            Problem::PeerBehind(_) | Problem::ReadError(_) | Problem::UnreadableConfig { .. } => {
+                vec![]
+            }
+            Problem::SecondDomain(_)
             | Problem::Interrupted(..)
             | Problem::CleanupPending { .. }
             | Problem::RunsHereButRecordedOn(_)
-            | Problem::BackHome { .. }
+            | Problem::ReturnedHomeUnrecorded { .. }
             | Problem::OutdatedEntry(_)
             | Problem::VisitorGone(_)
-            | Problem::LeftCopy(_)
+            | Problem::LeftoverDomain(_)
             | Problem::PausedAndMayRunElsewhere
-            | Problem::WorkerKilled
+            | Problem::MigrateProcessKilled
             | Problem::StandAlone
             | Problem::StandAloneAfterMigration => vec![recover],
         }
     }
 
-    fn against_primary(&self, name: &ResourceName, fix: &PrimaryFix) -> Vec<Advice> {
+    fn advice_for_extra_primary(&self, name: &ResourceName, fix: &PrimaryFix) -> Vec<Advice> {
         let demote = format!("drbdadm secondary {name}");
         match fix {
-            PrimaryFix::Recover => vec![OwnCommand::Recover(&self.domu).fix()],
+            PrimaryFix::Recover => vec![OwnCommand::Recover(&self.domu).as_fix()],
             PrimaryFix::DemoteHere => vec![Advice::Fix(demote)],
             PrimaryFix::Inspect(peer) => {
                 let mut advice = self.pause_if_twice(peer);
@@ -299,7 +307,7 @@ impl DomuProblem {
             msg!("it is running on both hosts"),
             format!("{} pause {}", self.toolstack, self.domu),
         );
-        let mut advice = vec![OwnCommand::Where(&self.domu).see(), pause.clone()];
+        let mut advice = vec![OwnCommand::Where(&self.domu).as_see(), pause.clone()];
         if let Some(host) = &peer.host {
             advice.push(pause.on(host));
         }
@@ -308,21 +316,21 @@ impl DomuProblem {
 }
 
 fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
-    let start = OwnCommand::Start(domu).when(msg!("it should run"));
-    let stop = OwnCommand::Stop(domu).when(msg!("it should be off"));
+    let start = OwnCommand::Start(domu).as_fix_if(msg!("it should run"));
+    let stop = OwnCommand::Stop(domu).as_fix_if(msg!("it should be off"));
     vec![start.on(host), stop.on(host)]
 }
 
 /// The advice to attach a host's failed disk again. It disconnects first, because DRBD compares the
 /// data of two disks only when they connect.
-pub(super) fn attach_and_compare(on: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
-    let disk = on.disk(name).filter(|disk| disk.has_failed())?;
-    let connect_all = connect::commands(name, disk.file, &disk.links);
+pub(super) fn attach_and_compare(on_host: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
+    let disk = on_host.disk(name).filter(|disk| disk.has_failed())?;
+    let connect_all = connect::commands(name, disk.configured, &disk.links);
     let command = format!("drbdadm disconnect {name}; drbdadm attach {name}; {connect_all}");
     let attach = Advice::If(msg!("the disk is in order"), command);
     // Nothing is known of the data on that disk, so the advice is checked as for a resource that is
     // down.
-    Some(connect::checked(attach, disk.file, None).on(on.host))
+    Some(connect::guard_adjust_advice(attach, disk.configured, None).on(on_host.host))
 }
 
 fn choose_older_disk(

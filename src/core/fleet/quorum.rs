@@ -34,7 +34,10 @@ impl QuorumVotes {
 impl DiskOnHost<'_> {
     /// Whether the disk has a quorum now, and would lose it with the death of that host.
     pub(super) fn needs_for_quorum(&self, dead: &HostName) -> bool {
-        let Some(file) = self.file.filter(|file| file.quorum && !self.lacks_quorum()) else {
+        let Some(file) = self
+            .configured
+            .filter(|file| file.quorum && !self.lacks_quorum())
+        else {
             return false;
         };
         let mut votes = QuorumVotes::default();

@@ -1,4 +1,5 @@
-//! With which hosts `recover` works.
+//! Chooses the peer that `recover` works with, and corrects a state entry that names the wrong
+//! host.
 
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
@@ -17,7 +18,7 @@ pub(crate) struct EntryCorrection {
 }
 
 fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
-    let mut links = from.own_links();
+    let mut links = from.exclusive_disk_links();
     links.any(|link| link.is_standalone() && link.leads_to(to.host))
 }
 
@@ -30,39 +31,57 @@ impl Domu<'_> {
         if here.state_entry.is_some_and(StateEntry::is_unfinished) {
             return recorded.cloned();
         }
-        let with_copy = others.iter().find(|on| !on.copies.is_empty());
+        let with_domain = others.iter().find(|on_host| !on_host.domains.is_empty());
         // A second domain comes before everything but an unfinished migration, because one of the
         // two must not be unpaused.
-        let second_copy = with_copy.filter(|_| here.domain().is_some());
-        let waiting = others.iter().find(|on| {
-            on.state_entry
+        if let Some(second) = with_domain
+            && here.domain().is_some()
+        {
+            return Some(second.host.clone());
+        }
+        if let Some(host) = recorded {
+            return Some(host.clone());
+        }
+
+        let waiting = others.iter().find(|on_host| {
+            on_host
+                .state_entry
                 .is_some_and(|entry| entry.is_unfinished() && entry.host.same_host(here.host))
         });
+        if let Some(waiting) = waiting {
+            return Some(waiting.host.clone());
+        }
         // The host with its domain counts only if the table here has the domU. A mere standby has
         // no part in its migrations.
-        let visited = with_copy.filter(|_| here.listed.is_some());
-        let only_other = || match &here.snapshot?.hosts_with_all_disks()[..] {
+        if let Some(visited) = with_domain
+            && here.table_hosts.is_some()
+        {
+            return Some(visited.host.clone());
+        }
+
+        if let Some(host) = self.other_side_of_split() {
+            return Some(host.clone());
+        }
+        if let Some(host) = self.disconnected_table_host() {
+            return Some(host.clone());
+        }
+        if let Some(host) = here.table_hosts.and_then(<[HostName]>::first) {
+            return Some(host.clone());
+        }
+        let candidates = here.snapshot?.hosts_with_all_disks();
+        match &candidates[..] {
             [only] => Some(only.clone()),
             _ => None,
-        };
-        second_copy
-            .map(|on| on.host)
-            .or(recorded)
-            .or(waiting.or(visited).map(|on| on.host))
-            .or_else(|| self.other_side_of_split())
-            .or_else(|| self.disconnected_listed_host())
-            .or(here.listed.and_then(<[HostName]>::first))
-            .cloned()
-            .or_else(only_other)
+        }
     }
 
     /// A host of the domU's entry that is StandAlone towards this one. From here, that looks the
     /// same as a host that is off.
-    fn disconnected_listed_host(&self) -> Option<&HostName> {
+    fn disconnected_table_host(&self) -> Option<&HostName> {
         let here = self.here();
-        here.listed?.iter().find(|host| {
-            self.on(host).is_some_and(|on| {
-                is_standalone_towards(on, here) && !is_standalone_towards(here, on)
+        here.table_hosts?.iter().find(|host| {
+            self.on(host).is_some_and(|on_host| {
+                is_standalone_towards(on_host, here) && !is_standalone_towards(here, on_host)
             })
         })
     }
@@ -71,37 +90,40 @@ impl Domu<'_> {
     /// host. A replica that is disconnected from all others counts as a stray one, not as a side.
     fn other_side_of_split(&self) -> Option<&HostName> {
         let here = self.here();
-        let has_company = |on: &DomuOnHost<'_>| on.own_links().any(DrbdLink::is_connected);
-        let other = self.hosts[1..].iter().find(|on| {
+        let has_connected_peer =
+            |on_host: &DomuOnHost<'_>| on_host.exclusive_disk_links().any(DrbdLink::is_connected);
+        let other = self.hosts[1..].iter().find(|on_host| {
             let are_disconnected =
-                is_standalone_towards(here, on) || is_standalone_towards(on, here);
-            are_disconnected && has_company(here) && has_company(on)
+                is_standalone_towards(here, on_host) || is_standalone_towards(on_host, here);
+            are_disconnected && has_connected_peer(here) && has_connected_peer(on_host)
         })?;
         Some(other.host)
     }
 
     /// The correction of this host's state entry. `None`: it is right, or more is wrong than the
     /// host that it names.
-    pub(crate) fn correction(&self) -> Option<EntryCorrection> {
+    pub(crate) fn state_entry_correction(&self) -> Option<EntryCorrection> {
         let here = self.here();
         let entry = here.state_entry.filter(|entry| !entry.is_unfinished())?;
         let host = self.location.host()?;
-        let copies: usize = self.hosts.iter().map(|on| on.copies.len()).sum();
+        let domain_count: usize = self.hosts.iter().map(|on_host| on_host.domains.len()).sum();
         let is_settled = match self.location {
-            Location::On(_, domain) => domain.state.executes() && copies == 1,
+            Location::On(_, domain) => domain.state.is_executing() && domain_count == 1,
             _ => self.is_shown_by_drbd(),
         };
         if here.sent_to().is_none() || !is_settled || self.is_in_migration() || self.is_at_home() {
             return None;
         }
-        if !self.is_outdated(here, entry) {
+        if !self.is_entry_outdated(here, entry) {
             return None;
         }
         let former_hosts = self
             .hosts
             .iter()
-            .filter(|on| on.has_state(MigrationState::Visiting) && on.copies.is_empty())
-            .map(|on| on.host.clone());
+            .filter(|on_host| {
+                on_host.has_state(MigrationState::Visiting) && on_host.domains.is_empty()
+            })
+            .map(|on_host| on_host.host.clone());
         Some(EntryCorrection {
             state_entry: StateEntry {
                 host: host.clone(),

@@ -6,14 +6,14 @@
 //! next. A domU on a survivor is at risk, too, if it would lose its quorum or its only disk.
 
 use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
-use super::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, Reach};
+use super::hosts::{AnswerStatus, Fleet, HostAnswer, NoAnswer, NoAnswerKind};
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
 use super::orphans::Orphans;
-use crate::core::capacity::{BootOutlook, StartCapacity};
-use crate::core::drbd::{Configured, Connection, Disk, Replica, Replication, Role};
-use crate::core::inventory::{Config, Inventory};
+use crate::core::capacity::{DomuStartNeeds, StartCapacity};
+use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
+use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, unique};
 use crate::core::network::{Uplink, lost_uplinks};
@@ -64,7 +64,7 @@ impl Rehearsal {
             let here = domu.here();
             let is_unseen = matches!(domu.location, Location::Unknown(_));
             if let Some(host) = domu.location.likely_host()
-                && here.copies.is_empty()
+                && here.domains.is_empty()
                 // Skip a domU that is not seen anywhere if this is its home and it was not sent
                 // away.
                 && !(is_unseen && here.is_home() && here.sent_to().is_none())
@@ -98,42 +98,50 @@ impl Rehearsal {
 
     /// Rehearses the death of `dead`, which runs `guests`, and adds the risks and the shortage.
     fn add_death(&mut self, hosts: &RehearsedHosts<'_>, dead: &HostName, guests: &[&Domu<'_>]) {
-        let survivors = hosts.without(dead, guests);
+        let survivors = hosts.fleet_without(dead, guests);
         let orphans = survivors.as_ref().map(|fleet| {
             let names = guests.iter().map(|domu| &domu.name);
-            fleet.named(names)
+            fleet.domus_named(names)
         });
         let mut starts = Vec::new();
         for (position, domu) in guests.iter().enumerate() {
             self.guests.push((domu.name.clone(), dead.clone()));
             let guest = RehearsedGuest { hosts, domu, dead };
-            match guest.starters(orphans.as_ref().map(|domus| &domus[position])) {
-                Ok(starters) => starts.push((guest, starters)),
+            match guest.starting_hosts(orphans.as_ref().map(|domus| &domus[position])) {
+                Ok(starting_hosts) => starts.push((guest, starting_hosts)),
                 Err(obstacle) => self.risks.push(FailoverRisk {
                     domu: domu.name.clone(),
-                    dead: dead.clone(),
+                    dying_host: dead.clone(),
                     obstacle,
                 }),
             }
         }
         // The operator may begin on any survivor. Report the first order that runs out of memory.
-        let mut firsts = 0..hosts.inventories.len();
-        let shortage = firsts.find_map(|first| memory_shortage(hosts, first, dead, starts.clone()));
-        self.shortages.extend(shortage);
+        for first in 0..hosts.inventories.len() {
+            if let Some(shortage) = memory_shortage(hosts, first, dead, starts.clone()) {
+                self.shortages.push(shortage);
+                break;
+            }
+        }
     }
 
     /// Adds each other host whose death would make the domU hang on its own `host`.
     fn add_needed_hosts(&mut self, domu: &Domu<'_>, host: &HostName) {
-        let Some(runner) = domu.on(host) else { return };
-        let connected = runner.links().filter(|link| link.is_connected());
+        let Some(on_current_host) = domu.on(host) else {
+            return;
+        };
+        let connected = on_current_host.links().filter(|link| link.is_connected());
         for dead in unique(connected.filter_map(DrbdLink::host)) {
-            let in_use = runner.disks.iter().filter(|disk| disk.is_primary());
+            let in_use = on_current_host
+                .disks
+                .iter()
+                .filter(|disk| disk.is_primary());
             let obstacle =
                 lost_quorum(host, in_use.clone(), dead).or_else(|| lost_disk(host, in_use, dead));
             if let Some(obstacle) = obstacle {
                 self.risks.push(FailoverRisk {
                     domu: domu.name.clone(),
-                    dead: dead.clone(),
+                    dying_host: dead.clone(),
                     obstacle,
                 });
             }
@@ -142,13 +150,15 @@ impl Rehearsal {
 
     /// The risks that do not follow from what is reported anyway: a problem of a domU in
     /// `troubled`, such as a lost connection, or a host in `asked` that gave no answer.
-    pub(crate) fn risks_beyond(
+    pub(crate) fn risks_not_yet_reported(
         &self,
         troubled: &HashSet<DomuName>,
         asked: &[HostAnswer],
     ) -> Vec<&FailoverRisk> {
         let mut risks: Vec<&FailoverRisk> = self.risks.iter().collect();
-        risks.retain(|risk| !(risk.obstacle.is_consequence() && troubled.contains(&risk.domu)));
+        risks.retain(|risk| {
+            !(risk.obstacle.follows_from_other_problem() && troubled.contains(&risk.domu))
+        });
         for silent in asked.iter().filter(|other| other.answer.is_err()) {
             risks.retain(|risk| !risk.obstacle.is_absence_of(&silent.host));
         }
@@ -162,8 +172,9 @@ impl Rehearsal {
             .retain(|shortage| shortage.domus.iter().any(|domu| domus.contains(domu)));
     }
 
-    /// Whether the domU would run again after the death of its host, or may stay down.
-    pub(crate) fn is_covered(&self, domu: &DomuName) -> bool {
+    /// Whether the domU would run again after the death of its host. A lack of memory does not
+    /// count against it if `ACCEPT_LOW_MEMORY` is set.
+    pub(crate) fn survives_host_death(&self, domu: &DomuName) -> bool {
         let is_short = self
             .shortages
             .iter()
@@ -181,7 +192,7 @@ struct RehearsedHosts<'a> {
     /// and the refusals of the gate are removed, because they would still show the domUs running on
     /// the dead host.
     inventories: Vec<Inventory>,
-    configs: HashMap<(&'a HostName, &'a DomuName), &'a Config>,
+    configs: HashMap<(&'a HostName, &'a DomuName), &'a ConfigSummary>,
 }
 
 impl<'a> RehearsedHosts<'a> {
@@ -193,7 +204,7 @@ impl<'a> RehearsedHosts<'a> {
                 configs.insert((&inventory.host, &config.domu), config);
             }
             inventories.push(Inventory {
-                ends: Vec::new(),
+                snapshots: Vec::new(),
                 health: None,
                 failover_refusals: BTreeMap::new(),
                 ..inventory.clone()
@@ -209,11 +220,14 @@ impl<'a> RehearsedHosts<'a> {
 
     /// The fleet after the death of a host, as far as it concerns these domUs. `None`: no other
     /// host has any part of them.
-    fn without(&self, dead: &HostName, guests: &[&Domu<'_>]) -> Option<Fleet> {
+    fn fleet_without(&self, dead: &HostName, guests: &[&Domu<'_>]) -> Option<Fleet> {
         let mut survivors = Vec::new();
         for inventory in &self.inventories {
             let host = &inventory.host;
-            let has_part = |domu: &&Domu<'_>| domu.on(host).is_some_and(DomuOnHost::has_any_part);
+            let has_part = |domu: &&Domu<'_>| {
+                domu.on(host)
+                    .is_some_and(DomuOnHost::has_more_than_table_entry)
+            };
             if !host.same_host(dead) && guests.iter().any(has_part) {
                 survivors.push(cut_off_from(inventory, dead));
             }
@@ -242,9 +256,10 @@ impl<'a> RehearsedHosts<'a> {
         let outlook = self
             .capacity(host)
             .and_then(|capacity| capacity.configs.get(&domu.name));
-        let has_primary = |on: &DomuOnHost<'_>| on.own_disks().any(DiskOnHost::is_primary);
+        let has_primary =
+            |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
         domu.disks().next().is_none()
-            || outlook.is_some_and(|outlook| outlook.is_left_out)
+            || outlook.is_some_and(|outlook| outlook.stays_on_its_host)
                 && !domu.on(host).is_some_and(has_primary)
     }
 
@@ -262,7 +277,7 @@ impl<'a> RehearsedHosts<'a> {
 
 /// The inventory as it will be when DRBD has noticed the death of a host.
 fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
-    let files: HashMap<&ResourceName, &Configured> = inventory
+    let files: HashMap<&ResourceName, &ResourceConfig> = inventory
         .configured
         .iter()
         .map(|file| (&file.resource, file))
@@ -277,7 +292,7 @@ fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
 
 /// Cuts a replica's connection to the dead host. A disk that does not get the host's writes now
 /// becomes Outdated, whatever DRBD would call it.
-fn disconnect(replica: &mut Replica, file: Option<&Configured>, dead: &HostName) {
+fn disconnect(replica: &mut Replica, file: Option<&ResourceConfig>, dead: &HostName) {
     for peer in &mut replica.peers {
         if !DrbdLink::of(peer, file).may_lead_to(dead) {
             continue;
@@ -338,8 +353,8 @@ fn lost_disk<'d, 'a: 'd>(
 }
 
 /// Whether the domU's entry on `home` names the standby.
-fn lists(home: &DomuOnHost<'_>, standby: &HostName) -> bool {
-    has_host(home.listed.unwrap_or_default(), standby)
+fn entry_names_standby(home: &DomuOnHost<'_>, standby: &HostName) -> bool {
+    has_host(home.table_hosts.unwrap_or_default(), standby)
 }
 
 /// A domU whose host is about to die.
@@ -353,25 +368,27 @@ struct RehearsedGuest<'r, 'a> {
 
 impl RehearsedGuest<'_, '_> {
     /// The hosts on which a failover would start the domU. `orphan`: the domU after the death.
-    fn starters(&self, orphan: Option<&Domu<'_>>) -> Result<Vec<HostName>, FailoverObstacle> {
-        let mut starters = Vec::new();
+    fn starting_hosts(&self, orphan: Option<&Domu<'_>>) -> Result<Vec<HostName>, FailoverObstacle> {
+        let mut starting_hosts = Vec::new();
         if let Some(orphan) = orphan {
             for position in 0..orphan.hosts.len() {
-                if orphan.hosts[position].has_any_part() {
-                    starters.extend(self.starter(orphan, position)?);
+                if orphan.hosts[position].has_more_than_table_entry() {
+                    starting_hosts.extend(self.host_if_it_starts(orphan, position)?);
                 }
             }
         }
-        if starters.is_empty() {
+        if starting_hosts.is_empty() {
             // If no obstacle is known, the list stays empty, and the domU is not reported.
-            return self.why_nowhere().map_or(Ok(starters), Err);
+            if let Some(obstacle) = self.why_no_host_starts() {
+                return Err(obstacle);
+            }
         }
-        Ok(starters)
+        Ok(starting_hosts)
     }
 
     /// Plans `failover ALL` on one of the orphan's hosts, and returns that host if it starts the
     /// domU.
-    fn starter(
+    fn host_if_it_starts(
         &self,
         orphan: &Domu<'_>,
         position: usize,
@@ -381,7 +398,7 @@ impl RehearsedGuest<'_, '_> {
         orphan.hosts[..=position].rotate_right(1);
         let (here, dead) = (orphan.here(), slice::from_ref(self.dead));
         let host = here.host;
-        if self.is_left_to_listed_hosts(host) {
+        if self.is_reserved_for_table_hosts(host) {
             return Ok(None);
         }
         let plan = Orphans::of([&orphan], dead);
@@ -393,9 +410,13 @@ impl RehearsedGuest<'_, '_> {
         if is_advised || plan.to_start.iter().any(|orphan| orphan.is_ready_on(host)) {
             // A failover overrules the quorum of a domU's own resources, and of no shared one.
             let shared = here.disks.iter().filter(|disk| disk.is_shared);
-            return lost_quorum(host, shared, self.dead)
-                .or_else(|| self.config_obstacle(host))
-                .map_or(Ok(Some(host.clone())), Err);
+            if let Some(obstacle) = lost_quorum(host, shared, self.dead) {
+                return Err(obstacle);
+            }
+            if let Some(obstacle) = self.config_obstacle(host) {
+                return Err(obstacle);
+            }
+            return Ok(Some(host.clone()));
         }
         for (skipped, reason) in plan.skipped {
             if skipped.start_on.as_ref().is_none_or(|other| other == host) && here.has_config {
@@ -417,31 +438,31 @@ impl RehearsedGuest<'_, '_> {
     }
 
     /// Why no survivor starts the domU. `None`: a host that was not asked may do so.
-    fn why_nowhere(&self) -> Option<FailoverObstacle> {
-        let runner = self.domu.on(self.dead);
-        let links = runner.into_iter().flat_map(DomuOnHost::links);
+    fn why_no_host_starts(&self) -> Option<FailoverObstacle> {
+        let on_current_host = self.domu.on(self.dead);
+        let links = on_current_host.into_iter().flat_map(DomuOnHost::links);
         let mut absent = None;
         for link in links.filter(|link| !link.is_diskless) {
             let Some(host) = link.host() else { continue };
             match self.domu.reach(host) {
-                Reach::Answered => {}
+                AnswerStatus::Answered => {}
                 _ if !link.is_up_to_date() => absent = absent.or(Some(host)),
-                Reach::NotAsked => return None,
-                Reach::Missing | Reach::ReachedBy(_) => {
+                AnswerStatus::NotAsked => return None,
+                AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_) => {
                     return Some(FailoverObstacle::NoAnswer(host.clone()));
                 }
             }
         }
-        let is_standby = |on: &&DomuOnHost<'_>| {
-            !on.host.same_host(self.dead)
-                && !on.disks.is_empty()
-                && !on.disks.iter().any(DiskOnHost::is_diskless)
+        let is_standby = |on_host: &&DomuOnHost<'_>| {
+            !on_host.host.same_host(self.dead)
+                && !on_host.disks.is_empty()
+                && !on_host.disks.iter().any(DiskOnHost::is_diskless)
         };
         // Report the standby that is nearest to starting it: one whose disks are ready.
         let standbys = self.domu.hosts.iter().filter(is_standby);
         let nearest = standbys
-            .map(|on| (on.host, self.why_not_on(on)))
-            .min_by_key(|(host, why)| (why.is_consequence(), *host));
+            .map(|on_host| (on_host.host, self.why_not_on(on_host)))
+            .min_by_key(|(host, why)| (why.follows_from_other_problem(), *host));
         Some(match (nearest, absent) {
             (Some((_, why)), _) => why,
             (None, Some(host)) => FailoverObstacle::NotReplicated(host.clone()),
@@ -473,14 +494,13 @@ impl RehearsedGuest<'_, '_> {
             return FailoverObstacle::NotReplicated(host);
         }
         // `xm` runs a config as a program, so none is sent or taken.
-        let senders =
-            self.domu.hosts.iter().filter(|on| {
-                on.has_config && [on.toolstack, standby.toolstack] == [Toolstack::Xl; 2]
-            });
-        let sender = senders.min_by_key(|on| (!on.is_home(), on.copies.is_empty()));
+        let senders = self.domu.hosts.iter().filter(|on_host| {
+            on_host.has_config && [on_host.toolstack, standby.toolstack] == [Toolstack::Xl; 2]
+        });
+        let sender = senders.min_by_key(|on_host| (!on_host.is_home(), on_host.domains.is_empty()));
         FailoverObstacle::NoConfig {
             standby: host,
-            sender: sender.map(|on| on.host.clone()),
+            sender: sender.map(|on_host| on_host.host.clone()),
         }
     }
 
@@ -490,7 +510,7 @@ impl RehearsedGuest<'_, '_> {
         if let Some(why) = outlook.and_then(|outlook| outlook.obstacle.clone()) {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
         }
-        if let Some(why) = outlook.and_then(|outlook| outlook.local_disk.clone()) {
+        if let Some(why) = outlook.and_then(|outlook| outlook.local_disk_refusal.clone()) {
             return Some(self.local_disk_obstacle(host, why));
         }
         // If qemu is not found where the domU runs either, it is in a place that we do not know.
@@ -500,10 +520,13 @@ impl RehearsedGuest<'_, '_> {
         }
         let missing = self.disks_missing_in_config(host);
         if !missing.is_empty() {
-            return Some(FailoverObstacle::OtherDisks(host.clone(), missing));
+            return Some(FailoverObstacle::ConfigLacksResources(
+                host.clone(),
+                missing,
+            ));
         }
         if let Some(volume) = self.other_volume(host) {
-            return Some(FailoverObstacle::OtherVolume(
+            return Some(FailoverObstacle::ConfigVolumeDiffers(
                 host.clone(),
                 volume.path.clone(),
             ));
@@ -515,8 +538,8 @@ impl RehearsedGuest<'_, '_> {
     /// is only that the standby does not know that.
     fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
         let home = self.host_that_ignores_disks();
-        match home.filter(|home| lists(home, standby)) {
-            Some(home) => FailoverObstacle::EntryUnknown {
+        match home.filter(|home| entry_names_standby(home, standby)) {
+            Some(home) => FailoverObstacle::IgnoreDisksUnknown {
                 standby: standby.clone(),
                 sender: (home.toolstack == Toolstack::Xl).then(|| home.host.clone()),
             },
@@ -526,43 +549,49 @@ impl RehearsedGuest<'_, '_> {
 
     /// The host whose entry for the domU has `--ignore disks`.
     fn host_that_ignores_disks(&self) -> Option<&DomuOnHost<'_>> {
-        self.domu.hosts.iter().find(|on| {
-            self.outlook(on.host)
+        self.domu.hosts.iter().find(|on_host| {
+            self.outlook(on_host.host)
                 .is_some_and(|outlook| outlook.ignores_disks)
         })
     }
 
     /// Whether a disk outside DRBD keeps the domU off this standby, while its entry allows that
     /// disk on others. `failover ALL` there leaves the domU to them.
-    fn is_left_to_listed_hosts(&self, standby: &HostName) -> bool {
+    fn is_reserved_for_table_hosts(&self, standby: &HostName) -> bool {
         self.outlook(standby)
-            .is_some_and(|outlook| outlook.local_disk.is_some())
+            .is_some_and(|outlook| outlook.local_disk_refusal.is_some())
             && self
                 .host_that_ignores_disks()
-                .is_some_and(|home| !lists(home, standby))
+                .is_some_and(|home| !entry_names_standby(home, standby))
     }
 
     /// A shared volume that only one of the two configs has, or that is in use and not in the
     /// standby's.
     fn other_volume(&self, host: &HostName) -> Option<&SharedVolume> {
-        let theirs = &self.outlook(host)?.volumes;
-        let lists = &self.hosts.inventory(host)?.lists;
-        volumes::missing(lists, &self.domu.name, theirs).or_else(|| {
+        let standby_volumes = &self.outlook(host)?.volumes;
+        let lists = &self.hosts.inventory(host)?.received_lists;
+        volumes::volume_missing_from_config(lists, &self.domu.name, standby_volumes).or_else(|| {
             let running = &self.outlook(self.dead)?.volumes;
-            first_not_in(running, theirs).or(first_not_in(theirs, running))
+            first_not_in(running, standby_volumes).or(first_not_in(standby_volumes, running))
         })
     }
 
     /// The resources in use that the standby's config lacks. They are taken from the running domU,
     /// because its host's list would show them only a minute later, and with `xm` there is no list.
     fn disks_missing_in_config(&self, host: &HostName) -> Vec<ResourceName> {
-        let (Some(runner), Some(config)) = (self.domu.on(self.dead), self.config(host)) else {
+        let (Some(on_current_host), Some(config)) = (self.domu.on(self.dead), self.config(host))
+        else {
             return Vec::new();
         };
-        let in_use = runner.disks.iter().filter(|disk| disk.is_primary());
-        let configured = self.config(runner.host).map(Config::all_resources);
+        let in_use = on_current_host
+            .disks
+            .iter()
+            .filter(|disk| disk.is_primary());
+        let configured = self
+            .config(on_current_host.host)
+            .map(ConfigSummary::all_resources);
         let running = ListedDomu {
-            in_use: in_use.map(|disk| disk.name().clone()).collect(),
+            resources_in_use: in_use.map(|disk| disk.name().clone()).collect(),
             resources: configured.into_iter().flatten().cloned().collect(),
             ..ListedDomu::default()
         };
@@ -583,29 +612,32 @@ impl RehearsedGuest<'_, '_> {
                 return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
             }
         }
-        let theirs = &self.hosts.inventory(host)?.bridges;
+        let standby_bridges = &self.hosts.inventory(host)?.bridges;
         let Some(running) = self.hosts.inventory(self.dead) else {
             // The domU's host has not answered, so every lost uplink counts: nothing shows that the
             // domU does without it now.
-            let lost = lost_uplinks(bridges, theirs, &[]).into_iter().next()?;
+            let lost = lost_uplinks(bridges, standby_bridges, &[])
+                .into_iter()
+                .next()?;
             return Some(FailoverObstacle::NoUplink(host.clone(), lost));
         };
-        let now = &running.bridges;
-        let mut lost = lost_uplinks(bridges, theirs, &[now]);
+        let current_bridges = &running.bridges;
+        let mut lost = lost_uplinks(bridges, standby_bridges, &[current_bridges]);
         // A lost uplink counts only if the domU has it on its present host.
         lost.retain(|lost| {
-            now.get(&lost.bridge)
+            current_bridges
+                .get(&lost.bridge)
                 .is_some_and(|bridge| bridge.uplink == Uplink::Live)
         });
         let lost = lost.into_iter().next()?;
         Some(FailoverObstacle::NoUplink(host.clone(), lost))
     }
 
-    fn config(&self, host: &HostName) -> Option<&Config> {
+    fn config(&self, host: &HostName) -> Option<&ConfigSummary> {
         self.hosts.configs.get(&(host, &self.domu.name)).copied()
     }
 
-    fn outlook(&self, host: &HostName) -> Option<&BootOutlook> {
+    fn outlook(&self, host: &HostName) -> Option<&DomuStartNeeds> {
         self.hosts.capacity(host)?.configs.get(&self.domu.name)
     }
 
@@ -628,14 +660,14 @@ fn memory_shortage(
     dead: &HostName,
     mut waiting: Vec<(RehearsedGuest<'_, '_>, Vec<HostName>)>,
 ) -> Option<MemoryShortage> {
-    waiting.retain(|(_, starters)| !starters.is_empty());
+    waiting.retain(|(_, starting_hosts)| !starting_hosts.is_empty());
     let mut left_free = Vec::new();
     let (before_first, from_first) = hosts.inventories.split_at(first);
     for inventory in from_first.iter().chain(before_first) {
         let host = &inventory.host;
         let (mut tried, others): (Vec<_>, Vec<_>) = waiting
             .into_iter()
-            .partition(|(_, starters)| starters.contains(host));
+            .partition(|(_, starting_hosts)| starting_hosts.contains(host));
         waiting = others;
         // A host that does not tell its free memory is taken to have room for all of its domUs.
         let Some(mut free) = hosts
@@ -647,28 +679,32 @@ fn memory_shortage(
         tried.sort_by_cached_key(|(guest, _)| {
             let path = guest.config(host).map_or("", |config| &config.path);
             let file = path.rsplit('/').next().unwrap_or_default();
-            let (is_late, file) = start_order(&inventory.lists, &guest.domu.name, file);
+            let (is_late, file) = start_order(&inventory.received_lists, &guest.domu.name, file);
             (is_late, file.to_string())
         });
-        for (guest, starters) in tried {
+        for (guest, starting_hosts) in tried {
             match free.checked_sub(guest.memory_on(host)) {
                 Some(rest) => free = rest,
-                None => waiting.push((guest, starters)),
+                None => waiting.push((guest, starting_hosts)),
             }
         }
         left_free.push((host.clone(), free));
     }
-    left_free.retain(|(host, _)| waiting.iter().any(|(_, starters)| starters.contains(host)));
+    left_free.retain(|(host, _)| {
+        waiting
+            .iter()
+            .any(|(_, starting_hosts)| starting_hosts.contains(host))
+    });
     let needed = waiting
         .iter()
-        .map(|(guest, starters)| guest.memory_on(&starters[0]));
+        .map(|(guest, starting_hosts)| guest.memory_on(&starting_hosts[0]));
     (!waiting.is_empty()).then(|| MemoryShortage {
-        dead: dead.clone(),
+        dying_host: dead.clone(),
         domus: waiting
             .iter()
             .map(|(guest, _)| guest.domu.name.clone())
             .collect(),
-        needed: needed.fold(0, u64::saturating_add),
-        left_free,
+        needed_mib: needed.fold(0, u64::saturating_add),
+        remaining_mib: left_free,
     })
 }

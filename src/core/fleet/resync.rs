@@ -42,7 +42,7 @@ pub(crate) fn resync_progress(
     for replica in replicas {
         for peer in &replica.peers {
             for volume in peer.volumes.iter().filter(|volume| is_in_resync(volume)) {
-                let is_shown = volume.unsent.is_some() || volume.done.is_some();
+                let is_shown = volume.out_of_sync_kib.is_some() || volume.sync_progress.is_some();
                 if !is_shown || is_paused(volume) && is_one_active {
                     continue;
                 }
@@ -50,8 +50,8 @@ pub(crate) fn resync_progress(
                     resource: replica.resource.clone(),
                     peer: peer.name.clone(),
                     volume: volume.number,
-                    left: volume.unsent,
-                    done: volume.done,
+                    left: volume.out_of_sync_kib,
+                    done: volume.sync_progress,
                 };
                 let same = before.iter().find(|earlier| earlier.position == position);
                 let since = same.map_or(now, |earlier| earlier.since);
@@ -103,7 +103,7 @@ mod tests {
         let mut replica = pair().0.replicas.remove(0).replica;
         replica.resource = name.parse().unwrap();
         let volume = &mut replica.peers[0].volumes[0];
-        (volume.replication, volume.unsent) = (replication, Some(left));
+        (volume.replication, volume.out_of_sync_kib) = (replication, Some(left));
         replica
     }
 

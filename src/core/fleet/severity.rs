@@ -10,8 +10,8 @@ use crate::core::message::Message;
 use crate::core::names::HostName;
 
 impl DomuState {
-    /// Whether the domU does not run, or nothing shows that it does. That may be meant, as with a
-    /// retired domU.
+    /// Whether the domU does not run, or nothing shows that it does. That may be intended, as with
+    /// a retired domU.
     fn may_be_down(&self) -> bool {
         matches!(
             self,
@@ -41,14 +41,14 @@ impl Problem {
             | Problem::GenerationsDiffer(_)
             | Problem::SharedSplit(_)
             | Problem::SecondWriter(..)
-            | Problem::WithoutDisk(_)
+            | Problem::RunningOnSecondary(_)
             | Problem::NoDiskLeft(_)
             | Problem::NoDiskReached(..)
             | Problem::ResyncSourceLost(_)
-            | Problem::OnlyDiskAway(..)
+            | Problem::OnlyDiskDisconnected(..)
             | Problem::OnlyOlderDisk(..)
             | Problem::NoQuorum { .. }
-            | Problem::Suspended(..)
+            | Problem::IoSuspended(..)
             | Problem::NoUplink {
                 is_cut_off: true, ..
             }
@@ -63,7 +63,8 @@ impl Problem {
 }
 
 impl DomuProblem {
-    /// `state`: that of its domU. `reader`: the host on which it is printed.
+    /// The problem as a [`Diagnostic`]. `state` is that of its domU, and `reader` is the host on
+    /// which it is printed.
     pub(crate) fn diagnostic(&self, state: &DomuState, reader: &HostName) -> Diagnostic {
         // Every domU on a shared resource has its split brain, so DRBD is named and not the domU.
         let subject = match self.problem {
@@ -77,7 +78,7 @@ impl DomuProblem {
 impl Domu<'_> {
     /// All that monitoring is told about the domU.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let mut diagnostics = Vec::from_iter(self.outage());
+        let mut diagnostics = Vec::from_iter(self.unreported_outage());
         let state = self.state();
         for found in self.problems() {
             diagnostics.push(found.diagnostic(&state, self.here().host));
@@ -88,7 +89,7 @@ impl Domu<'_> {
     /// The diagnostic for a domU that is or may be down, if none of its problems says so. That
     /// happens because a host that does not answer is reported once for all its domUs, or because
     /// another problem hides the stop. Monitoring must name the domU all the same.
-    pub(crate) fn outage(&self) -> Option<Diagnostic> {
+    pub(crate) fn unreported_outage(&self) -> Option<Diagnostic> {
         let what = match self.state() {
             DomuState::Unreachable => "host unreachable",
             DomuState::Stopped if self.is_stop_unreported() => "stopped",

@@ -1,4 +1,5 @@
-//! Standbys that may have been disconnected on purpose, to keep their older data.
+//! Finds standbys that may have been disconnected on purpose, to keep their older data. `recover`
+//! would overwrite that data.
 //!
 //! DRBD does not record who has ended a connection. So every StandAlone link counts, unless a
 //! migration explains it.
@@ -12,18 +13,27 @@ impl<'a> Domu<'a> {
         let may_be_a_backup =
             |disk: &&DiskOnHost<'_>| (disk.is_shared || !disk.is_shareable) && !disk.is_primary();
         let mut found = Vec::new();
-        for standby in self.hosts.iter().filter(|on| on.copies.is_empty()) {
+        for standby in self
+            .hosts
+            .iter()
+            .filter(|on_host| on_host.domains.is_empty())
+        {
             for disk in standby.disks.iter().filter(may_be_a_backup) {
                 let name = disk.name();
-                let mut others = self.hosts.iter().filter(|on| on.host != standby.host);
+                let mut others = self
+                    .hosts
+                    .iter()
+                    .filter(|on_host| on_host.host != standby.host);
                 if others.any(|other| is_kept_disconnected(standby, other, name)) {
                     found.push((standby, name, disk.replica.peer_is_primary()));
                 }
             }
         }
         // Of the two ends of a link, the one that still gets the writes is not the backup.
-        found.sort_by_key(|(on, _, gets_writes)| (*gets_writes, on.is_home()));
-        found.first().map(|(on, name, _)| (on.host, *name))
+        found.sort_by_key(|(on_host, _, gets_writes)| (*gets_writes, on_host.is_home()));
+        found
+            .first()
+            .map(|(on_host, name, _)| (on_host.host, *name))
     }
 }
 
@@ -34,24 +44,32 @@ fn is_kept_disconnected(
     other: &DomuOnHost<'_>,
     name: &ResourceName,
 ) -> bool {
-    let (Some(ours), Some(theirs)) = (standby.disk(name), other.disk(name)) else {
+    let (Some(standby_disk), Some(other_disk)) = (standby.disk(name), other.disk(name)) else {
         return false;
     };
-    let out = ours.links.iter().find(|link| link.may_lead_to(other.host));
-    let back = theirs
+    let link_to_other = standby_disk
+        .links
+        .iter()
+        .find(|link| link.may_lead_to(other.host));
+    let link_to_standby = other_disk
         .links
         .iter()
         .find(|link| link.may_lead_to(standby.host));
-    let written = out.and_then(|link| ours.replica.written_without(link.peer?));
-    out.into_iter().chain(back).any(|link| link.is_standalone())
+    let written =
+        link_to_other.and_then(|link| standby_disk.replica.kib_written_without(link.peer?));
+    link_to_other
+        .into_iter()
+        .chain(link_to_standby)
+        .any(|link| link.is_standalone())
         && written == Some(0)
-        && !theirs.is_diskless()
+        && !other_disk.is_diskless()
         && !has_open_migration(standby)
         && !has_open_migration(other)
 }
 
 /// Whether the state file has an unfinished migration, which may have disconnected any host.
-fn has_open_migration(on: &DomuOnHost<'_>) -> bool {
-    on.state_entry
-        .is_some_and(|entry| entry.state.in_flight() || !entry.open.is_empty())
+fn has_open_migration(on_host: &DomuOnHost<'_>) -> bool {
+    on_host
+        .state_entry
+        .is_some_and(|entry| entry.state.is_in_flight() || !entry.resources_to_restore.is_empty())
 }

@@ -1,6 +1,7 @@
-//! The column STATE of `status`, and the label `state` of the metrics.
+//! Sums up the state of a domU in one word, for the column STATE of `status` and the label `state`
+//! of the metrics.
 
-use super::hosts::Reach;
+use super::hosts::AnswerStatus;
 use super::location::{Domu, Location};
 use crate::core::names::{HostName, has_host};
 use crate::core::table_cell::{Color, TableCell};
@@ -28,7 +29,7 @@ pub enum DomuState {
     /// The domU's host does not answer.
     Unreachable,
     /// The domU's host does not answer here, but another host reaches it.
-    CutOff,
+    ReachedOnlyByOthers,
     Unknown,
     NotFound,
 }
@@ -36,15 +37,15 @@ pub enum DomuState {
 impl Domu<'_> {
     pub fn state(&self) -> DomuState {
         match &self.location {
-            Location::Twice(_) => DomuState::RunningTwice,
+            Location::RunningTwice(_) => DomuState::RunningTwice,
             _ if self.is_in_migration() => self.state_in_migration(),
             _ if self.is_rebooting() => DomuState::Rebooting,
-            Location::On(_, domain) if domain.state.executes() => DomuState::Running,
+            Location::On(_, domain) if domain.state.is_executing() => DomuState::Running,
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
-            Location::Primary(host) => self.state_on_primary(host.as_ref()),
-            Location::Recorded(host) => match self.reach(host) {
-                Reach::NotAsked => DomuState::Away,
-                Reach::ReachedBy(_) => DomuState::CutOff,
+            Location::PrimaryOn(host) => self.state_on_primary(host.as_ref()),
+            Location::ByStateFile(host) => match self.reach(host) {
+                AnswerStatus::NotAsked => DomuState::Away,
+                AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
                 _ => DomuState::Unreachable,
             },
             Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
@@ -54,7 +55,7 @@ impl Domu<'_> {
             Location::Unknown(hosts) => self.state_on_one_of(hosts),
             Location::Stopped => DomuState::Stopped,
             Location::NotFound => DomuState::NotFound,
-            Location::LeftOver(_) => DomuState::Interrupted,
+            Location::OnlyLeftoverDomain(_) => DomuState::Interrupted,
         }
     }
 
@@ -63,13 +64,15 @@ impl Domu<'_> {
             return DomuState::Migrating;
         }
         match &self.location {
-            Location::On(_, domain) if domain.state.executes() => {
+            Location::On(_, domain) if domain.state.is_executing() => {
                 DomuState::RunningAfterInterruption
             }
-            // A source gives up its domain only when the target runs, so a hidden target that is
-            // Primary runs the domU. A hidden source that is still Primary may have a frozen
-            // domain.
-            Location::Primary(host) if !self.state_entries().any(|entry| entry.state.comes()) => {
+            // A source gives up its domain only when the target runs. So if the Primary that has
+            // not answered is the target, it runs the domU. If it is the source, it may have a
+            // frozen domain.
+            Location::PrimaryOn(host)
+                if !self.state_entries().any(|entry| entry.state.is_incoming()) =>
+            {
                 self.state_on_primary(host.as_ref())
             }
             _ => DomuState::Interrupted,
@@ -79,7 +82,7 @@ impl Domu<'_> {
     /// The state of a domU whose disks are Primary on a host that has not answered.
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
         let here = self.here();
-        let was_asked = host.is_some_and(|host| self.reach(host) != Reach::NotAsked);
+        let was_asked = host.is_some_and(|host| self.reach(host) != AnswerStatus::NotAsked);
         if was_asked && !self.is_shown_by_drbd() {
             DomuState::Unreachable
         } else if !was_asked && !self.is_at_home() && (here.is_home() || here.sent_to().is_some()) {
@@ -91,14 +94,14 @@ impl Domu<'_> {
 
     /// The state of a domU that may be on any of these hosts, none of which has answered.
     fn state_on_one_of(&self, hosts: &[HostName]) -> DomuState {
-        let reaches: Vec<Reach<'_>> = hosts.iter().map(|host| self.reach(host)).collect();
-        if reaches.contains(&Reach::Missing) {
+        let reaches: Vec<AnswerStatus<'_>> = hosts.iter().map(|host| self.reach(host)).collect();
+        if reaches.contains(&AnswerStatus::Unanswered) {
             DomuState::Unreachable
         } else if reaches
             .iter()
-            .any(|reach| matches!(reach, Reach::ReachedBy(_)))
+            .any(|reach| matches!(reach, AnswerStatus::ReachedBy(_)))
         {
-            DomuState::CutOff
+            DomuState::ReachedOnlyByOthers
         } else {
             DomuState::Unknown
         }
@@ -108,7 +111,7 @@ impl Domu<'_> {
     /// state file names one of them. That keeps the domU from starting, but is no reason to show it
     /// on such a host.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
-        let Some(entry) = self.home().and_then(|home| self.on(home)?.listed) else {
+        let Some(entry) = self.home().and_then(|home| self.on(home)?.table_hosts) else {
             return false;
         };
         let is_named = |host: &HostName| {
@@ -117,20 +120,24 @@ impl Domu<'_> {
                     .state_entries()
                     .any(|state_entry| state_entry.host.same_host(host))
         };
-        let links = self.suspect_links();
+        let links = self.links_to_possible_hosts();
         !links.is_empty()
             && links.iter().all(|link| link.is_diskless)
-            && !self.suspects().iter().any(is_named)
+            && !self.possible_unseen_hosts().iter().any(is_named)
     }
 
     /// The column HOST.
-    pub(crate) fn shown_hosts(&self) -> Vec<&HostName> {
+    pub(crate) fn host_column(&self) -> Vec<&HostName> {
         match &self.location {
-            Location::Twice(hosts) => hosts.clone(),
-            _ if self.is_rebooting() => self.runner().iter().map(|on| on.host).collect(),
+            Location::RunningTwice(hosts) => hosts.clone(),
+            _ if self.is_rebooting() => self
+                .current_host()
+                .iter()
+                .map(|on_host| on_host.host)
+                .collect(),
             // A host that was not asked is no more than a guess.
-            Location::Recorded(host) if self.is_in_migration() => match self.reach(host) {
-                Reach::NotAsked => Vec::new(),
+            Location::ByStateFile(host) if self.is_in_migration() => match self.reach(host) {
+                AnswerStatus::NotAsked => Vec::new(),
                 _ => vec![host],
             },
             Location::Unknown(_) if matches!(self.state(), DomuState::Unknown | DomuState::Off) => {
@@ -156,7 +163,7 @@ impl DomuState {
             DomuState::Off => Color::Green.cell(msg!("off")),
             DomuState::RunningTwice => Color::Red.cell(msg!("RUNNING TWICE")),
             DomuState::Unreachable => Color::Red.cell(msg!("unreachable")),
-            DomuState::CutOff => Color::Yellow.cell(msg!("cut off")),
+            DomuState::ReachedOnlyByOthers => Color::Yellow.cell(msg!("cut off")),
             DomuState::Unknown => Color::Red.cell(msg!("unknown")),
             DomuState::NotFound => Color::Red.cell(msg!("not found")),
         }
@@ -175,7 +182,7 @@ impl DomuState {
             DomuState::Off => "off",
             DomuState::RunningTwice => "RUNNING TWICE",
             DomuState::Unreachable => "unreachable",
-            DomuState::CutOff => "cut off",
+            DomuState::ReachedOnlyByOthers => "cut off",
             DomuState::Unknown => "unknown",
             DomuState::NotFound => "not found",
         }

@@ -2,11 +2,11 @@
 //! Secondary. The first is its home.
 
 use super::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
-use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED};
-use crate::core::inventory::{Inventory, Listed};
+use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED_PEER};
+use crate::core::inventory::{Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::CopyName;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use serde_json::{Value, json};
 
@@ -26,7 +26,7 @@ impl TestHosts {
     pub(crate) fn pair() -> TestHosts {
         let mut hosts = TestHosts::new(&["alpha", "beta"]);
         for inventory in &mut hosts.0 {
-            inventory.replicas[0].peers[0].name = UNNAMED.to_string();
+            inventory.replicas[0].peers[0].name = UNNAMED_PEER.to_string();
         }
         hosts
     }
@@ -38,7 +38,7 @@ impl TestHosts {
 
     fn new(names: &[&str]) -> TestHosts {
         let mut hosts: Vec<_> = names.iter().map(|name| inventory(name, names)).collect();
-        hosts[0].listed.push(Listed {
+        hosts[0].table_entries.push(InventoryTableEntry {
             domu: web(),
             hosts: names[1..].iter().map(|name| host(name)).collect(),
         });
@@ -78,13 +78,14 @@ impl TestHosts {
     }
 
     /// `letters`: its state in `xl list`.
-    pub(crate) fn domain(mut self, name: &str, called: CopyName, letters: &str) -> TestHosts {
+    pub(crate) fn domain(mut self, name: &str, called: DomainNameKind, letters: &str) -> TestHosts {
         self.on(name).domains.push(copy(called, letters).domain);
         self
     }
 
     pub(crate) fn runs(self, name: &str) -> TestHosts {
-        self.primary(name).domain(name, CopyName::Plain, "-b----")
+        self.primary(name)
+            .domain(name, DomainNameKind::Plain, "-b----")
     }
 
     pub(crate) fn state_entry(

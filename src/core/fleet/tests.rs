@@ -2,16 +2,16 @@ use super::testing::{TestHosts, host, no_answer, web};
 use super::*;
 use crate::core::advice::Advice;
 use crate::core::drbd::{Connection, Disk, Replication, Role};
-use crate::core::inventory::{Config, Reachability};
+use crate::core::inventory::{ConfigSummary, Reachability};
 use crate::core::migration::testing::pair;
-use crate::core::snapshot::CopyName;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::status_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
 use crate::msg;
 
 /// STATE, HOST and DRBD of web.
 fn line(fleet: &Fleet) -> String {
     let domu = fleet.domu(&web());
-    let hosts = crate::core::names::join(domu.shown_hosts(), ",");
+    let hosts = crate::core::names::join(domu.host_column(), ",");
     let (state, drbd) = (domu.state().label(), domu.drbd_health().label());
     format!("{state} [{hosts}] {drbd}")
 }
@@ -59,7 +59,7 @@ fn a_domu_that_runs_twice_is_never_shown_as_one() {
 
     let paused = TestHosts::pair()
         .runs("alpha")
-        .domain("beta", CopyName::Plain, "--p---");
+        .domain("beta", DomainNameKind::Plain, "--p---");
     let fleet = paused.asked("alpha", &[]);
     assert_eq!(line(&fleet), "running [alpha] ok");
     assert_eq!(
@@ -112,7 +112,7 @@ fn another_host_may_see_what_this_one_does_not() {
     let running = hosts.runs("gamma").asked("alpha", &["gamma"]);
     assert_eq!(
         running.domu(&web()).location,
-        Location::Primary(Some(host("gamma")))
+        Location::PrimaryOn(Some(host("gamma")))
     );
 }
 
@@ -125,10 +125,15 @@ fn a_drbd_peer_is_found_by_drbd_conf_whatever_its_connection_is_called() {
     assert!(
         hosts
             .on("alpha")
-            .connected_to(&host("beta.example.org"))
+            .resource_connected_to(&host("beta.example.org"))
             .is_some()
     );
-    assert!(hosts.on("alpha").connected_to(&host("link1")).is_none());
+    assert!(
+        hosts
+            .on("alpha")
+            .resource_connected_to(&host("link1"))
+            .is_none()
+    );
 }
 
 #[test]
@@ -157,28 +162,37 @@ fn a_name_that_leads_to_another_host_is_no_answer() {
     };
     let itself = Fleet::new(alpha.clone(), vec![asked_as("beta", &alpha)]);
     assert_eq!(line(&itself), "running [alpha] ok");
-    assert_eq!(itself.reach(&host("beta")), Reach::Missing);
+    assert_eq!(
+        itself.answer_status(&host("beta")),
+        AnswerStatus::Unanswered
+    );
     assert!(!itself.may_be_dead(&host("beta")));
 
     let another = Fleet::new(alpha.clone(), vec![asked_as("gamma", &beta)]);
-    assert_eq!(another.reach(&host("gamma")), Reach::Missing);
+    assert_eq!(
+        another.answer_status(&host("gamma")),
+        AnswerStatus::Unanswered
+    );
 
     let twice = Fleet::new(
         alpha,
         vec![asked_as("192.0.2.2", &beta), asked_as("beta", &beta)],
     );
     assert_eq!(twice.inventories().len(), 2);
-    assert_eq!(twice.reach(&host("192.0.2.2")), Reach::Answered);
+    assert_eq!(
+        twice.answer_status(&host("192.0.2.2")),
+        AnswerStatus::Answered
+    );
 }
 
 #[test]
 fn a_migration_is_interrupted_when_no_process_works_on_it() {
     let mut hosts = TestHosts::pair()
         .runs("alpha")
-        .domain("beta", CopyName::Incoming, "--p---")
+        .domain("beta", DomainNameKind::Incoming, "--p---")
         .state_entry("alpha", Leaving, "beta")
         .state_entry("beta", Arriving, "alpha");
-    hosts.on("beta").working.push(web());
+    hosts.on("beta").busy_domus.push(web());
     hosts.on("beta").receiving.push(web());
     let fleet = hosts.asked("alpha", &[]);
     assert_eq!(
@@ -187,7 +201,7 @@ fn a_migration_is_interrupted_when_no_process_works_on_it() {
     );
     assert_eq!(problems(&fleet), ["interrupted migration to beta"]);
 
-    hosts.on("alpha").working.push(web());
+    hosts.on("alpha").busy_domus.push(web());
     let fleet = hosts.asked("alpha", &[]);
     assert_eq!(line(&fleet), "migrating [alpha] ok");
     assert!(problems(&fleet).is_empty());
@@ -197,7 +211,7 @@ fn a_migration_is_interrupted_when_no_process_works_on_it() {
 fn the_target_of_an_interrupted_migration_does_not_take_a_primary_for_running() {
     let hosts = TestHosts::pair()
         .primary("alpha")
-        .domain("alpha", CopyName::Plain, "---ss-")
+        .domain("alpha", DomainNameKind::Plain, "---ss-")
         .state_entry("alpha", Leaving, "beta")
         .state_entry("beta", Arriving, "alpha");
     for fleet in [
@@ -329,7 +343,7 @@ fn a_domu_whose_disk_is_secondary_is_not_ok() {
     assert_eq!(domu.drbd_health(), DrbdHealth::Secondary);
     assert!(matches!(
         domu.problems()[0].problem,
-        Problem::WithoutDisk(_)
+        Problem::RunningOnSecondary(_)
     ));
 
     here.disks.to_mut()[0].writable = false;
@@ -339,21 +353,21 @@ fn a_domu_whose_disk_is_secondary_is_not_ok() {
 #[test]
 fn only_domus_that_may_be_on_drbd_or_were_named_are_listed() {
     let names = |fleet: &Fleet, named: &[_]| -> Vec<String> {
-        let domus = fleet.domus_with(named);
+        let domus = fleet.domus_including(named);
         domus.iter().map(|domu| domu.name.to_string()).collect()
     };
-    let mut hosts = TestHosts::pair().domain("alpha", CopyName::Plain, "-b----");
+    let mut hosts = TestHosts::pair().domain("alpha", DomainNameKind::Plain, "-b----");
     hosts.on("alpha").domains[0].name = "scratch".to_string();
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web", "scratch"]);
-    hosts.on("alpha").configs.push(Config {
+    hosts.on("alpha").configs.push(ConfigSummary {
         domu: "scratch".parse().unwrap(),
         path: "/etc/xen/scratch.cfg".to_string(),
         resources: vec![],
         read_only: vec![],
-        shared: vec![],
+        shared_resources: vec![],
         missing_disk: None,
         one_host_disk: None,
-        also: vec![],
+        other_paths: vec![],
     });
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web"]);
 
@@ -398,12 +412,12 @@ fn a_domu_is_not_called_stopped_while_another_silent_host_may_run_it() {
     let on_beta = [(web(), vec![host("beta")])];
     let hosts = TestHosts::trio().isolate("beta").isolate("gamma");
     assert_eq!(
-        orphans(&hosts, "alpha", &["gamma", "beta"]).elsewhere,
+        orphans(&hosts, "alpha", &["gamma", "beta"]).maybe_running_elsewhere,
         on_beta
     );
     let away = hosts.away_on("beta");
     assert_eq!(
-        orphans(&away, "alpha", &["gamma", "beta"]).elsewhere,
+        orphans(&away, "alpha", &["gamma", "beta"]).maybe_running_elsewhere,
         on_beta
     );
 
@@ -422,7 +436,7 @@ fn only_a_name_that_nothing_but_the_table_has_is_taken_for_mistyped() {
         host: host(name),
         answer: Err(no_answer(NoAnswerKind::NoAddress)),
     });
-    find_mistyped(TestHosts::pair().on("alpha"), &mut answers);
+    mark_mistyped_hosts(TestHosts::pair().on("alpha"), &mut answers);
     let errors = answers.map(|answer| answer.answer.unwrap_err());
     assert_eq!(
         errors.each_ref().map(NoAnswer::is_silence),
@@ -499,12 +513,12 @@ fn recover_corrects_an_entry_whose_domu_was_started_on_a_third_host() {
         .state_entry("alpha", Away, "beta")
         .state_entry("beta", Visiting, "alpha");
     let fleet = hosts.asked("alpha", &[]);
-    let correction = fleet.domu(&web()).correction().unwrap();
+    let correction = fleet.domu(&web()).state_entry_correction().unwrap();
     assert_eq!(correction.state_entry.host, host("gamma"));
     assert_eq!(correction.former_hosts, [host("beta")]);
 
     let forwarded = hosts
         .state_entry("beta", Passed, "gamma")
         .asked("alpha", &[]);
-    assert_eq!(forwarded.domu(&web()).correction(), None);
+    assert_eq!(forwarded.domu(&web()).state_entry_correction(), None);
 }

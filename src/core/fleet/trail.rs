@@ -1,4 +1,4 @@
-//! The hosts to ask, one after the other, for a domU that has left this host.
+//! Chooses the hosts to ask, one after the other, in the search for a domU that has left this host.
 //!
 //! A migration needs a snapshot that was taken under the domU's lock, so it cannot use the
 //! inventories of a [`Fleet`](super::Fleet).
@@ -7,12 +7,12 @@ use super::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
-/// The most hosts that answers can add to a trail. They could name any number.
-const MOST_FOLLOWED: usize = 16;
+/// How many hosts the answers may add to a trail. Without a limit they could name any number.
+const MAX_FOLLOWED_HOSTS: usize = 16;
 
-/// What leads from one host to the next.
+/// Which information the search uses to find the next host to ask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Leads {
+pub(crate) enum TrailSources {
     /// Only this program's own migrations are followed.
     StateFiles,
     /// Also a domU that was moved by hand, or started on a third host.
@@ -22,19 +22,19 @@ pub(crate) enum Leads {
 /// The hosts that are asked for a domU, and how far the search has come.
 #[derive(Debug, Clone)]
 pub(crate) struct Trail {
-    leads: Leads,
-    us: HostName,
+    sources: TrailSources,
+    this_host: HostName,
     /// The hosts on the trail. Those that were asked come first.
     hosts: Vec<HostName>,
     /// How many of `hosts` were asked.
-    asked: usize,
-    /// The most hosts that the trail may have.
+    asked_count: usize,
+    /// The maximum length of `hosts`.
     limit: usize,
 }
 
 impl Trail {
     /// A trail that begins with the hosts in `first`.
-    pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], leads: Leads) -> Trail {
+    pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], leads: TrailSources) -> Trail {
         let mut hosts = Vec::new();
         for host in first.iter().chain(&primary_hosts(here, leads)) {
             if !host.same_host(&here.host) {
@@ -42,18 +42,18 @@ impl Trail {
             }
         }
         Trail {
-            leads,
-            us: here.host.clone(),
-            limit: hosts.len() + MOST_FOLLOWED,
+            sources: leads,
+            this_host: here.host.clone(),
+            limit: hosts.len() + MAX_FOLLOWED_HOSTS,
             hosts,
-            asked: 0,
+            asked_count: 0,
         }
     }
 
     /// The next host to ask. No host is returned twice.
     pub(crate) fn next_host(&mut self) -> Option<HostName> {
-        let host = self.hosts.get(self.asked)?.clone();
-        self.asked += 1;
+        let host = self.hosts.get(self.asked_count)?.clone();
+        self.asked_count += 1;
         Some(host)
     }
 
@@ -62,13 +62,14 @@ impl Trail {
     pub(crate) fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
         let mut new = Vec::new();
         for host in there
-            .went_on_to()
+            .migrated_to()
             .into_iter()
-            .chain(&primary_hosts(there, self.leads))
+            .chain(&primary_hosts(there, self.sources))
         {
             let is_known = self.hosts.iter().any(|known| known.same_host(host));
-            if !is_known && !host.same_host(&self.us) && self.hosts.len() < self.limit {
-                self.hosts.insert(self.asked + new.len(), host.clone());
+            if !is_known && !host.same_host(&self.this_host) && self.hosts.len() < self.limit {
+                self.hosts
+                    .insert(self.asked_count + new.len(), host.clone());
                 new.push(host.clone());
             }
         }
@@ -78,8 +79,8 @@ impl Trail {
 
 /// The hosts that DRBD shows as Primary. A resource with only two hosts is left out: the table has
 /// its peer already, perhaps under a name that drbd.conf does not have.
-fn primary_hosts(snapshot: &DomuSnapshot, leads: Leads) -> Vec<HostName> {
-    if leads == Leads::StateFiles {
+fn primary_hosts(snapshot: &DomuSnapshot, leads: TrailSources) -> Vec<HostName> {
+    if leads == TrailSources::StateFiles {
         return Vec::new();
     }
     let shared = snapshot.shared_replicas.iter();
@@ -104,6 +105,6 @@ pub(crate) fn third_primary<'a>(
         .iter()
         .chain(&there.replicas)
         .flat_map(ResourceSnapshot::links)
-        .filter(|link| link.is_primary() && link.is_named())
+        .filter(|link| link.is_primary() && link.has_connection_name())
         .find(|link| !link.leads_to(&here.host) && !link.leads_to(&there.host))
 }

@@ -1,4 +1,4 @@
-//! The bridges on which a domU cannot be reached, by what all of its hosts show.
+//! Finds the bridges of a domU that have lost their uplink, by comparing what its hosts show.
 
 use super::location::Domu;
 use super::on_host::DomuOnHost;
@@ -7,24 +7,34 @@ use crate::core::network::{self, Bridges, LostUplink};
 
 impl<'a> Domu<'a> {
     /// The bridges among `used` on which the domU has no uplink on that host.
-    pub(crate) fn lost_uplinks(&self, on: &DomuOnHost<'a>, used: &[String]) -> Vec<LostUplink> {
-        let Some(bridges) = on.bridges else {
+    pub(crate) fn lost_uplinks(
+        &self,
+        on_host: &DomuOnHost<'a>,
+        used: &[String],
+    ) -> Vec<LostUplink> {
+        let Some(bridges) = on_host.bridges else {
             return Vec::new();
         };
         // Compare only with the hosts that have a part of the domU. On any other, a bridge of the
         // same name may be unrelated.
-        let standbys = self.hosts.iter().filter(|other| other.has_any_part());
+        let standbys = self
+            .hosts
+            .iter()
+            .filter(|other| other.has_more_than_table_entry());
         let others: Vec<&Bridges> = standbys.filter_map(|other| other.bridges).collect();
         network::lost_uplinks(used, bridges, &others)
     }
 
     /// The problems of a running domU whose bridges have lost their uplink.
-    pub(super) fn without_uplink(&self, on: &DomuOnHost<'a>) -> Vec<Problem> {
-        let Some(snapshot) = on.snapshot.filter(|_| on.running().is_some()) else {
+    pub(super) fn uplink_problems(&self, on_host: &DomuOnHost<'a>) -> Vec<Problem> {
+        let Some(snapshot) = on_host
+            .snapshot
+            .filter(|_| on_host.running_domain().is_some())
+        else {
             return Vec::new();
         };
         let used = snapshot.bridges_used.iter().as_slice();
-        let lost = self.lost_uplinks(on, used);
+        let lost = self.lost_uplinks(on_host, used);
         let is_cut_off = lost.len() == used.len();
         lost.into_iter()
             .map(|lost| Problem::NoUplink { lost, is_cut_off })

@@ -1,4 +1,5 @@
-//! Which disks of a resource get the writes of a host.
+//! Works out which replicas of a resource get the writes of a host, to tell whether the data of two
+//! writers has diverged.
 
 use super::links::DrbdLink;
 use crate::core::names::{HostName, has_host};

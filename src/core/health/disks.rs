@@ -1,72 +1,83 @@
-//! DRBD's options: in drbd.conf, in force, and for a split brain.
+//! The part of `check` that examines DRBD's options: those in drbd.conf, those in force, and the
+//! policies for a split brain.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Configured, ConfiguredPeer, DrbdVersion, Fencing, Role, verify};
+use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig, Role, verify};
 use crate::core::health::{Finding, HostFacts, Level};
 use crate::core::inventory::{AfterSplitBrain, Health, Inventory};
 use crate::core::message::Message;
 use crate::core::names::{join, unique};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::storage::shared::unnamed_hosts;
+use crate::core::storage::shared::unnamed_hosts_problem;
 use crate::msg;
 
 /// Runs all checks of DRBD's options, on each host that has answered.
-pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     for (inventory, health) in facts.answered_hosts() {
-        let before = found.len();
-        options_in_force(facts, inventory, health, found);
-        options_in_drbd_conf(inventory, health, found);
-        shared_without_fencing(inventory, health, found);
-        shared_with_our_handler(inventory, health, found);
-        stonith_without_handler(inventory, health, found);
-        fencing_without_helper(inventory, health, found);
-        split_brain_policies(inventory, health, found);
-        linstor(inventory, health, found);
-        unnamed_sharers(inventory, health, found);
+        let before = findings.len();
+        options_in_force(facts, inventory, health, findings);
+        options_in_drbd_conf(inventory, health, findings);
+        shared_without_fencing(inventory, health, findings);
+        shared_with_our_handler(inventory, health, findings);
+        stonith_without_handler(inventory, health, findings);
+        fencing_without_helper(inventory, health, findings);
+        split_brain_policies(inventory, health, findings);
+        linstor(inventory, health, findings);
+        shared_with_unnamed_hosts(inventory, health, findings);
         // A host without findings gets an "ok", unless options differ during a migration. That is
         // reported with the domU.
-        let changed = |r: &ResourceSnapshot| r.replica.is_up() && r.is_changed();
-        if found[before..].iter().all(|f| f.level() == Level::Ok)
+        let changed = |resource: &ResourceSnapshot| {
+            resource.replica.is_up() && resource.has_changed_options()
+        };
+        if findings[before..]
+            .iter()
+            .all(|finding| finding.level() == Level::Ok)
             && !health.resources.is_empty()
             && !health.resources.iter().any(changed)
         {
-            let names = health.resources.iter().map(|r| &r.replica.resource);
+            let names = health
+                .resources
+                .iter()
+                .map(|resource| &resource.replica.resource);
             let what = msg!("DRBD options of {}", join(names, ", "));
-            found.push(Finding::ok(&inventory.host, "options", what));
+            findings.push(Finding::ok(&inventory.host, "options", what));
         }
     }
-    differing_policies(facts, found);
-    out_of_sync_third_replicas(facts, found);
+    differing_policies(facts, findings);
+    out_of_sync_third_replicas(facts, findings);
 }
 
 /// Reports blocks that differ on a host to which the domU does not migrate. On its partners they
 /// prevent a migration, and are reported with the domU.
-fn out_of_sync_third_replicas(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+fn out_of_sync_third_replicas(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let host = &facts.here.host;
     let Some(health) = facts.here.health.as_deref() else {
         return;
     };
-    for wanted in &facts.domus {
-        let Some(end) = health.end(&wanted.domu) else {
+    for checked in &facts.domus {
+        let Some(snapshot) = health.snapshot_of(&checked.domu) else {
             continue;
         };
-        for resource in end
+        for resource in snapshot
             .replicas
             .iter()
             .filter(|resource| resource.replica.role == Role::Primary)
         {
-            let partners: Vec<&ConfiguredPeer> = wanted
+            let partners: Vec<&ConfiguredPeer> = checked
                 .partners
                 .iter()
-                .filter_map(|partner| resource.configured.peer_towards(partner))
+                .filter_map(|partner| resource.configured.peer_on_or_only_peer(partner))
                 .collect();
             for peer in &resource.replica.peers {
-                if let Some((what, advice)) = verify::differences(end, resource, peer)
-                    && !partners.iter().any(|partner| partner.is(peer))
+                if let Some((what, advice)) =
+                    verify::report_differing_blocks(snapshot, resource, peer)
+                    && !partners
+                        .iter()
+                        .any(|partner| partner.matches_kernel_peer(peer))
                 {
-                    found.push(Finding::warning(
+                    findings.push(Finding::warning(
                         host,
                         "drbd",
                         Note::new(what, [advice.as_seen_from(host)]),
@@ -86,7 +97,7 @@ fn names_where(
         resources
             .iter()
             .filter(matches)
-            .map(|r| &r.replica.resource),
+            .map(|resource| &resource.replica.resource),
         " ",
     );
     (!names.is_empty()).then_some(names)
@@ -97,32 +108,44 @@ fn options_in_force(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
     health: &Health,
-    found: &mut Vec<Finding>,
+    findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
     let is_in_use_by_command = |resource: &ResourceSnapshot| {
-        let mut ends = health.ends.iter();
-        let end = ends.find(|end| end.replica(&resource.replica.resource).is_some());
-        end.is_some_and(|end| end.holder().is_some())
+        let mut snapshots = health.snapshots.iter();
+        let snapshot =
+            snapshots.find(|snapshot| snapshot.replica(&resource.replica.resource).is_some());
+        snapshot.is_some_and(|snapshot| snapshot.lock_holder().is_some())
     };
     // What the state file mentions is reported with the domU.
     let is_in_state_file = |resource: &ResourceSnapshot| {
         let mut entries = inventory.state_entries.iter();
-        entries.any(|entry| entry.open.contains(&resource.replica.resource))
+        entries.any(|entry| {
+            entry
+                .resources_to_restore
+                .contains(&resource.replica.resource)
+        })
     };
-    let is_at_rest = |resource: &&ResourceSnapshot| {
+    let is_idle = |resource: &&ResourceSnapshot| {
         resource.replica.is_up() && !is_in_use_by_command(resource) && !is_in_state_file(resource)
     };
-    let is_left_open = |r: &&ResourceSnapshot| is_at_rest(r) && r.is_open();
-    let differs_otherwise = |r: &&ResourceSnapshot| {
-        is_at_rest(r) && !is_left_open(r) && r.options.is_some() && r.is_changed()
+    let is_left_dual_primary =
+        |resource: &&ResourceSnapshot| is_idle(resource) && resource.is_temporarily_dual_primary();
+    let differs_otherwise = |resource: &&ResourceSnapshot| {
+        is_idle(resource)
+            && !is_left_dual_primary(resource)
+            && resource.options.is_some()
+            && resource.has_changed_options()
     };
     let adjust = |names: &str| {
-        if_safe_to_connect(health, facts.fix(host, format!("drbdadm adjust {names}")))
+        if_safe_to_connect(
+            health,
+            facts.fix_on(host, format!("drbdadm adjust {names}")),
+        )
     };
-    if let Some(names) = names_where(&health.resources, is_left_open) {
+    if let Some(names) = names_where(&health.resources, is_left_dual_primary) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             host,
             "window",
             Note::new(what, [adjust(&names)]),
@@ -130,27 +153,31 @@ fn options_in_force(
     }
     if let Some(names) = names_where(&health.resources, differs_otherwise) {
         let what = msg!("the options of {} are not those of drbd.conf", names);
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             host,
             "window",
             Note::new(what, [adjust(&names)]),
         ));
     }
-    if let Some(names) = names_where(&health.resources, |r| is_at_rest(r) && r.options.is_none()) {
-        let show = facts.see(host, format!("drbdsetup show {names}"));
+    if let Some(names) = names_where(&health.resources, |resource| {
+        is_idle(resource) && resource.options.is_none()
+    }) {
+        let show = facts.see_on(host, format!("drbdsetup show {names}"));
         let what = msg!("cannot read the DRBD options of {}", names);
-        found.push(Finding::warning(host, "window", Note::new(what, [show])));
+        findings.push(Finding::warning(host, "window", Note::new(what, [show])));
     }
-    if let Some(names) = names_where(&health.resources, |r| !r.replica.is_up()) {
-        let up = facts.fix(host, format!("drbdadm up {names}"));
+    if let Some(names) = names_where(&health.resources, |resource| !resource.replica.is_up()) {
+        let up = facts.fix_on(host, format!("drbdadm up {names}"));
         let mut advice = vec![if_safe_to_connect(health, up.clone())];
         if advice.contains(&up) {
-            let replicas = health.resources.iter().map(|it| &it.replica);
-            let down = replicas.filter(|it| !it.is_up()).map(|it| &it.resource);
-            let create = Advice::up_on_new_disks(&unique(down));
+            let replicas = health.resources.iter().map(|resource| &resource.replica);
+            let down = replicas
+                .filter(|replica| !replica.is_up())
+                .map(|replica| &replica.resource);
+            let create = Advice::bring_up_on_new_disks(&unique(down));
             advice.push(create.on(host).as_seen_from(&facts.here.host));
         }
-        found.push(Finding::fault(
+        findings.push(Finding::fault(
             host,
             "drbd",
             Note::new(msg!("DRBD is down for {}", names), advice),
@@ -161,7 +188,10 @@ fn options_in_force(
 /// Returns `advice`, which may connect any resource on any host, if that is safe. Otherwise returns
 /// what has to be done first.
 fn if_safe_to_connect(health: &Health, advice: Advice) -> Advice {
-    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    let shared = health
+        .snapshots
+        .iter()
+        .flat_map(|snapshot| &snapshot.shared_replicas);
     for resource in health.resources.iter().chain(shared) {
         // The end that is StandAlone may be on the other host, whose state is not known here. So
         // the check is also made without a replica.
@@ -170,7 +200,7 @@ fn if_safe_to_connect(health: &Health, advice: Advice) -> Advice {
                 connect::may_adjust(&resource.configured, Some(&resource.replica)),
             )
         {
-            return refusal.instead_of(advice);
+            return refusal.advice_instead_of(advice);
         }
     }
     advice
@@ -187,7 +217,7 @@ fn in_drbd_conf(health: &Health, what: Message) -> Advice {
 }
 
 /// Warns of settings in drbd.conf that are wrong for a resource of a single domU.
-fn options_in_drbd_conf(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+fn options_in_drbd_conf(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     let host = &inventory.host;
     // Leave out the shared resources, which need their two Primaries. One can be in this list if a
     // config names its whole device.
@@ -197,22 +227,23 @@ fn options_in_drbd_conf(inventory: &Inventory, health: &Health, found: &mut Vec<
         .iter()
         .filter(|config| config.missing_disk.is_none())
     {
-        for name in &config.shared {
+        for name in &config.shared_resources {
             own.retain(|resource| resource.replica.resource != *name);
         }
     }
     // DRBD 8.3 cannot change `allow-two-primaries` at run time, so its drbd.conf must have it.
     let is_drbd_83 = health.major_version == Some(DrbdVersion::V83);
     let allows_two_primaries =
-        |r: &&ResourceSnapshot| !is_drbd_83 && r.configured.options.two_primaries;
-    let promoted = |r: &&ResourceSnapshot| health.promoted_at_boot.contains(&r.replica.resource);
+        |resource: &&ResourceSnapshot| !is_drbd_83 && resource.configured.options.two_primaries;
+    let promoted =
+        |resource: &&ResourceSnapshot| health.promoted_at_boot.contains(&resource.replica.resource);
     if let Some(names) = names_where(&own, promoted) {
         let what = msg!(
             "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
             names
         );
         let advice = in_drbd_conf(health, msg!("Remove become-primary-on"));
-        found.push(Finding::warning(host, "boot", Note::new(what, [advice])));
+        findings.push(Finding::warning(host, "boot", Note::new(what, [advice])));
     }
     if let Some(names) = names_where(&own, allows_two_primaries) {
         let what = msg!("two Primaries are always allowed for {}", names);
@@ -223,13 +254,13 @@ fn options_in_drbd_conf(inventory: &Inventory, health: &Health, found: &mut Vec<
             msg!("Remove become-primary-on and allow-two-primaries")
         };
         let advice = in_drbd_conf(health, advice);
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             host,
             "two-primaries",
             Note::new(what, [advice]),
         ));
     }
-    if let Some(names) = names_where(&own, |r| can_split(&r.configured)) {
+    if let Some(names) = names_where(&own, |resource| can_split(&resource.configured)) {
         let what = msg!("no fencing (split brain): {}", names);
         let section = fencing_section(health);
         // The advice names the existing section, because drbdadm rejects a second one of that name.
@@ -237,7 +268,7 @@ fn options_in_drbd_conf(inventory: &Inventory, health: &Health, found: &mut Vec<
             health,
             msg!("Add fencing resource-only; to the {} section", section),
         );
-        found.push(Finding::warning(host, "fencing", Note::new(what, [advice])));
+        findings.push(Finding::warning(host, "fencing", Note::new(what, [advice])));
     }
 }
 
@@ -249,8 +280,11 @@ fn fencing_section(health: &Health) -> &'static str {
     }
 }
 
-fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+fn shared_without_fencing(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
+    let shared = health
+        .snapshots
+        .iter()
+        .flat_map(|snapshot| &snapshot.shared_replicas);
     // While the hosts are disconnected, the advice could reconnect a split brain.
     let connected = shared.filter(|resource| resource.replica.is_connected());
     let unfenced = connected.filter(|resource| both_go_on_writing(&resource.configured));
@@ -267,7 +301,7 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Ve
         fencing_section(health)
     );
     let advice = in_drbd_conf(health, change);
-    found.push(Finding::warning(
+    findings.push(Finding::warning(
         &inventory.host,
         "fencing",
         Note::new(what, [advice]),
@@ -276,8 +310,11 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, found: &mut Ve
 
 /// Warns of shared resources with our `fence-peer` handler. Our handler switches no host off, so
 /// two Primaries that lose each other both wait.
-fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+fn shared_with_our_handler(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
+    let shared = health
+        .snapshots
+        .iter()
+        .flat_map(|snapshot| &snapshot.shared_replicas);
     // While the hosts are disconnected, the advice could reconnect a split brain.
     let connected = shared.filter(|resource| resource.replica.is_connected());
     let waiting =
@@ -293,7 +330,7 @@ fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut V
     );
     let change = msg!("Replace it by a handler that does,");
     let advice = in_drbd_conf(health, change);
-    found.push(Finding::warning(
+    findings.push(Finding::warning(
         &inventory.host,
         "fencing",
         Note::new(what, [advice]),
@@ -302,7 +339,7 @@ fn shared_with_our_handler(inventory: &Inventory, health: &Health, found: &mut V
 
 /// Warns of `resource-and-stonith` without a handler. A Primary that loses its peer would wait in
 /// vain for the handler to succeed.
-fn stonith_without_handler(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+fn stonith_without_handler(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     let would_freeze = |resource: &&ResourceSnapshot| {
         resource.configured.options.fencing == Fencing::Stonith
             && resource.replica.is_connected()
@@ -316,7 +353,7 @@ fn stonith_without_handler(inventory: &Inventory, health: &Health, found: &mut V
         names
     );
     let advice = in_drbd_conf(health, msg!("Add a handler, or set fencing resource-only;"));
-    found.push(Finding::warning(
+    findings.push(Finding::warning(
         &inventory.host,
         "fencing",
         Note::new(what, [advice]),
@@ -325,7 +362,7 @@ fn stonith_without_handler(inventory: &Inventory, health: &Health, found: &mut V
 
 /// Whether two Primaries both write on when their link fails. `resource-only` prevents no more than
 /// a promotion, and a quorum stops at least one of them.
-fn both_go_on_writing(file: &Configured) -> bool {
+fn both_go_on_writing(file: &ResourceConfig) -> bool {
     let is_unfenced = |peer: &ConfiguredPeer| {
         let options = peer.options.as_ref().unwrap_or(&file.options);
         !peer.diskless && options.two_primaries && options.fencing != Fencing::Stonith
@@ -335,11 +372,13 @@ fn both_go_on_writing(file: &Configured) -> bool {
 
 /// Warns of fencing on a host that calls no handlers. With `usermode_helper=disabled` DRBD 9 takes
 /// the handler for successful, so `primary --force` never overrules fencing (`drbd_set_role`).
-fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+fn fencing_without_helper(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     if !health.has_no_helper || health.major_version != Some(DrbdVersion::V9) {
         return;
     }
-    if let Some(names) = names_where(&health.resources, |r| has_fencing(&r.configured)) {
+    if let Some(names) = names_where(&health.resources, |resource| {
+        has_fencing(&resource.configured)
+    }) {
         let what = msg!(
             "failover cannot promote {} (usermode_helper=disabled)",
             names
@@ -349,7 +388,7 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
             inventory.host,
             "printf /sbin/drbdadm > /sys/module/drbd/parameters/usermode_helper"
         ));
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             &inventory.host,
             "fencing",
             Note::new(what, [advice]),
@@ -359,10 +398,13 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, found: &mut Ve
 
 /// Warns of resources that LINSTOR manages. It runs `drbdadm adjust` whenever it checks a resource,
 /// and so takes back the options of a migration.
-fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+fn linstor(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
+    let shared = health
+        .snapshots
+        .iter()
+        .flat_map(|snapshot| &snapshot.shared_replicas);
     let used = health.resources.iter().chain(shared);
-    let disks = health.ends.iter().flat_map(|end| &end.disks);
+    let disks = health.snapshots.iter().flat_map(|snapshot| &snapshot.disks);
     let stacks = disks.filter_map(|disk| disk.stack.as_ref());
     let below = stacks.flat_map(|stack| &stack.resources);
     let mut names = unique(used.map(|resource| &resource.replica.resource).chain(below));
@@ -376,7 +418,7 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
         let advice = Advice::Do(msg!(
             "Do not change the resource, its snapshots or its nodes in LINSTOR while a domU migrates or starts."
         ));
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             &inventory.host,
             "linstor",
             Note::new(what, [advice]),
@@ -385,11 +427,14 @@ fn linstor(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
 }
 
 /// Reports the shared resources whose hosts drbd.conf does not name.
-fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
-    let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+fn shared_with_unnamed_hosts(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
+    let shared = health
+        .snapshots
+        .iter()
+        .flat_map(|snapshot| &snapshot.shared_replicas);
     for file in unique(shared.map(|resource| &resource.configured)) {
-        if let Some((what, advice)) = unnamed_hosts(file) {
-            found.push(Finding::fault(
+        if let Some((what, advice)) = unnamed_hosts_problem(file) {
+            findings.push(Finding::fault(
                 &inventory.host,
                 "drbd",
                 Note::new(what, [advice]),
@@ -399,44 +444,48 @@ fn unnamed_sharers(inventory: &Inventory, health: &Health, found: &mut Vec<Findi
 }
 
 /// Whether any connection of the resource has fencing.
-fn has_fencing(file: &Configured) -> bool {
+fn has_fencing(file: &ResourceConfig) -> bool {
     let mut connections = file.peers.iter().filter_map(|peer| peer.options.as_ref());
-    file.options.fencing.guards() || connections.any(|options| options.fencing.guards())
+    file.options.fencing.prevents_lone_promotion()
+        || connections.any(|options| options.fencing.prevents_lone_promotion())
 }
 
-/// Whether nothing keeps a host that is cut off from promoting its copy: neither fencing nor a
+/// Whether nothing keeps a host that is cut off from promoting its replica: neither fencing nor a
 /// quorum.
-fn can_split(file: &Configured) -> bool {
+fn can_split(file: &ResourceConfig) -> bool {
     if file.quorum && file.peers.len() > 1 {
         return false;
     }
     let is_fenced = |peer: &ConfiguredPeer| {
         let options = peer.options.as_ref().unwrap_or(&file.options);
-        peer.diskless || options.fencing.guards()
+        peer.diskless || options.fencing.prevents_lone_promotion()
     };
     if file.peers.is_empty() {
-        return !file.options.fencing.guards();
+        return !file.options.fencing.prevents_lone_promotion();
     }
     !file.peers.iter().all(is_fenced)
 }
 
 /// Reports each `after-sb` option that is set, with a warning if it can discard data.
-fn split_brain_policies(inventory: &Inventory, health: &Health, found: &mut Vec<Finding>) {
+fn split_brain_policies(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     let settings = &health.after_split_brain;
-    let is_in_question = |s: &&AfterSplitBrain| {
-        let shared = health.ends.iter().flat_map(|end| &end.shared_replicas);
+    let is_in_question = |setting: &&AfterSplitBrain| {
+        let shared = health
+            .snapshots
+            .iter()
+            .flat_map(|snapshot| &snapshot.shared_replicas);
         let mut resources = health.resources.iter().chain(shared);
-        resources.any(|r| r.replica.resource == s.resource)
+        resources.any(|resource| resource.replica.resource == setting.resource)
     };
     for set in settings.iter().filter(is_in_question) {
         let (name, option, policy) = (&set.resource, &set.option, &set.policy);
         let policies = SplitBrainPolicies::read(|option| {
             let set = settings
                 .iter()
-                .find(|s| s.resource == *name && s.option == option)?;
+                .find(|setting| setting.resource == *name && setting.option == option)?;
             Some(set.policy.as_str())
         });
-        found.push(if !policies.can_discard_changes(option) {
+        findings.push(if !policies.can_discard_changes(option) {
             Finding::ok(
                 &inventory.host,
                 "after-sb",
@@ -452,10 +501,10 @@ fn split_brain_policies(inventory: &Inventory, health: &Health, found: &mut Vec<
 
 /// Reports the options that differ between the hosts, for which DRBD refuses to connect
 /// (`drbd_receiver.c`, `receive_protocol`).
-fn differing_policies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+fn differing_policies(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let policies_of = |health: &Health, resource: &ResourceSnapshot| -> Vec<AfterSplitBrain> {
         let all = health.after_split_brain.iter();
-        all.filter(|s| s.resource == resource.replica.resource)
+        all.filter(|setting| setting.resource == resource.replica.resource)
             .cloned()
             .collect()
     };
@@ -465,14 +514,17 @@ fn differing_policies(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     for (inventory, health) in facts.answered_hosts().into_iter().skip(1) {
         for resource in &own.resources {
             let name = &resource.replica.resource;
-            let there = health.resources.iter().any(|r| r.replica.resource == *name);
-            if there && policies_of(own, resource) != policies_of(health, resource) {
+            let is_on_peer = health
+                .resources
+                .iter()
+                .any(|resource| resource.replica.resource == *name);
+            if is_on_peer && policies_of(own, resource) != policies_of(health, resource) {
                 let what = msg!(
                     "after-sb options of {} differ, DRBD will not reconnect",
                     name
                 );
                 let advice = in_drbd_conf(health, msg!("Set the same after-sb options"));
-                found.push(Finding::fault(
+                findings.push(Finding::fault(
                     &inventory.host,
                     "after-sb",
                     Note::new(what, [advice]),

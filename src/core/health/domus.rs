@@ -7,7 +7,7 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
-use crate::core::fleet::{Domu, Location, Problem, twice_warning};
+use crate::core::fleet::{Domu, Location, Problem, running_twice_warning};
 use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
@@ -21,11 +21,11 @@ use crate::core::status_file::MigrationState;
 use crate::core::storage::own_resource_advice;
 use crate::msg;
 
-/// Checks each domU in question.
-pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    for wanted in &facts.domus {
-        if let Some(here) = facts.snapshot_here(wanted) {
-            check_domu(facts, wanted, here, found);
+/// Checks each domU that `check` was asked about.
+pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    for checked in &facts.domus {
+        if let Some(here) = facts.snapshot_here(checked) {
+            check_domu(facts, checked, here, findings);
         }
     }
 }
@@ -33,60 +33,66 @@ pub(crate) fn all(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
 /// Checks one domU: its problems, and then the migration that fits where it is.
 fn check_domu(
     facts: &HostFacts<'_>,
-    wanted: &CheckedDomu,
+    checked: &CheckedDomu,
     here: &DomuSnapshot,
-    found: &mut Vec<Finding>,
+    findings: &mut Vec<Finding>,
 ) {
-    let domu = &wanted.domu;
-    let on_all_hosts = Domu::of_several(here, facts.snapshots_of_peers(wanted));
+    let domu = &checked.domu;
+    let on_all_hosts = Domu::from_snapshots(here, facts.snapshots_of_peers(checked));
     for problem in on_all_hosts.problems() {
         let note = problem.note(&here.host);
         match problem.problem {
             Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
-                found.push(Finding::warning(domu, "table", note));
+                findings.push(Finding::warning(domu, "table", note));
             }
             // The checks of a migration do not report this, as it prevents none away from here.
             Problem::LocalDiskFailed { .. } if problem.host == here.host => {
-                found.push(Finding::fault(domu, "drbd", note));
+                findings.push(Finding::fault(domu, "drbd", note));
             }
             Problem::NoUplink { .. } => {
-                found.push(Finding::fault(domu, "bridges", note));
+                findings.push(Finding::fault(domu, "bridges", note));
             }
             // The checks of a migration would only show its consequences.
-            Problem::WithoutDisk(_) => {
-                return found.push(Finding::fault(domu, "drbd", note));
+            Problem::RunningOnSecondary(_) => {
+                return findings.push(Finding::fault(domu, "drbd", note));
             }
             _ => {}
         }
     }
-    found.extend(lost_at_start(facts, &on_all_hosts, here));
-    if let Some(running) = on_all_hosts.runner().and_then(|on| on.snapshot) {
+    findings.extend(lost_at_start(facts, &on_all_hosts, here));
+    if let Some(running) = on_all_hosts
+        .current_host()
+        .and_then(|on_host| on_host.snapshot)
+    {
         for note in network::cards_without_mac(running, here) {
-            found.push(Finding::warning(domu, "config", note));
+            findings.push(Finding::warning(domu, "config", note));
         }
     }
     // The direction of a migration depends on where the domU is.
-    if here.copies.is_empty()
-        && let Some(on) = on_all_hosts.hosts.iter().find(|on| on.running().is_some())
-        && let Some(there) = on.snapshot
+    if here.domains.is_empty()
+        && let Some(on_host) = on_all_hosts
+            .hosts
+            .iter()
+            .find(|on_host| on_host.running_domain().is_some())
+        && let Some(there) = on_host.snapshot
     {
-        return check_return(facts, wanted, on.host, there, here, found);
+        return check_return(facts, checked, on_host.host, there, here, findings);
     }
-    if let Some(host) = on_all_hosts.standby_for() {
-        return found.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
+    if let Some(host) = on_all_hosts.primary_host_if_standby() {
+        return findings.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
     }
-    if wanted.partners.is_empty() {
+    if checked.partners.is_empty() {
         // The domU has no valid entry, so there is no migration to check.
-        if let Some(split) = twice_warning(here) {
+        if let Some(split) = running_twice_warning(here) {
             let advice = Advice::recover(domu);
-            found.push(Finding::fault(
+            findings.push(Finding::fault(
                 domu,
                 "drbd",
                 Note::new(split.what, [advice]),
             ));
         }
         // The error in its entry is a finding of its own.
-        if wanted.line.is_some() {
+        if checked.table_line.is_some() {
             return;
         }
         if let Some(takeover) = facts.here.taken_over.get(domu) {
@@ -94,10 +100,10 @@ fn check_domu(
                 Some(home) => msg!("taken over from {}", home),
                 None => msg!("taken over; its home is unknown"),
             };
-            return found.push(Finding::ok(domu, "domu", what));
+            return findings.push(Finding::ok(domu, "domu", what));
         }
-        if let Some(why) = here.why_only_here() {
-            return found.push(Finding::warning(
+        if let Some(why) = here.why_tied_to_this_host() {
+            return findings.push(Finding::warning(
                 domu,
                 "disks",
                 Note::new(why, [own_resource_advice()]),
@@ -105,26 +111,30 @@ fn check_domu(
         }
         let path = migrate_tab::PATH;
         let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
-        let init = OwnCommand::Init.to_string();
+        let init = OwnCommand::InitWrite.to_string();
         let advice = Advice::If(msg!("no other host lists it"), init);
-        return found.push(Finding::warning(domu, "table", Note::new(what, [advice])));
+        return findings.push(Finding::warning(domu, "table", Note::new(what, [advice])));
     }
-    if let Some(line) = wanted.line
+    if let Some(line) = checked.table_line
         && on_all_hosts.location == Location::NotFound
         && !on_all_hosts.is_kept_off()
     {
         let path = migrate_tab::PATH;
         let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
-        let others: Vec<&DomuName> = facts.names.iter().filter(|name| *name != domu).collect();
-        let meant = similar::nearest(domu.as_str(), &others);
+        let others: Vec<&DomuName> = facts
+            .known_domu_names
+            .iter()
+            .filter(|name| *name != domu)
+            .collect();
+        let meant = similar::most_similar(domu.as_str(), &others);
         let advice = meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)));
-        return found.push(Finding::fault(
+        return findings.push(Finding::fault(
             Subject::File("table"),
             "table",
             Note::new(what, advice),
         ));
     }
-    check_migrations_to_partners(facts, wanted, here, &on_all_hosts, found);
+    check_migrations_to_partners(facts, checked, here, &on_all_hosts, findings);
 }
 
 /// The warning for a running domU that has disks, network cards or memory that its config here
@@ -137,10 +147,10 @@ fn lost_at_start(
     let running = on_all_hosts
         .hosts
         .iter()
-        .find(|on| on.running().is_some())?
+        .find(|on_host| on_host.running_domain().is_some())?
         .snapshot?;
     let (config, defined) = (here.config.found()?, facts.here.config(&here.domu)?);
-    let lost = configs::lost_at_start(running, here, &defined.resources)?;
+    let lost = configs::lost_at_next_start(running, here, &defined.resources)?;
     let what = msg!(
         "a restart or a failover would lose what it has now: {}",
         lost
@@ -156,25 +166,30 @@ fn lost_at_start(
 /// Checks the migration from here to each host of the domU's entry.
 fn check_migrations_to_partners(
     facts: &HostFacts<'_>,
-    wanted: &CheckedDomu,
+    checked: &CheckedDomu,
     here: &DomuSnapshot,
     on_all_hosts: &Domu<'_>,
-    found: &mut Vec<Finding>,
+    findings: &mut Vec<Finding>,
 ) {
-    let domu = &wanted.domu;
-    let partners = wanted.partners.iter();
+    let domu = &checked.domu;
+    let partners = checked.partners.iter();
     let partners: Vec<PartnerCheck<'_>> = partners
-        .map(|host| PartnerCheck::new(facts, wanted, host, here))
+        .map(|host| PartnerCheck::new(facts, checked, host, here))
         .collect();
     // A problem of this host prevents the migration to every peer, and is reported once.
     let common: Vec<&Objection> = match partners.as_slice() {
         [first, others @ ..] if !others.is_empty() => {
-            let is_common = |o: &&Objection| others.iter().all(|other| other.has(o));
-            first.against.iter().filter(is_common).collect()
+            let is_common =
+                |objection: &&Objection| others.iter().all(|other| other.has(objection));
+            first.objections.iter().filter(is_common).collect()
         }
         _ => vec![],
     };
-    found.extend(common.iter().map(|o| finding(&domu.into(), o)));
+    findings.extend(
+        common
+            .iter()
+            .map(|objection| finding(&domu.into(), objection)),
+    );
     let is_stopped_away = on_all_hosts.here().has_state(MigrationState::Away)
         && on_all_hosts.location == Location::Stopped
         && !on_all_hosts.is_kept_off();
@@ -183,36 +198,43 @@ fn check_migrations_to_partners(
     {
         let what = msg!("stopped on {}", entry.host);
         let advice = on_all_hosts.here().how_to_start(domu);
-        found.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
+        findings.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
     }
     // `migrate` refuses an entry that has a fault.
-    let has_faulty_entry = facts.table.iter().any(|f| Some(f.line) == wanted.line);
+    let has_faulty_entry = facts
+        .table_faults
+        .iter()
+        .any(|fault| Some(fault.line) == checked.table_line);
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
-        let own = partner.against.iter();
-        let own = own.filter(|o| !common.iter().any(|c| c.what == o.what));
-        found.extend(own.map(|o| finding(&about, o)));
+        let own = partner.objections.iter();
+        let own = own.filter(|objection| {
+            !common
+                .iter()
+                .any(|reported| reported.what == objection.what)
+        });
+        findings.extend(own.map(|objection| finding(&about, objection)));
         let Some(there) = partner.there else {
             continue;
         };
         for what in configs::missed_changes(here, there) {
-            let fix = OwnCommand::Sync.fix();
-            found.push(Finding::warning(&about, "config", Note::new(what, [fix])));
+            let fix = OwnCommand::CheckSync.as_fix();
+            findings.push(Finding::warning(&about, "config", Note::new(what, [fix])));
         }
         if configs::has_other_disks_in_copy(here, there) {
             let what = msg!(
                 "{} has taken it over, with other disks in its config",
                 there.host
             );
-            found.push(Finding::warning(
+            findings.push(Finding::warning(
                 &about,
                 "config",
                 Note::new(what, [configs::advice_to_compare_configs()]),
             ));
         }
-        bridge_settings(here, there, found);
+        bridge_settings(here, there, findings);
         for what in precheck::cautions(here, there) {
-            found.push(Finding::warning(&about, "guest", what));
+            findings.push(Finding::warning(&about, "guest", what));
         }
         if precheck::has_no_way_back(here, there) && !facts.lacks_way_back(partner.host) {
             let what = msg!(
@@ -220,41 +242,46 @@ fn check_migrations_to_partners(
                 partner.host,
                 domu
             );
-            let setup = OwnCommand::Setup(here.host.as_str()).fix().on(partner.host);
-            found.push(Finding::warning(
+            let setup = OwnCommand::Setup(here.host.as_str())
+                .as_fix()
+                .on(partner.host);
+            findings.push(Finding::warning(
                 &about,
                 "way-back",
                 Note::new(what, [setup]),
             ));
         }
-        let has_no_lasting_objection = partner.against.iter().all(|o| o.check == Check::Busy);
+        let has_no_lasting_objection = partner
+            .objections
+            .iter()
+            .all(|objection| objection.check == Check::Busy);
         if has_no_lasting_objection
             && there.maintenance.is_none()
             && !has_faulty_entry
             && !is_stopped_away
         {
-            let what = match here.running() {
+            let what = match here.running_domain() {
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
             };
-            found.push(Finding::ready(&about, what));
+            findings.push(Finding::ready(&about, what));
         }
     }
     // Unreachable peers have findings of their own.
     let is_unseen =
-        |partner: &PartnerCheck<'_>| partner.there.is_none() && partner.against.is_empty();
-    if here.running().is_some() && partners.iter().all(is_unseen) {
+        |partner: &PartnerCheck<'_>| partner.there.is_none() && partner.objections.is_empty();
+    if here.running_domain().is_some() && partners.iter().all(is_unseen) {
         let what = msg!("not checked, its peers are unreachable");
-        found.push(Finding::ok(domu, "domu", what));
+        findings.push(Finding::ok(domu, "domu", what));
     }
 }
 
 /// Warns of the settings of bridges, each once, however many domUs are on it.
-fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, found: &mut Vec<Finding>) {
+fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, findings: &mut Vec<Finding>) {
     for note in network::warnings(source, target) {
         let finding = Finding::warning(&target.host, "bridges", note);
-        if !found.contains(&finding) {
-            found.push(finding);
+        if !findings.contains(&finding) {
+            findings.push(finding);
         }
     }
 }
@@ -264,19 +291,19 @@ struct PartnerCheck<'a> {
     host: &'a HostName,
     /// The domU on that host. `None`: the host did not answer.
     there: Option<&'a DomuSnapshot>,
-    against: Vec<Objection>,
+    objections: Vec<Objection>,
 }
 
 impl<'a> PartnerCheck<'a> {
     fn new(
         facts: &'a HostFacts<'_>,
-        wanted: &CheckedDomu,
+        checked: &CheckedDomu,
         host: &'a HostName,
         here: &DomuSnapshot,
     ) -> PartnerCheck<'a> {
-        let there = facts.snapshot_on(host, wanted);
+        let there = facts.snapshot_on(host, checked);
         let migration = Migration {
-            own_transport: wanted.own_transport,
+            own_transport: checked.own_transport,
             ..Migration::to(host, facts.here.now)
         };
         let mut against = objections(here, there, &migration);
@@ -284,64 +311,64 @@ impl<'a> PartnerCheck<'a> {
         // unreachable host has a finding of its own, which covers its DRBD connections. So only the
         // objections about the domU itself are kept.
         if there.is_none() && facts.key.state != KeyState::Missing {
-            against.retain(|o| {
+            against.retain(|objection| {
                 matches!(
-                    o.check,
+                    objection.check,
                     Check::Domu | Check::Interrupted | Check::Busy | Check::Disks | Check::Devices
                 )
             });
         }
         // A stopped domU is no fault, and is reported once.
-        if here.copies.is_empty() && here.read_errors.is_empty() {
-            against.retain(|o| o.check != Check::Domu);
+        if here.domains.is_empty() && here.read_errors.is_empty() {
+            against.retain(|objection| objection.check != Check::Domu);
         }
         PartnerCheck {
             host,
             there,
-            against,
+            objections: against,
         }
     }
 
     fn has(&self, objection: &Objection) -> bool {
-        self.against.iter().any(|own| own.what == objection.what)
+        self.objections.iter().any(|own| own.what == objection.what)
     }
 }
 
 /// Checks the migration from `host` back home.
 fn check_return(
     facts: &HostFacts<'_>,
-    wanted: &CheckedDomu,
+    checked: &CheckedDomu,
     host: &HostName,
     there: &DomuSnapshot,
     here: &DomuSnapshot,
-    found: &mut Vec<Finding>,
+    findings: &mut Vec<Finding>,
 ) {
-    let about = Subject::Return(wanted.domu.clone(), host.clone());
-    let us = &here.host;
+    let about = Subject::Return(checked.domu.clone(), host.clone());
+    let this_host = &here.host;
     let migration = Migration {
-        home: Some(us.clone()),
-        ..Migration::to(us, facts.here.now)
+        home: Some(this_host.clone()),
+        ..Migration::to(this_host, facts.here.now)
     };
     for what in configs::missed_changes(here, there) {
-        let fix = OwnCommand::Sync.fix();
-        found.push(Finding::warning(&about, "config", Note::new(what, [fix])));
+        let fix = OwnCommand::CheckSync.as_fix();
+        findings.push(Finding::warning(&about, "config", Note::new(what, [fix])));
     }
-    bridge_settings(there, here, found);
+    bridge_settings(there, here, findings);
     let objections = objections(there, Some(here), &migration);
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.
         let mut reported = finding(&about, objection);
         reported.diagnostic.note.what = msg!("{} (reported by {})", reported.what(), host);
-        found.push(reported);
+        findings.push(reported);
     }
-    if let Some(o) = precheck::would_not_send(there, us) {
-        found.push(Finding::fault(
+    if let Some(objection) = precheck::refusal_to_send(there, this_host) {
+        findings.push(Finding::fault(
             &about,
             "way-back",
-            Note::new(o.what, [o.advice]),
+            Note::new(objection.what, [objection.advice]),
         ));
     } else if objections.is_empty() && here.maintenance.is_none() {
-        found.push(Finding::ready(&about, msg!("ready to return")));
+        findings.push(Finding::ready(&about, msg!("ready to return")));
     }
 }
 
@@ -356,11 +383,11 @@ fn objections(
         maintenance: None,
         ..target.clone()
     });
-    let mut found = precheck::objections(source, target.as_ref(), migration, &[]);
+    let mut objections = precheck::objections(source, target.as_ref(), migration, &[]);
     if let Some(target) = &target {
-        precheck::note_if_cold_works(&mut found, source, target, migration, &[]);
+        precheck::note_if_cold_works(&mut objections, source, target, migration, &[]);
     }
-    found
+    objections
 }
 
 /// Turns an objection to a migration into a finding.
@@ -393,28 +420,28 @@ fn finding(about: &Subject, objection: &Objection) -> Finding {
 }
 
 impl HostFacts<'_> {
-    pub(super) fn snapshot_here(&self, wanted: &CheckedDomu) -> Option<&DomuSnapshot> {
-        self.here.health.as_deref()?.end(&wanted.domu)
+    pub(super) fn snapshot_here(&self, checked: &CheckedDomu) -> Option<&DomuSnapshot> {
+        self.here.health.as_deref()?.snapshot_of(&checked.domu)
     }
 
     /// The snapshot of a domU on a host. `None`: the host did not answer.
     pub(super) fn snapshot_on(
         &self,
         host: &HostName,
-        wanted: &CheckedDomu,
+        checked: &CheckedDomu,
     ) -> Option<&DomuSnapshot> {
-        self.answer(host)?.1.end(&wanted.domu)
+        self.answer(host)?.1.snapshot_of(&checked.domu)
     }
 
     /// Whether no domU can return from that host. That is a finding about the host.
     fn lacks_way_back(&self, host: &HostName) -> bool {
         self.answer(host)
-            .and_then(|(_, health)| health.way_back.as_ref())
+            .and_then(|(_, health)| health.reverse_ssh_error.as_ref())
             .is_some()
     }
 
-    fn snapshots_of_peers(&self, wanted: &CheckedDomu) -> impl Iterator<Item = &DomuSnapshot> {
-        let hosts = self.asked.iter().map(|asked| &asked.host);
-        hosts.filter_map(|host| self.snapshot_on(host, wanted))
+    fn snapshots_of_peers(&self, checked: &CheckedDomu) -> impl Iterator<Item = &DomuSnapshot> {
+        let hosts = self.peer_answers.iter().map(|asked| &asked.host);
+        hosts.filter_map(|host| self.snapshot_on(host, checked))
     }
 }

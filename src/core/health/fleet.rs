@@ -1,4 +1,5 @@
-//! What the model of the fleet finds, and the checks of a single migration do not.
+//! The part of `check` that uses the model of the whole fleet: domUs that hang, failovers that
+//! would not work, and domUs that depend on this host.
 
 use std::collections::HashSet;
 
@@ -11,43 +12,51 @@ use crate::core::names::{DomuName, HostName};
 use crate::msg;
 
 /// Reports the domUs that hang, and removes the findings that call them ready to migrate.
-pub(super) fn hangs(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let fleet = Fleet::new(facts.here.clone(), facts.asked.to_vec());
-    for domu in fleet.named(facts.domus.iter().map(|wanted| &wanted.domu)) {
+pub(super) fn check_hangs(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    let fleet = Fleet::new(facts.here.clone(), facts.peer_answers.to_vec());
+    for domu in fleet.domus_named(facts.domus.iter().map(|checked| &checked.domu)) {
         for hang in domu
             .problems()
             .iter()
-            .filter(|found| found.problem.is_hang())
+            .filter(|reported| reported.problem.is_hang())
         {
             let note = hang.note(&facts.here.host);
-            found.retain(|finding| finding.ready_domu() != Some(&domu.name));
-            found.push(Finding::fault(&domu.name, "drbd", note));
+            findings.retain(|finding| finding.ready_domu() != Some(&domu.name));
+            findings.push(Finding::fault(&domu.name, "drbd", note));
         }
     }
 }
 
 /// Reports what the death of a host would leave down. Nothing is refused for it.
-pub(super) fn failovers(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let faults = found
+pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    let faults = findings
         .iter()
         .filter(|finding| finding.level() == Level::Fault);
     let with_fault: HashSet<DomuName> = faults
         .filter_map(|finding| finding.subject().domu())
         .cloned()
         .collect();
-    for risk in facts.rehearsal.risks_beyond(&with_fault, facts.asked) {
+    for risk in facts
+        .rehearsal
+        .risks_not_yet_reported(&with_fault, facts.peer_answers)
+    {
         let note = risk.note(&facts.here.host);
-        found.push(Finding::warning(&risk.domu, "failover", note));
+        findings.push(Finding::warning(&risk.domu, "failover", note));
     }
     for shortage in &facts.rehearsal.shortages {
-        let about = Subject::Host(shortage.dead.clone());
-        found.push(facts.low_memory(about, "failover", shortage.note()));
+        let about = Subject::Host(shortage.dying_host.clone());
+        findings.push(facts.low_memory_finding(about, "failover", shortage.note()));
     }
 }
 
 impl HostFacts<'_> {
     /// The warning that the other hosts cannot hold all domUs of one, unless that is accepted.
-    pub(super) fn low_memory(&self, about: Subject, check: &'static str, note: Note) -> Finding {
+    pub(super) fn low_memory_finding(
+        &self,
+        about: Subject,
+        check: &'static str,
+        note: Note,
+    ) -> Finding {
         if self.rehearsal.accepts_low_memory {
             Finding::ok(about, check, msg!("accepted: {}", note.what))
         } else {
@@ -57,18 +66,27 @@ impl HostFacts<'_> {
 }
 
 impl Finding {
-    /// The warning for a host that `init` would give files back. `us`: the host that prints it.
-    pub(crate) fn of_lost_files(host: &HostName, problem: &HostProblem, us: &HostName) -> Finding {
+    /// The warning for a host that has lost files which `init` would restore. `this_host` prints
+    /// it.
+    pub(crate) fn of_lost_files(
+        host: &HostName,
+        problem: &HostProblem,
+        this_host: &HostName,
+    ) -> Finding {
         let advice = problem
             .advice()
-            .map(|advice| advice.on(host).as_seen_from(us));
+            .map(|advice| advice.on(host).as_seen_from(this_host));
         Finding::warning(host, "table", Note::new(problem.what.clone(), advice))
     }
 
     /// The fault for a domU that needs this host, and so would make `migrate ALL` fail.
     pub(crate) fn of_dependent(dependent: &Dependent) -> Finding {
         let note = dependent.note();
-        Finding::fault(Subject::Named(dependent.name.clone()), "dependent", note)
+        Finding::fault(
+            Subject::DomainOrResource(dependent.name.clone()),
+            "dependent",
+            note,
+        )
     }
 
     /// The warning for a domU that is still here, and will need this host after `migrate ALL`.
@@ -80,7 +98,7 @@ impl Finding {
             note.what
         );
         Finding::warning(
-            Subject::Named(dependent.name.clone()),
+            Subject::DomainOrResource(dependent.name.clone()),
             "dependent",
             Note::new(what, note.advice),
         )

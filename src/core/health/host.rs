@@ -18,11 +18,11 @@ use crate::msg;
 /// compare.
 const MAX_CLOCK_SKEW: u64 = 5;
 
-pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let path = &facts.key.path;
     let (what, command) = match facts.key.state {
         KeyState::Missing => {
-            let asked = facts.asked.iter().map(|asked| &asked.host);
+            let asked = facts.peer_answers.iter().map(|asked| &asked.host);
             let mut peers = asked.chain(&facts.here.peers);
             let first = peers.next().map_or("HOST", HostName::as_str);
             (
@@ -30,11 +30,11 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
                 OwnCommand::Setup(first).to_string(),
             )
         }
-        KeyState::Passphrase => (
+        KeyState::HasPassphrase => (
             msg!("{} has a passphrase", path),
             format!("ssh-keygen -p -N '' -f {path}"),
         ),
-        KeyState::Foreign => (
+        KeyState::NotOwnedByRoot => (
             msg!("{} does not belong to root", path),
             format!("chown root: {path}"),
         ),
@@ -43,36 +43,36 @@ pub(crate) fn key(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
             format!("chmod 600 {path}"),
         ),
         KeyState::Mode(_) | KeyState::ReadError => {
-            return found.push(Finding::ok(Subject::File("key"), "key", msg!("{}", path)));
+            return findings.push(Finding::ok(Subject::File("key"), "key", msg!("{}", path)));
         }
     };
-    found.push(Finding::fault(
+    findings.push(Finding::fault(
         Subject::File("key"),
         "key",
         Note::new(what, [Advice::Fix(command)]),
     ));
 }
 
-pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    for fault in &facts.table {
+pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    for fault in &facts.table_faults {
         let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault.message());
-        found.push(Finding::fault(Subject::File("table"), "table", what));
+        findings.push(Finding::fault(Subject::File("table"), "table", what));
     }
     if !facts.has_table {
         let what = msg!("no {}, no domU has its home here", migrate_tab::PATH);
         // A host that is only a standby needs none.
         if facts.domus.iter().any(|domu| domu.partners.is_empty()) {
-            let init = OwnCommand::ProposeEntries.see();
-            found.push(Finding::warning(
+            let init = OwnCommand::ProposeEntries.as_see();
+            findings.push(Finding::warning(
                 Subject::File("table"),
                 "table",
                 Note::new(what, [init]),
             ));
         } else {
-            found.push(Finding::ok(Subject::File("table"), "table", what));
+            findings.push(Finding::ok(Subject::File("table"), "table", what));
         }
-    } else if facts.table.is_empty() {
-        found.push(Finding::ok(
+    } else if facts.table_faults.is_empty() {
+        findings.push(Finding::ok(
             Subject::File("table"),
             "table",
             msg!("{}", migrate_tab::PATH),
@@ -80,22 +80,24 @@ pub(crate) fn table(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
+pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let mut damaged = facts
         .here
         .health
         .iter()
         .flat_map(|health| &health.damaged_files);
-    if !facts.is_copied && !damaged.any(|file| file.path == status_file::COPY) {
+    if !facts.is_state_duplicate_current
+        && !damaged.any(|file| file.path == status_file::DUPLICATE_PATH)
+    {
         let what = msg!(
             "{} is outdated, a duplicate of {}",
-            status_file::COPY,
+            status_file::DUPLICATE_PATH,
             status_file::PATH
         );
         let advice = Advice::Do(msg!(
             "Free space in /var/lib; the next migration writes it."
         ));
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             Subject::File("record"),
             "record",
             Note::new(what, [advice]),
@@ -103,26 +105,29 @@ pub(crate) fn status_file(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-pub(crate) fn this_host(facts: &HostFacts<'_>, found: &mut Vec<Finding>) {
-    let before = found.len();
+pub(crate) fn check_this_host(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    let before = findings.len();
     if let Some(health) = facts.here.health.as_deref() {
-        one_host(facts, facts.here, health, found);
+        check_host_setup(facts, facts.here, health, findings);
     }
-    if found[before..].iter().all(|f| f.level() == Level::Ok) {
-        found.push(Finding::ok(&facts.here.host, "host", versions(facts.here)));
+    if findings[before..]
+        .iter()
+        .all(|finding| finding.level() == Level::Ok)
+    {
+        findings.push(Finding::ok(&facts.here.host, "host", versions(facts.here)));
     }
 }
 
 /// Checks one peer: that it answers under its name and can connect back, how it differs from this
 /// host, and what is wrong with it.
-pub(crate) fn peer(facts: &HostFacts<'_>, asked: &HostAnswer, found: &mut Vec<Finding>) {
+pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &mut Vec<Finding>) {
     let host = &asked.host;
     let inventory = match &asked.answer {
         Ok(inventory) => inventory,
         Err(no_answer) => {
             let finding = match facts.key.state {
                 KeyState::Missing => {
-                    let setup = OwnCommand::Setup(host.as_str()).fix();
+                    let setup = OwnCommand::Setup(host.as_str()).as_fix();
                     Finding::warning(
                         host,
                         "peer",
@@ -133,71 +138,78 @@ pub(crate) fn peer(facts: &HostFacts<'_>, asked: &HostAnswer, found: &mut Vec<Fi
                     // `status --fleet` tells what to do if the host is dead.
                     let see = no_answer
                         .is_silence()
-                        .then(|| OwnCommand::StatusOfFleet.see());
+                        .then(|| OwnCommand::StatusOfFleet.as_see());
                     Finding::fault(
                         host,
                         "peer",
-                        Note::new(no_answer.describe(), no_answer.fix().or(see)),
+                        Note::new(
+                            no_answer.describe(),
+                            no_answer.advice_unless_silent().or(see),
+                        ),
                     )
                 }
             };
-            return found.push(Finding {
+            return findings.push(Finding {
                 unreachable: true,
                 ..finding
             });
         }
     };
-    let before = found.len();
+    let before = findings.len();
     let getent = Advice::See(format!("getent hosts {host}"));
     if inventory.host.same_host(&facts.here.host) {
         let what = msg!("this name leads to this host");
-        return found.push(Finding::fault(host, "name", Note::new(what, [getent])));
+        return findings.push(Finding::fault(host, "name", Note::new(what, [getent])));
     }
     if !host.is_address() && !inventory.host.same_host(host) {
         let what = msg!("answers as {}", inventory.host);
-        let advice = login::for_second_name(host, &inventory.host).unwrap_or(getent);
-        found.push(Finding::fault(host, "name", Note::new(what, [advice])));
+        let advice = login::advice_for_network_alias(host, &inventory.host).unwrap_or(getent);
+        findings.push(Finding::fault(host, "name", Note::new(what, [advice])));
     }
     let Some(health) = inventory.health.as_deref() else {
         let what = msg!("has another version of xen-migrate");
-        return found.push(Finding::fault(
+        return findings.push(Finding::fault(
             host,
             "versions",
             Note::new(what, [install_same_version("xen-migrate")]),
         ));
     };
-    if let Some(why) = &health.way_back {
+    if let Some(why) = &health.reverse_ssh_error {
         let what = msg!(
             "cannot connect back, domUs sent there cannot return ({})",
             join(why.lines().map(str::trim), "; ")
         );
         let us = &facts.here.host;
-        let advice = if health.way_back_is_silent {
+        let advice = if health.reverse_ssh_got_no_answer {
             Advice::Do(msg!(
                 "Check the network from {} to {}, and the load of both hosts.",
                 host,
                 us
             ))
         } else {
-            facts.fix(host, OwnCommand::Setup(us.as_str()).to_string())
+            facts.fix_on(host, OwnCommand::Setup(us.as_str()).to_string())
         };
-        found.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
+        findings.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
     }
-    clock(facts, inventory, found);
-    differences(facts, inventory, health, found);
-    one_host(facts, inventory, health, found);
+    check_clock(facts, inventory, findings);
+    check_differences(facts, inventory, health, findings);
+    check_host_setup(facts, inventory, health, findings);
     // The peer is "ok" if nothing was found, apart from the one warning about another release.
     let release_warnings = usize::from(inventory.version != facts.here.version);
-    let doubts = found[before..].iter().filter(|f| f.level() != Level::Ok);
+    let doubts = findings[before..]
+        .iter()
+        .filter(|finding| finding.level() != Level::Ok);
     if doubts.count() == release_warnings {
-        found.push(Finding::ok(host, "peer", versions(inventory)));
+        findings.push(Finding::ok(host, "peer", versions(inventory)));
     }
 }
 
 fn versions(inventory: &Inventory) -> Message {
     let health = inventory.health.as_deref();
-    let xen = health.map_or("?", |h| &h.xen);
-    let drbd = health.and_then(|h| h.module.as_deref()).unwrap_or("?");
+    let xen = health.map_or("?", |health| &health.xen);
+    let drbd = health
+        .and_then(|health| health.drbd_module_version.as_deref())
+        .unwrap_or("?");
     let (version, toolstack) = (&inventory.version, inventory.toolstack);
     msg!(
         "xen-migrate {}, {}, Xen {}, DRBD {}",
@@ -210,8 +222,8 @@ fn versions(inventory: &Inventory) -> Message {
 
 /// Warns if a peer's clock differs. It was read between `asked` and `answered`, so only a time
 /// outside of them counts.
-fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>) {
-    let (asked, answered) = facts.between;
+fn check_clock(facts: &HostFacts<'_>, inventory: &Inventory, findings: &mut Vec<Finding>) {
+    let (asked, answered) = facts.asked_between;
     let ahead = inventory.now.0.saturating_sub(answered);
     let behind = asked.saturating_sub(inventory.now.0);
     let what = if ahead > 0 {
@@ -221,7 +233,7 @@ fn clock(facts: &HostFacts<'_>, inventory: &Inventory, found: &mut Vec<Finding>)
     };
     if ahead.max(behind) > MAX_CLOCK_SKEW {
         let advice = Advice::Do(msg!("Enable NTP on both hosts."));
-        found.push(Finding::warning(
+        findings.push(Finding::warning(
             &inventory.host,
             "clock",
             Note::new(what, [advice]),
@@ -234,11 +246,11 @@ fn install_same_version(what: &str) -> Advice {
 }
 
 /// Reports what should be the same on both hosts, and is not.
-fn differences(
+fn check_differences(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
     health: &Health,
-    found: &mut Vec<Finding>,
+    findings: &mut Vec<Finding>,
 ) {
     let (host, here) = (&inventory.host, facts.here);
     let Some(own) = here.health.as_deref() else {
@@ -247,7 +259,7 @@ fn differences(
     // Adds the finding only if its first argument is true.
     let mut add = |differs, level, what, advice| {
         if differs {
-            found.push(Finding::new(
+            findings.push(Finding::new(
                 level,
                 host,
                 "versions",
@@ -255,26 +267,30 @@ fn differences(
             ));
         }
     };
-    let (theirs, ours) = (&inventory.version, &here.version);
-    let what = msg!("xen-migrate {}, here {}", theirs, ours);
+    let (on_peer, on_this_host) = (&inventory.version, &here.version);
+    let what = msg!("xen-migrate {}, here {}", on_peer, on_this_host);
     add(
-        theirs != ours,
+        on_peer != on_this_host,
         Level::Warning,
         what,
         install_same_version("xen-migrate"),
     );
-    let (theirs, ours) = (inventory.toolstack, here.toolstack);
-    let what = msg!("{} and {} cannot migrate to each other", theirs, ours);
+    let (on_peer, on_this_host) = (inventory.toolstack, here.toolstack);
+    let what = msg!(
+        "{} and {} cannot migrate to each other",
+        on_peer,
+        on_this_host
+    );
     let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
-    add(theirs != ours, Level::Fault, what, advice);
-    let (theirs, ours) = (&health.xen, &own.xen);
+    add(on_peer != on_this_host, Level::Fault, what, advice);
+    let (on_peer, on_this_host) = (&health.xen, &own.xen);
     let what = msg!(
         "Xen {}, here {}: no migration to the older one",
-        theirs,
-        ours
+        on_peer,
+        on_this_host
     );
     add(
-        theirs != ours,
+        on_peer != on_this_host,
         Level::Warning,
         what,
         install_same_version("Xen"),
@@ -291,19 +307,19 @@ fn differences(
         return;
     }
     let used = |bridge: &&String| {
-        let mut ends = own.ends.iter();
-        ends.any(|end| end.bridges_used.iter().any(|used| used == *bridge))
-            && !own.idle_bridges.contains(bridge)
+        let mut snapshots = own.snapshots.iter();
+        snapshots.any(|snapshot| snapshot.bridges_used.iter().any(|used| used == *bridge))
+            && !own.bridges_without_uplink.contains(bridge)
     };
-    for bridge in health.idle_bridges.iter().filter(used) {
+    for bridge in health.bridges_without_uplink.iter().filter(used) {
         let what = msg!("bridge {} is down or has no network card", bridge);
-        let show = facts.see(host, format!("ip link show master {bridge}"));
-        found.push(Finding::warning(host, "bridges", Note::new(what, [show])));
+        let show = facts.see_on(host, format!("ip link show master {bridge}"));
+        findings.push(Finding::warning(host, "bridges", Note::new(what, [show])));
     }
 }
 
 fn major_version(health: &Health) -> &str {
-    match (health.module.as_deref(), health.major_version) {
+    match (health.drbd_module_version.as_deref(), health.major_version) {
         (Some(version), _) => version,
         (None, Some(DrbdVersion::V83)) => "8.3",
         (None, Some(DrbdVersion::V84)) => "8.4",
@@ -313,23 +329,23 @@ fn major_version(health: &Health) -> &str {
 }
 
 /// Reports what is wrong with one host by itself.
-fn one_host(
+fn check_host_setup(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
     health: &Health,
-    found: &mut Vec<Finding>,
+    findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let fix = |command: &str| facts.fix(host, command.to_string());
+    let fix = |command: &str| facts.fix_on(host, command.to_string());
     // Adds the finding only if its first argument is true.
     let mut add = |is_wrong, level, check, what, advice| {
         if is_wrong {
-            found.push(Finding::new(level, host, check, Note::new(what, [advice])));
+            findings.push(Finding::new(level, host, check, Note::new(what, [advice])));
         }
     };
     if let Some(mark) = &inventory.maintenance {
-        let end = OwnCommand::EndMaintenance.to_string();
-        let advice = Advice::If(msg!("it is over"), end).on(host);
+        let snapshot = OwnCommand::EndMaintenance.to_string();
+        let advice = Advice::If(msg!("it is over"), snapshot).on(host);
         let what = Message::plain(mark);
         add(
             true,
@@ -358,11 +374,17 @@ fn one_host(
     add(health.daemon_died, Level::Warning, "daemon", what, advice);
     let what = msg!("/etc is read-only, so no migration can be recorded");
     let advice = fix("mount -o remount,rw /");
-    add(health.read_only, Level::Fault, "read-only", what, advice);
+    add(
+        health.is_etc_xen_read_only,
+        Level::Fault,
+        "read-only",
+        what,
+        advice,
+    );
     let what = msg!("/etc has no space left, so no migration can be recorded");
-    let advice = facts.see(host, "df -h /etc/xen".to_string());
-    add(health.full, Level::Fault, "full", what, advice);
-    let names = health.other_names.join(", ");
+    let advice = facts.see_on(host, "df -h /etc/xen".to_string());
+    add(health.is_etc_xen_full, Level::Fault, "full", what, advice);
+    let names = health.other_hosts_in_drbd_conf.join(", ");
     let what = msg!("drbd.conf does not have this host, only {}", names);
     let advice = msg!(
         "Replace its old name by {} everywhere in drbd.conf, on all hosts.",
@@ -376,13 +398,13 @@ fn one_host(
         Advice::Do(advice),
     );
     for damaged in &health.damaged_files {
-        found.push(warning_of(facts, host, "damaged", &damaged.problem));
+        findings.push(warning_of(facts, host, "damaged", &damaged.problem));
     }
     for domu in &health.in_login_session {
         let problem = HostProblem::of_login_session(domu);
-        found.push(warning_of(facts, host, "login", &problem));
+        findings.push(warning_of(facts, host, "login", &problem));
     }
-    for peer in &health.with_several_keys {
+    for peer in &health.peers_with_several_keys {
         let what = msg!("accepts more than one migration key of {}", peer);
         let advice = Advice::Do(msg!(
             "Delete the line of the old {} from {} on {}.",
@@ -390,12 +412,12 @@ fn one_host(
             login::AUTHORIZED_KEYS,
             host
         ));
-        found.push(Finding::warning(host, "key", Note::new(what, [advice])));
+        findings.push(Finding::warning(host, "key", Note::new(what, [advice])));
     }
-    hotplug::xendomains(facts, inventory, health, found);
-    hotplug::script(facts, inventory, health, found);
+    hotplug::check_xendomains(facts, inventory, health, findings);
+    hotplug::check_block_drbd(facts, inventory, health, findings);
     for what in &inventory.read_errors {
-        found.push(Finding::fault(host, "seen", Message::plain(what)));
+        findings.push(Finding::fault(host, "seen", Message::plain(what)));
     }
 }
 
@@ -408,7 +430,7 @@ fn warning_of(
 ) -> Finding {
     let advice = match problem.advice() {
         Some(advice) => advice.on(host).as_seen_from(&facts.here.host),
-        None => OwnCommand::StatusOfFleet.see(),
+        None => OwnCommand::StatusOfFleet.as_see(),
     };
     Finding::warning(host, check, Note::new(problem.what.clone(), [advice]))
 }

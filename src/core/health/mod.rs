@@ -17,12 +17,12 @@ mod hotplug;
 pub(crate) mod settings;
 
 use crate::core::advice::{Advice, Note};
-use crate::core::batch::deadline::Speeds;
+use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::file_error::Fault;
 use crate::core::fleet::{HostAnswer, Rehearsal};
-use crate::core::inventory::{Health, Inventory, LeftOutDomain};
+use crate::core::inventory::{Health, Inventory, UnmanagedDomain};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
@@ -61,23 +61,23 @@ pub(crate) struct Finding {
 pub(crate) struct HostFacts<'a> {
     pub here: &'a Inventory,
     pub key: Key,
-    /// The faults in the table entries of the domUs in question.
-    pub table: Vec<Fault>,
+    /// The faults in the table entries of the domUs that are checked.
+    pub table_faults: Vec<Fault>,
     /// Every domU that Xen or a config file here has.
-    pub names: Vec<DomuName>,
+    pub known_domu_names: Vec<DomuName>,
     /// The table exists.
     pub has_table: bool,
     /// The duplicate of the state file is up to date.
-    pub is_copied: bool,
-    pub asked: &'a [HostAnswer],
+    pub is_state_duplicate_current: bool,
+    pub peer_answers: &'a [HostAnswer],
     /// The time before the peers were asked and after the last answer, by this host's clock, in
     /// seconds since 1970.
-    pub between: (u64, u64),
-    /// The domUs in question.
+    pub asked_between: (u64, u64),
+    /// The domUs that `check` was asked about.
     pub domus: Vec<CheckedDomu>,
     /// The deadline of the evacuation at shutdown, if that is enabled.
-    pub evacuation: Option<Duration>,
-    pub speeds: Speeds,
+    pub evacuation_deadline: Option<Duration>,
+    pub speeds: MigrationSpeeds,
     pub rehearsal: Rehearsal,
 }
 
@@ -92,7 +92,7 @@ pub(crate) struct CheckedDomu {
     /// The domU's entry has its own transport (`xl -s`).
     pub own_transport: bool,
     /// The line of its entry in the table, also of one with an error.
-    pub line: Option<u32>,
+    pub table_line: Option<u32>,
 }
 
 /// The migration key.
@@ -109,9 +109,9 @@ pub(crate) enum KeyState {
     /// The key exists, but its permissions could not be read.
     ReadError,
     /// The key has a passphrase, which a daemon cannot type.
-    Passphrase,
+    HasPassphrase,
     /// The key belongs to another user than root.
-    Foreign,
+    NotOwnedByRoot,
     /// The permission bits.
     Mode(u32),
 }
@@ -120,19 +120,19 @@ pub(crate) enum KeyState {
 /// to the peers, DRBD, then each domU.
 pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
-    host::key(facts, &mut found);
-    host::table(facts, &mut found);
-    host::status_file(facts, &mut found);
-    host::this_host(facts, &mut found);
-    for one in facts.asked {
-        host::peer(facts, one, &mut found);
+    host::check_key(facts, &mut found);
+    host::check_table(facts, &mut found);
+    host::check_state_file_duplicate(facts, &mut found);
+    host::check_this_host(facts, &mut found);
+    for answer in facts.peer_answers {
+        host::check_peer(facts, answer, &mut found);
     }
-    disks::all(facts, &mut found);
-    domus::all(facts, &mut found);
-    evacuation::deadline(facts, &mut found);
-    evacuation::memory(facts, &mut found);
-    fleet::hangs(facts, &mut found);
-    fleet::failovers(facts, &mut found);
+    disks::check_drbd_options(facts, &mut found);
+    domus::check_domus(facts, &mut found);
+    evacuation::check_deadline(facts, &mut found);
+    evacuation::check_memory(facts, &mut found);
+    fleet::check_hangs(facts, &mut found);
+    fleet::check_failovers(facts, &mut found);
     found
 }
 
@@ -140,12 +140,12 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
 pub(crate) fn has_faults(found: &[Finding]) -> bool {
     found
         .iter()
-        .any(|f| f.level() == Level::Fault && !f.unreachable)
+        .any(|finding| finding.level() == Level::Fault && !finding.unreachable)
 }
 
 /// Whether a peer could not be reached, so that the findings are incomplete.
-pub(crate) fn is_blind(found: &[Finding]) -> bool {
-    found.iter().any(|f| f.unreachable)
+pub(crate) fn has_unreachable_peer(found: &[Finding]) -> bool {
+    found.iter().any(|finding| finding.unreachable)
 }
 
 impl Finding {
@@ -189,24 +189,24 @@ impl Finding {
 
     /// The finding for a domain that is left out. It is no warning, because a domU may be meant to
     /// stay on its host.
-    pub(crate) fn of_left_out(domain: &LeftOutDomain) -> Finding {
+    pub(crate) fn of_unmanaged_domain(domain: &UnmanagedDomain) -> Finding {
         Finding::ok(
-            Subject::Named(domain.name.clone()),
+            Subject::DomainOrResource(domain.name.clone()),
             LEFT_OUT,
             msg!("left out: {}", domain.why),
         )
     }
 
     /// The warning for a StandAlone resource that the checks of the domUs do not cover.
-    pub(crate) fn of_stray(about: impl Into<Subject>, what: Message) -> Finding {
+    pub(crate) fn of_stray_replica(about: impl Into<Subject>, what: Message) -> Finding {
         Finding::warning(
             about,
             "drbd",
-            Note::new(what, [OwnCommand::RecoverAll.fix()]),
+            Note::new(what, [OwnCommand::RecoverAll.as_fix()]),
         )
     }
 
-    pub(crate) fn is_left_out(&self) -> bool {
+    pub(crate) fn is_unmanaged_domain(&self) -> bool {
         self.check == LEFT_OUT
     }
 
@@ -228,19 +228,22 @@ impl Finding {
 
 impl HostFacts<'_> {
     /// A command that is typed on `host`.
-    fn fix(&self, host: &HostName, command: String) -> Advice {
+    fn fix_on(&self, host: &HostName, command: String) -> Advice {
         Advice::Fix(command).on(host).as_seen_from(&self.here.host)
     }
 
     /// The advice to run a command on that host that only shows something.
-    fn see(&self, host: &HostName, command: String) -> Advice {
+    fn see_on(&self, host: &HostName, command: String) -> Advice {
         Advice::See(command).on(host).as_seen_from(&self.here.host)
     }
 
     /// The answer of a peer, if it has sent its health.
     fn answer(&self, host: &HostName) -> Option<(&Inventory, &Health)> {
-        let one = self.asked.iter().find(|a| a.host.same_host(host))?;
-        let inventory = one.answer.as_ref().ok()?;
+        let found = self
+            .peer_answers
+            .iter()
+            .find(|peer| peer.host.same_host(host))?;
+        let inventory = found.answer.as_ref().ok()?;
         Some((inventory, inventory.health.as_deref()?))
     }
 
@@ -252,15 +255,21 @@ impl HostFacts<'_> {
             .as_deref()
             .map(|health| (self.here, health));
         own.into_iter()
-            .chain(self.asked.iter().filter_map(|a| self.answer(&a.host)))
+            .chain(
+                self.peer_answers
+                    .iter()
+                    .filter_map(|peer| self.answer(&peer.host)),
+            )
             .collect()
     }
 }
 
 impl Health {
     /// The snapshot of a domU on this host.
-    fn end(&self, domu: &DomuName) -> Option<&DomuSnapshot> {
-        self.ends.iter().find(|end| &end.domu == domu)
+    fn snapshot_of(&self, domu: &DomuName) -> Option<&DomuSnapshot> {
+        self.snapshots
+            .iter()
+            .find(|snapshot| &snapshot.domu == domu)
     }
 }
 

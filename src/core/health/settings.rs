@@ -1,4 +1,4 @@
-//! The files in `/etc/default`.
+//! The finding of `check` for a wrong setting in a file of `/etc/default`.
 
 use crate::core::diagnostic::Subject;
 use crate::core::health::Finding;

@@ -1,9 +1,9 @@
 use super::*;
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::drbd::{DrbdVersion, Fencing};
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
-use crate::core::inventory::{AfterSplitBrain, Config, Health};
-use crate::core::lock_holder::Holder;
+use crate::core::inventory::{AfterSplitBrain, ConfigSummary, Health};
+use crate::core::lock_holder::LockHolder;
 use crate::core::migration::testing;
 use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
 use crate::core::status_file::{MigrationState, Moment};
@@ -17,9 +17,9 @@ fn health_of(end: DomuSnapshot) -> Health {
         resource.options = Some(resource.configured.options.clone());
     }
     Health {
-        xen: end.xen.clone(),
+        xen: end.xen_version.clone(),
         major_version: Some(DrbdVersion::V84),
-        module: Some("8.4.11".into()),
+        drbd_module_version: Some("8.4.11".into()),
         block_drbd: true,
         block_drbd_is_ours: Some(true),
         disable_sendpage: Some(true),
@@ -32,18 +32,18 @@ fn health_of(end: DomuSnapshot) -> Health {
         without_handler: vec![],
         damaged_files: vec![],
         in_login_session: vec![],
-        with_several_keys: vec![],
+        peers_with_several_keys: vec![],
         daemon_died: false,
-        way_back: None,
-        way_back_is_silent: false,
-        read_only: false,
-        full: false,
+        reverse_ssh_error: None,
+        reverse_ssh_got_no_answer: false,
+        is_etc_xen_read_only: false,
+        is_etc_xen_full: false,
         drbd_disabled: false,
         waits_at_boot: false,
         xendomains: None,
-        idle_bridges: vec![],
-        other_names: vec![],
-        ends: vec![end],
+        bridges_without_uplink: vec![],
+        other_hosts_in_drbd_conf: vec![],
+        snapshots: vec![end],
     }
 }
 
@@ -59,10 +59,10 @@ fn survey(end: DomuSnapshot) -> Inventory {
     Inventory {
         marks: Default::default(),
         damaged_marks: Default::default(),
-        lists: Default::default(),
+        received_lists: Default::default(),
         may_go_down: false,
         taken_over: Default::default(),
-        stalled: Default::default(),
+        stalled_resyncs: Default::default(),
         protocol: PROTOCOL,
         version: "1".into(),
         host: end.host.clone(),
@@ -72,13 +72,13 @@ fn survey(end: DomuSnapshot) -> Inventory {
         replicas: vec![],
         configs: vec![],
         state_entries: vec![],
-        listed: vec![],
+        table_entries: vec![],
         read_errors: vec![],
-        unshown: vec![],
-        working: vec![],
+        peers_with_unknown_role: vec![],
+        busy_domus: vec![],
         receiving: vec![],
-        waiting: vec![],
-        ends: vec![],
+        awaiting_autostart: vec![],
+        snapshots: vec![],
         problems: vec![],
         configured: vec![],
         peers: vec![],
@@ -87,10 +87,10 @@ fn survey(end: DomuSnapshot) -> Inventory {
         dead_hosts: vec![],
         guests_while_disconnected: Default::default(),
         failover_refusals: Default::default(),
-        left_out: vec![],
+        unmanaged_domains: vec![],
         disk_users: vec![],
         bridges: Default::default(),
-        ahead: vec![],
+        consistent_but_newest: vec![],
         capacity: None,
         health: Some(Box::new(health_of(end))),
     }
@@ -127,7 +127,7 @@ impl Fixture {
             answer,
         }];
         findings(&HostFacts {
-            evacuation: None,
+            evacuation_deadline: None,
             speeds: Default::default(),
             rehearsal: Default::default(),
             here: &self.here,
@@ -135,18 +135,18 @@ impl Fixture {
                 path: "/k".into(),
                 state: self.key,
             },
-            table: self.table.clone(),
-            names: vec![],
+            table_faults: self.table.clone(),
+            known_domu_names: vec![],
             has_table: true,
-            is_copied: self.is_copied,
-            asked: &asked,
-            between: (99, 101),
+            is_state_duplicate_current: self.is_copied,
+            peer_answers: &asked,
+            asked_between: (99, 101),
             domus: vec![CheckedDomu {
                 domu: "web".parse().unwrap(),
                 partners: vec!["dom0-b".parse().unwrap()],
                 route: vec!["dom0-b".parse().unwrap()],
                 own_transport: false,
-                line: Some(1),
+                table_line: Some(1),
             }],
         })
     }
@@ -185,7 +185,7 @@ fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
             "web -> dom0-b"
         ]
     );
-    assert!(!has_faults(&found) && !is_blind(&found));
+    assert!(!has_faults(&found) && !has_unreachable_peer(&found));
 }
 
 /// Each thing that can be wrong: a part of its message, and its level. Each has advice.
@@ -194,23 +194,23 @@ fn everything_that_can_be_wrong_is_reported() {
     type Spoil = fn(&mut Fixture);
     let cases: [(&str, Level, Spoil); 40] = [
         ("no space left", Level::Fault, |f| {
-            f.health_there().full = true
+            f.health_there().is_etc_xen_full = true
         }),
         ("waits without limit for its peer", Level::Warning, |f| {
             f.health_here().waits_at_boot = true
         }),
         ("/etc is read-only", Level::Fault, |f| {
-            f.health_here().read_only = true
+            f.health_here().is_etc_xen_read_only = true
         }),
         ("DRBD is not started at boot", Level::Warning, |f| {
             f.health_there().drbd_disabled = true
         }),
         ("does not have this host, only xen1", Level::Fault, |f| {
-            f.health_here().other_names = vec!["xen1".into()]
+            f.health_here().other_hosts_in_drbd_conf = vec!["xen1".into()]
         }),
         ("is down or has no network card", Level::Warning, |f| {
-            let used = f.health_here().ends[0].bridges_used.clone();
-            f.health_there().idle_bridges = used.iter().cloned().collect();
+            let used = f.health_here().snapshots[0].bridges_used.clone();
+            f.health_there().bridges_without_uplink = used.iter().cloned().collect();
         }),
         ("is outdated, a duplicate of", Level::Warning, |f| {
             f.is_copied = false
@@ -223,16 +223,16 @@ fn everything_that_can_be_wrong_is_reported() {
             f.key = KeyState::Mode(0o620)
         }),
         ("does not belong to root", Level::Fault, |f| {
-            f.key = KeyState::Foreign
+            f.key = KeyState::NotOwnedByRoot
         }),
         ("has a passphrase", Level::Fault, |f| {
-            f.key = KeyState::Passphrase
+            f.key = KeyState::HasPassphrase
         }),
         ("entry ignored", Level::Fault, |f| {
             f.table.push(Fault::new(1, 1, "no host", ""))
         }),
         ("cannot connect back", Level::Fault, |f| {
-            f.health_there().way_back = Some("Permission denied".into())
+            f.health_there().reverse_ssh_error = Some("Permission denied".into())
         }),
         ("clock is 42 s ahead", Level::Warning, |f| {
             f.there.now = Moment(143)
@@ -251,10 +251,10 @@ fn everything_that_can_be_wrong_is_reported() {
         }),
         ("DRBD 9.2.16, here", Level::Warning, |f| {
             f.health_there().major_version = Some(DrbdVersion::V9);
-            f.health_there().module = Some("9.2.16".into());
+            f.health_there().drbd_module_version = Some("9.2.16".into());
         }),
         ("block-drbd is missing", Level::Fault, |f| {
-            f.health_there().ends[0]
+            f.health_there().snapshots[0]
                 .disks
                 .to_mut()
                 .push(testing::disk(Some("r0")))
@@ -332,16 +332,16 @@ fn everything_that_can_be_wrong_is_reported() {
                 .push(set("after-sb-0pri", "discard-zero-changes"))
         }),
         ("dom0-b has ", Level::Fault, |f| {
-            f.health_there().ends[0].free_memory = 100
+            f.health_there().snapshots[0].free_memory = 100
         }),
         ("has no bridge", Level::Fault, |f| {
-            f.health_there().ends[0].interfaces.clear()
+            f.health_there().snapshots[0].interfaces.clear()
         }),
         ("without its config", Level::Warning, |f| {
-            f.health_there().ends[0].config = Asked::Yes(None)
+            f.health_there().snapshots[0].config = IfRequested::Known(None)
         }),
         ("interrupted migration", Level::Fault, |f| {
-            f.health_here().ends[0].state_entry =
+            f.health_here().snapshots[0].state_entry =
                 Some(testing::state_entry(MigrationState::Leaving))
         }),
     ];
@@ -375,9 +375,9 @@ fn everything_that_can_be_wrong_is_reported() {
 fn an_entry_without_a_domu_is_a_typing_error() {
     let mut fixture = well();
     for health in [&mut fixture.here.health, &mut fixture.there.health] {
-        let end = &mut health.as_mut().unwrap().ends[0];
-        end.copies.clear();
-        end.config = Asked::Yes(None);
+        let end = &mut health.as_mut().unwrap().snapshots[0];
+        end.domains.clear();
+        end.config = IfRequested::Known(None);
         end.state_entry = None;
         end.replicas.clear();
     }
@@ -390,15 +390,15 @@ fn an_entry_without_a_domu_is_a_typing_error() {
 }
 
 fn auto(fixture: &mut Fixture, also: &[&str]) {
-    fixture.here.configs.push(Config {
+    fixture.here.configs.push(ConfigSummary {
         domu: "web".parse().unwrap(),
         path: "/etc/xen/drbd-auto/web.cfg".into(),
         resources: vec!["r0".parse().unwrap()],
         read_only: vec![],
-        shared: vec![],
+        shared_resources: vec![],
         missing_disk: None,
         one_host_disk: None,
-        also: also.iter().map(|p| p.to_string()).collect(),
+        other_paths: also.iter().map(|p| p.to_string()).collect(),
     });
 }
 
@@ -445,7 +445,7 @@ fn options_may_differ_while_a_migration_runs() {
         .as_mut()
         .unwrap()
         .two_primaries = true;
-    fixture.health_there().ends[0].receiving = Some(Holder::awake("migrate2"));
+    fixture.health_there().snapshots[0].receive_lock_holder = Some(LockHolder::running("migrate2"));
     let found = fixture.findings();
     assert!(
         !found
@@ -468,12 +468,12 @@ fn an_unreachable_peer_is_one_fault() {
         *text[0].what(),
         msg!("unreachable ({})", "No route to host")
     );
-    assert!(is_blind(&found) && !has_faults(&found));
+    assert!(has_unreachable_peer(&found) && !has_faults(&found));
     // Together with a fault that was found here.
     let mut fixture = well();
     fixture.key = KeyState::Mode(0o644);
     let found = fixture.asked(Err(no_answer("no", None)));
-    assert!(is_blind(&found) && has_faults(&found));
+    assert!(has_unreachable_peer(&found) && has_faults(&found));
 }
 
 #[test]
@@ -495,7 +495,7 @@ fn a_name_that_leads_to_another_host_is_a_fault() {
 fn for_a_domu_that_is_away_its_return_is_checked() {
     let mut fixture = well();
     let (mut here, mut there) = testing::pair();
-    std::mem::swap(&mut here.copies, &mut there.copies);
+    std::mem::swap(&mut here.domains, &mut there.domains);
     std::mem::swap(&mut here.replicas, &mut there.replicas);
     std::mem::swap(&mut here.disks, &mut there.disks);
     std::mem::swap(&mut here.bridges_used, &mut there.bridges_used);
@@ -511,7 +511,7 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
             .any(|f| f.subject().to_string() == "web <- dom0-b" && f.level() == Level::Ok),
         "{found:#?}"
     );
-    fixture.health_here().ends[0].free_memory = 10;
+    fixture.health_here().snapshots[0].free_memory = 10;
     let found = fixture.findings();
     let text = found.iter().find(|f| f.check == "memory").unwrap();
     assert!(
@@ -521,15 +521,15 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
 
     // A domU that was started there by hand is sent to this host only if the state file or the
     // table there names it.
-    fixture.health_here().ends[0].free_memory = 4096;
-    fixture.health_there().ends[0].state_entry = None;
+    fixture.health_here().snapshots[0].free_memory = 4096;
+    fixture.health_there().snapshots[0].state_entry = None;
     let found = fixture.findings();
     let text = found.iter().find(|f| f.check == "way-back").unwrap();
     assert!(
         text.level() == Level::Fault && text.what().english().contains("no entry for web"),
         "{text:#?}"
     );
-    fixture.health_there().ends[0].listed = Some(vec!["dom0-a".parse().unwrap()]);
+    fixture.health_there().snapshots[0].table_hosts = Some(vec!["dom0-a".parse().unwrap()]);
     assert!(!has_faults(&fixture.findings()));
 }
 
@@ -541,7 +541,7 @@ fn third(fixture: &Fixture) -> Inventory {
         .health
         .as_mut()
         .unwrap()
-        .ends
+        .snapshots
         .iter_mut()
         .for_each(|end| end.host = third.host.clone());
     third
@@ -570,10 +570,10 @@ fn with_two(
         partners: hosts.clone(),
         route: hosts.clone(),
         own_transport: false,
-        line: Some(1),
+        table_line: Some(1),
     };
     findings(&HostFacts {
-        evacuation: None,
+        evacuation_deadline: None,
         speeds: Default::default(),
         rehearsal: Default::default(),
         here: &fixture.here,
@@ -581,12 +581,12 @@ fn with_two(
             path: "/k".into(),
             state: fixture.key,
         },
-        table: vec![],
-        names: vec![],
+        table_faults: vec![],
+        known_domu_names: vec![],
         has_table: true,
-        is_copied: true,
-        asked: &asked,
-        between: (99, 101),
+        is_state_duplicate_current: true,
+        peer_answers: &asked,
+        asked_between: (99, 101),
         domus: domus.iter().map(wanted).collect(),
     })
 }
@@ -610,7 +610,9 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
 
     // The second host of an entry is used when the first is dead.
     let mut spoilt = third(&fixture);
-    spoilt.health.as_mut().unwrap().ends[0].interfaces.clear();
+    spoilt.health.as_mut().unwrap().snapshots[0]
+        .interfaces
+        .clear();
     let found = with_two(&fixture, [Ok(fixture.there.clone()), Ok(spoilt)], &["web"]);
     let faults: Vec<String> = found
         .iter()
@@ -621,7 +623,8 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     assert!(has_faults(&found));
 
     let mut fixture = well();
-    fixture.health_here().ends[0].state_entry = Some(testing::state_entry(MigrationState::Leaving));
+    fixture.health_here().snapshots[0].state_entry =
+        Some(testing::state_entry(MigrationState::Leaving));
     let found = with_two(
         &fixture,
         [Ok(fixture.there.clone()), Ok(third(&fixture))],
@@ -647,8 +650,9 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
             .contains("not checked, its peers are unreachable")),
         "{found:#?}"
     );
-    assert!(is_blind(&found) && !has_faults(&found));
-    fixture.health_here().ends[0].state_entry = Some(testing::state_entry(MigrationState::Leaving));
+    assert!(has_unreachable_peer(&found) && !has_faults(&found));
+    fixture.health_here().snapshots[0].state_entry =
+        Some(testing::state_entry(MigrationState::Leaving));
     let found = with_two(&fixture, [no(), no()], &["web"]);
     assert!(
         has_faults(&found)
@@ -659,7 +663,7 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
     );
     // A replication link that is down together with its host has no finding of its own.
     let mut fixture = well();
-    fixture.health_here().ends[0].replicas[0].replica.peers[0].connection =
+    fixture.health_here().snapshots[0].replicas[0].replica.peers[0].connection =
         crate::core::drbd::Connection::Connecting;
     assert!(!has_faults(&with_two(&fixture, [no(), no()], &["web"])));
 }
@@ -675,9 +679,9 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
         .map(|f| f.subject().to_string())
         .collect();
     assert_eq!(faults, ["key"], "{found:#?}");
-    assert!(is_blind(&found));
+    assert!(has_unreachable_peer(&found));
     // Nothing promotes a `phy:` disk on the peer then.
-    fixture.health_here().ends[0].disks.to_mut()[0].promoter =
+    fixture.health_here().snapshots[0].disks.to_mut()[0].promoter =
         crate::core::snapshot::Promoter::Nobody;
     let found = fixture.asked(Err(no_answer("no key", None)));
     assert!(
@@ -692,19 +696,19 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
 fn all_domus_together_are_planned_as_by_migrate_all() {
     // Both fit on either host alone; together they need both hosts.
     let mut fixture = well();
-    let mut mail = fixture.health_here().ends[0].clone();
+    let mut mail = fixture.health_here().snapshots[0].clone();
     mail.domu = "mail".parse().unwrap();
-    mail.copies[0].domain.name = "mail".into();
-    fixture.health_here().ends.push(mail);
-    let mut mail_there = fixture.health_there().ends[0].clone();
+    mail.domains[0].domain.name = "mail".into();
+    fixture.health_here().snapshots.push(mail);
+    let mut mail_there = fixture.health_there().snapshots[0].clone();
     mail_there.domu = "mail".parse().unwrap();
-    fixture.health_there().ends.push(mail_there);
+    fixture.health_there().snapshots.push(mail_there);
     let free = |survey: &mut Inventory, mib: u64| {
         survey
             .health
             .as_mut()
             .unwrap()
-            .ends
+            .snapshots
             .iter_mut()
             .for_each(|end| end.free_memory = mib);
     };

@@ -7,7 +7,7 @@ use crate::core::domu_config::settings::describe_differences;
 use crate::core::message::Message;
 use crate::core::names::{ResourceName, join};
 use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, DomuSnapshot};
-use crate::core::storage::{DiskKind, only_in};
+use crate::core::storage::{DiskKind, writable_disks_only_in};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
@@ -18,7 +18,7 @@ const MEMORY_TOLERANCE: u64 = 32;
 /// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
 /// can be read. An older version tells only whether the bytes are the same.
 pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Message> {
-    let (first, second) = (readable(one)?, readable(other)?);
+    let (first, second) = (readable_config(one)?, readable_config(other)?);
     if first.digest == second.digest {
         return None;
     }
@@ -35,20 +35,20 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
     }
 }
 
-fn readable(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
+fn readable_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
     host.config
         .found()
-        .filter(|config| config.trouble.is_none())
+        .filter(|config| config.read_error.is_none())
 }
 
 /// The disks in a host's config. An older version shows them only while it has no domain.
 pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
-    match host.boot() {
+    match host.config_requirements() {
         Some(boot) => Some(&boot.disks),
         None => host
             .disks
             .known()
-            .filter(|_| host.copies.is_empty())
+            .filter(|_| host.domains.is_empty())
             .map(Vec::as_slice),
     }
 }
@@ -78,14 +78,14 @@ fn missing_shared_disks<'a>(
     let Some(configured) = config_disks(target) else {
         return Vec::new();
     };
-    let missing = only_in(source.disks.iter().as_slice(), configured);
+    let missing = writable_disks_only_in(source.disks.iter().as_slice(), configured);
     missing
         .filter(|disk| matches!(disk.kind(), DiskKind::Shared(_)))
         .collect()
 }
 
 /// What to say of the config on `host`, which does not have these disks.
-pub(crate) fn lacks_disks(
+pub(crate) fn describe_missing_disks(
     host: &DomuSnapshot,
     config: &ConfigSnapshot,
     missing: &[String],
@@ -102,12 +102,13 @@ pub(crate) fn lacks_disks(
 
 /// What the running domU has and its config lacks, so that it is lost at the next start. `host` has
 /// that config, and `resources` are the DRBD resources in it.
-pub(crate) fn lost_at_start(
+pub(crate) fn lost_at_next_start(
     running: &DomuSnapshot,
     host: &DomuSnapshot,
     resources: &[ResourceName],
 ) -> Option<Message> {
-    let (copy, settings) = (running.running()?, host.config.found()?.settings.as_ref()?);
+    let running_domain = running.running_domain()?;
+    let settings = host.config.found()?.settings.as_ref()?;
     let mut lost = Vec::new();
     for disk in &running.disks {
         if let Some(name) = disk.resource.as_ref().filter(|r| !resources.contains(r)) {
@@ -122,7 +123,7 @@ pub(crate) fn lost_at_start(
     if !bridges.is_empty() {
         lost.push(msg!("a network card on {}", join(bridges, ", ")));
     }
-    let memory = copy.domain.memory;
+    let memory = running_domain.domain.memory;
     if let Some(less) = settings.memory().filter(|m| m + MEMORY_TOLERANCE < memory) {
         lost.push(msg!("{} MiB instead of {}", memory, less));
     }
@@ -132,12 +133,14 @@ pub(crate) fn lost_at_start(
 /// Whether `there` has taken the domU over, and its copy of the config names a disk that the home's
 /// lacks. That copy may be all that shows where the newest data is, so it is not replaced.
 pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    let (Some(ours), Some(theirs)) = (config_disks(home), config_disks(there)) else {
+    let (Some(disks_at_home), Some(disks_there)) = (config_disks(home), config_disks(there)) else {
         return false;
     };
     there.takeover().is_some()
         && there.config.found().is_some_and(ConfigSnapshot::is_copy)
-        && only_in(theirs, ours).next().is_some()
+        && writable_disks_only_in(disks_there, disks_at_home)
+            .next()
+            .is_some()
 }
 
 /// What `check --sync` does about the config on a peer.
@@ -153,32 +156,36 @@ pub(crate) enum ConfigUpdate {
 }
 
 /// What `check --sync` has to do about the config on `there`. `None`: nothing.
-pub(crate) fn update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
-    if here.copies_config_to(there) {
+pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
+    if here.should_send_config_to(there) {
         return Some(ConfigUpdate::Copy);
     }
     if has_other_disks_in_copy(here, there) {
         return None;
     }
-    if !here.is_at_home() || !there.contact().has(Ability::Lifecycle) {
+    if !here.is_at_home() || !there.capabilities().supports(Ability::Lifecycle) {
         return None;
     }
-    let theirs = there.config.found()?;
-    if here.config.is_missing() {
-        let is_unused = theirs.is_copy() && there.copies.is_empty() && here.state_entry.is_none();
+    let config_there = there.config.found()?;
+    if here.config.is_known_absent() {
+        let is_unused =
+            config_there.is_copy() && there.domains.is_empty() && here.state_entry.is_none();
         return is_unused.then_some(ConfigUpdate::Hide);
     }
-    let ours = readable(here).filter(|ours| !ours.is_copy())?;
+    let config_here = readable_config(here).filter(|config_here| !config_here.is_copy())?;
     // `xm` would run the file as a program.
     let is_xl = [here.toolstack, there.toolstack] == [Toolstack::Xl; 2];
-    let is_wrong = theirs.trouble.is_some() || difference(here, there).is_some();
-    (is_xl && is_wrong && !has_received(there, ours)).then_some(ConfigUpdate::Offer)
+    let is_wrong = config_there.read_error.is_some() || difference(here, there).is_some();
+    if is_xl && is_wrong && !has_received(there, config_here) {
+        return Some(ConfigUpdate::Offer);
+    }
+    None
 }
 
 /// Whether this very config was the last one that was sent to `there`.
-fn has_received(there: &DomuSnapshot, ours: &ConfigSnapshot) -> bool {
+fn has_received(there: &DomuSnapshot, config: &ConfigSnapshot) -> bool {
     let received = there.notes.as_ref().and_then(|notes| notes.config.as_ref());
-    received.is_some_and(|received| received.digest == ours.digest)
+    received.is_some_and(|received| received.digest == config.digest)
 }
 
 /// The advice to compare the configs, when only the operator knows which disks are the right ones.
@@ -197,9 +204,11 @@ pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) ->
     };
     let is_right = msg!("the config on {} is right", home.host);
     let domu = &home.domu;
-    if update(home, peer) == Some(ConfigUpdate::Offer) {
-        OwnCommand::SyncDomu(domu).when(is_right).on(&home.host)
-    } else if readable(home).is_some_and(|ours| has_received(peer, ours)) {
+    if needed_update(home, peer) == Some(ConfigUpdate::Offer) {
+        OwnCommand::CheckSyncDomu(domu)
+            .as_fix_if(is_right)
+            .on(&home.host)
+    } else if readable_config(home).is_some_and(|config| has_received(peer, config)) {
         let command = OwnCommand::ReplaceConfig(domu).to_string();
         Advice::If(is_right, command).on(&peer.host)
     } else {
@@ -211,12 +220,16 @@ pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) ->
 pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
     let host = &there.host;
     let mut missed = Vec::new();
-    match update(here, there) {
-        Some(ConfigUpdate::Copy) if there.config.is_missing() => {
+    match needed_update(here, there) {
+        Some(ConfigUpdate::Copy) if there.config.is_known_absent() => {
             missed.push(msg!("without its config {} cannot start it", host));
         }
         Some(ConfigUpdate::Copy) => {
-            let unreadable = || readable(there).is_none().then(|| msg!("not readable"));
+            let unreadable = || {
+                readable_config(there)
+                    .is_none()
+                    .then(|| msg!("not readable"))
+            };
             if let Some(how) = difference(here, there).or_else(unreadable) {
                 missed.push(msg!("the copy of its config is outdated ({})", how));
             }
@@ -230,7 +243,7 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
         Some(ConfigUpdate::Offer) | None => {}
     }
     if there.config.found().is_some()
-        && there.contact().has(Ability::Lifecycle)
+        && there.capabilities().supports(Ability::Lifecycle)
         && here.is_kept_off() != there.is_kept_off()
     {
         let keeper = if here.is_kept_off() { here } else { there };
@@ -242,8 +255,8 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::asked::Asked;
-    use crate::core::domu_config::COPIES;
+    use crate::core::asked::IfRequested;
+    use crate::core::domu_config::CONFIG_COPIES_FOLDER;
     use crate::core::domu_config::settings::settings_of;
     use crate::core::lifecycle::notes::{DomuNotes, ReceivedConfig};
     use crate::core::migration::testing::{disk, pair};
@@ -253,18 +266,18 @@ mod tests {
         Some(ConfigSnapshot {
             path: format!("{folder}/web.cfg"),
             digest: digest.to_string(),
-            trouble: None,
+            read_error: None,
             settings: Some(settings_of(&[("memory", memory)])),
-            boot: None,
+            requirements: None,
         })
     }
 
     /// The home with 1024 MiB in its config, and its peer with this config.
     fn hosts(theirs: Option<ConfigSnapshot>) -> (DomuSnapshot, DomuSnapshot) {
         let (mut here, mut there) = pair();
-        here.listed = Some(vec![there.host.clone()]);
-        here.config = Asked::Yes(config("/etc/xen", "a", "1024"));
-        (there.listed, there.config) = (None, Asked::Yes(theirs));
+        here.table_hosts = Some(vec![there.host.clone()]);
+        here.config = IfRequested::Known(config("/etc/xen", "a", "1024"));
+        (there.table_hosts, there.config) = (None, IfRequested::Known(theirs));
         (here, there)
     }
 
@@ -272,7 +285,7 @@ mod tests {
     fn other_bytes_with_the_same_meaning_are_no_difference() {
         let (here, mut there) = hosts(config("/etc/xen", "b", "1024"));
         assert_eq!(
-            (difference(&here, &there), update(&here, &there)),
+            (difference(&here, &there), needed_update(&here, &there)),
             (None, None)
         );
         there.config.to_mut().as_mut().unwrap().settings = None;
@@ -281,21 +294,21 @@ mod tests {
 
     #[test]
     fn an_outdated_copy_is_found_and_replaced() {
-        let (here, there) = hosts(config(COPIES, "b", "512"));
-        assert_eq!(update(&here, &there), Some(ConfigUpdate::Copy));
+        let (here, there) = hosts(config(CONFIG_COPIES_FOLDER, "b", "512"));
+        assert_eq!(needed_update(&here, &there), Some(ConfigUpdate::Copy));
         assert_eq!(
             missed_changes(&here, &there)[0].english(),
             "the copy of its config is outdated (memory: 1024 on dom0-a, 512 on dom0-b)"
         );
-        let (here, there) = hosts(config(COPIES, "b", "1024"));
+        let (here, there) = hosts(config(CONFIG_COPIES_FOLDER, "b", "1024"));
         assert_eq!(missed_changes(&here, &there), []);
     }
 
     #[test]
     fn a_file_of_the_operator_is_offered_the_config_of_the_home_once() {
         let (here, mut there) = hosts(config("/etc/xen", "b", "512"));
-        assert_eq!(update(&here, &there), Some(ConfigUpdate::Offer));
-        assert_eq!(update(&there, &here), None, "only the home offers");
+        assert_eq!(needed_update(&here, &there), Some(ConfigUpdate::Offer));
+        assert_eq!(needed_update(&there, &here), None, "only the home offers");
         let received = ReceivedConfig {
             from: here.host.clone(),
             since: Moment(1),
@@ -305,23 +318,26 @@ mod tests {
             config: Some(received),
             ..DomuNotes::default()
         });
-        assert_eq!(update(&here, &there), None);
+        assert_eq!(needed_update(&here, &there), None);
         assert_eq!(
             advice_for_difference(&there, &here).command(),
             Some("xen-migrate check web --replace-config")
         );
         there.version = "0.1.0".into();
-        assert_eq!(update(&here, &there), None, "an older version");
+        assert_eq!(needed_update(&here, &there), None, "an older version");
     }
 
     #[test]
     fn only_a_copy_is_hidden_with_the_config_of_the_home() {
-        for (folder, hidden) in [(COPIES, Some(ConfigUpdate::Hide)), ("/etc/xen", None)] {
+        for (folder, hidden) in [
+            (CONFIG_COPIES_FOLDER, Some(ConfigUpdate::Hide)),
+            ("/etc/xen", None),
+        ] {
             let (mut here, there) = hosts(config(folder, "a", "1024"));
-            here.config = Asked::Yes(None);
-            assert_eq!(update(&here, &there), hidden);
-            here.listed = None;
-            assert_eq!(update(&here, &there), None, "not its home");
+            here.config = IfRequested::Known(None);
+            assert_eq!(needed_update(&here, &there), hidden);
+            here.table_hosts = None;
+            assert_eq!(needed_update(&here, &there), None, "not its home");
         }
     }
 
@@ -330,13 +346,15 @@ mod tests {
         let (mut here, _) = hosts(None);
         let resources = ["r0".parse().unwrap()];
         here.bridges_used.to_mut().clear();
-        here.copies[0].domain.memory = 1024 + 16;
-        assert_eq!(lost_at_start(&here, &here, &resources), None);
+        here.domains[0].domain.memory = 1024 + 16;
+        assert_eq!(lost_at_next_start(&here, &here, &resources), None);
         here.disks.to_mut().push(disk(Some("r1")));
         here.bridges_used.to_mut().push("br1".to_string());
-        here.copies[0].domain.memory = 2048;
+        here.domains[0].domain.memory = 2048;
         assert_eq!(
-            lost_at_start(&here, &here, &resources).unwrap().english(),
+            lost_at_next_start(&here, &here, &resources)
+                .unwrap()
+                .english(),
             "disk xvda (r1), a network card on br1, 2048 MiB instead of 1024"
         );
     }

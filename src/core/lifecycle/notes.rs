@@ -1,4 +1,6 @@
-//! What a host keeps of a domU beside the state file, whose format is fixed.
+//! The notes that a host keeps about a domU: its last `stop` or `start`, a takeover, the config
+//! that a peer has sent, and data that a failover has left behind. They are not in the state file,
+//! because its format is fixed.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::message::Message;
@@ -49,7 +51,7 @@ impl AbandonedData {
 
 impl DomuNotes {
     /// Replaces what was noted of that disk on that host.
-    pub(crate) fn abandon(&mut self, old: AbandonedData) {
+    pub(crate) fn add_abandoned_data(&mut self, old: AbandonedData) {
         self.abandoned
             .retain(|known| known.resource != old.resource || !known.host.same_host(&old.host));
         self.abandoned.push(old);
@@ -89,20 +91,20 @@ pub struct StopMark {
 }
 
 /// The longest text in a mark, in characters. A mark has to fit into a request.
-const LONGEST_TEXT: usize = 200;
+const MAX_TEXT_CHARS: usize = 200;
 
 impl StopMark {
     /// A mark that replaces the newest one that is known. Its serial is the current time, so that
     /// it also replaces the marks of hosts that could not be asked. If a wrong clock makes that too
     /// low, it is one more than the newest serial.
-    pub fn after(
+    pub fn superseding(
         newest: Option<&StopMark>,
         off: bool,
         now: Moment,
         by: &str,
         reason: Option<&str>,
     ) -> StopMark {
-        let short = |text: &str| text.chars().take(LONGEST_TEXT).collect();
+        let short = |text: &str| text.chars().take(MAX_TEXT_CHARS).collect();
         let next = newest.map_or(0, |mark| mark.serial.saturating_add(1));
         StopMark {
             off,
@@ -128,7 +130,7 @@ impl StopMark {
         [&self.by]
             .into_iter()
             .chain(&self.reason)
-            .all(|text| text.chars().count() <= LONGEST_TEXT && !text.contains(char::is_control))
+            .all(|text| text.chars().count() <= MAX_TEXT_CHARS && !text.contains(char::is_control))
     }
 
     /// Who has stopped the domU, and why: `stopped by admin (sudo): disk check`.
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     fn mark(newest: Option<&StopMark>, off: bool, now: u64) -> StopMark {
-        StopMark::after(newest, off, Moment(now), "root", None)
+        StopMark::superseding(newest, off, Moment(now), "root", None)
     }
 
     #[test]
@@ -193,7 +195,7 @@ mod tests {
     #[test]
     fn a_long_reason_is_cut_and_an_escape_is_refused() {
         let long = "é".repeat(1000);
-        let mut mark = StopMark::after(None, true, Moment(1), "root", Some(&long));
+        let mut mark = StopMark::superseding(None, true, Moment(1), "root", Some(&long));
         assert!(mark.is_well_formed());
         mark.by = "\x1b[2J".to_string();
         assert!(!mark.is_well_formed());

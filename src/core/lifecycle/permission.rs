@@ -1,5 +1,5 @@
-//! Which [`LifecycleRequest`] a peer may make here. It is judged by what this host shows, and not
-//! by what the peer says.
+//! Decides which [`LifecycleRequest`] a peer may make on this host. A request is judged by what
+//! this host shows, and not by what the peer says.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -30,16 +30,16 @@ pub(crate) fn permit(
         // Any host with the disks may note a `start` of a domU that is not stopped, because that
         // changes nothing.
         LifecycleRequest::Mark(mark)
-            if !mark.off && !here.is_kept_off() && has_disks(here, peer) =>
+            if !mark.off && !here.is_kept_off() && peer_has_all_disks(here, peer) =>
         {
             true
         }
         // A mark that is not newer than the one here has no effect, so anybody may send it.
         LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
-        LifecycleRequest::Halt(..) => belongs_to(here, peer),
+        LifecycleRequest::HaltForColdMove(..) => belongs_to(here, peer),
         LifecycleRequest::Forget | LifecycleRequest::HideConfig => {
-            if !here.copies.is_empty() {
+            if !here.domains.is_empty() {
                 return Err(here.describe_domains());
             }
             // Any peer may remove a domU whose DRBD resources are gone. Nothing shows whose it was,
@@ -47,20 +47,24 @@ pub(crate) fn permit(
             let is_gone = here.all_replicas().next().is_none()
                 && here.state_entry.is_none()
                 && !here.is_at_home();
-            is_gone && here.read_errors.is_empty() || belongs_to(here, peer)
+            (is_gone && here.read_errors.is_empty()) || belongs_to(here, peer)
         }
         // The source may be asked to start it again. On the target the state entry is not enough,
         // because any peer can announce a migration.
-        LifecycleRequest::Boot(_) => {
-            is_leaving || moves_with_peer(MigrationState::comes) && may_come_from(here, peer)
+        LifecycleRequest::BootForColdMove(_) => {
+            let is_announced = moves_with_peer(MigrationState::is_incoming);
+            is_leaving || (is_announced && may_come_from(here, peer))
         }
-        LifecycleRequest::Left => is_leaving && here.copies.is_empty() && is_used_by(here, peer),
+        LifecycleRequest::ConfirmColdMove => {
+            is_leaving && here.domains.is_empty() && is_used_by(here, peer)
+        }
         LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
-            here.copies.is_empty() && has_resources(here, peer)
+            here.domains.is_empty() && peer_has_all_resources(here, peer)
         }
         LifecycleRequest::TakeOver(_) => {
-            let is_guest = here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
-            !here.copies.is_empty() && is_guest && has_resources(here, peer)
+            let is_away_from_home =
+                here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
+            !here.domains.is_empty() && is_away_from_home && peer_has_all_resources(here, peer)
         }
     };
     if is_permitted {
@@ -87,7 +91,7 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
 
 /// Whether the domU is the peer's own: the peer is its home, or runs it.
 fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
-    if !here.copies.is_empty() {
+    if !here.domains.is_empty() {
         return !here.is_at_home() && here.may_be_fetched_by(peer);
     }
     if is_used_by(here, peer) {
@@ -96,7 +100,7 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     match &here.state_entry {
         Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
         // A standby has no file that names the home. It is one of the hosts with the disks.
-        None => !here.is_at_home() && has_disks(here, peer),
+        None => !here.is_at_home() && peer_has_all_disks(here, peer),
     }
 }
 
@@ -109,8 +113,8 @@ fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let home = entry.and_then(|entry| entry.home.as_ref());
     let is_visitor = home.is_some_and(|home| !home.same_host(&here.host));
     !here.is_kept_off()
-        && has_resources(here, peer)
-        && (returns || is_visitor || !lists_for_others(here, peer))
+        && peer_has_all_resources(here, peer)
+        && (returns || is_visitor || !own_entry_excludes(here, peer))
 }
 
 /// Why the peer would refuse its part of a cold move that `source` sends to `target`.
@@ -122,22 +126,22 @@ pub(crate) fn refusal_to_boot(
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
     // Judge by the target as it will be once the move has been announced to it.
     let mut announced = target.clone();
-    let shown = target
+    let inquired_replicas = target
         .details()
         .into_iter()
         .flat_map(|details| &details.replicas);
-    announced.shared_replicas.extend(shown.cloned());
+    announced.shared_replicas.extend(inquired_replicas.cloned());
     announced.state_entry = Some(StateEntry {
         home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
         ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
     });
-    let is_too_old =
-        !target.contact().has(Ability::ColdVisitWithEntry) && lists_for_others(target, from);
+    let is_too_old = !target.capabilities().supports(Ability::ColdVisitWithEntry)
+        && own_entry_excludes(target, from);
     if may_come_from(&announced, from) && !is_too_old {
         return None;
     }
     let what = msg!("{} would not start {} for {}", to, domu, from);
-    let advice = if has_resources(target, from) {
+    let advice = if peer_has_all_resources(target, from) {
         msg!("Add {} to its entry on {}.", from, to)
     } else {
         msg!("Run the domU only on hosts that have its disks.")
@@ -166,18 +170,18 @@ pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Optio
 }
 
 /// Whether the table here has the domU as its own, and does not send it to the peer.
-fn lists_for_others(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let is_listed = here.listed.iter().flatten().any(|h| h.same_host(peer));
-    DomuOnHost::of(here).lists_as_own() && !is_listed
+fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
+    let entry_has_peer = here.table_hosts.iter().flatten().any(|h| h.same_host(peer));
+    DomuOnHost::of(here).has_own_entry() && !entry_has_peer
 }
 
-fn has_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn peer_has_all_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
     let hosts = here.hosts_with_all_disks();
     hosts.iter().any(|host| host.same_host(peer))
 }
 
 /// Whether the peer has all resources of the domU, with or without a disk of its own.
-fn has_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
     let mut files = here
         .all_replicas()
         .map(|resource| &resource.configured)
@@ -203,7 +207,7 @@ mod tests {
     use crate::core::lifecycle::notes::{DomuNotes, StopMark};
     use crate::core::lifecycle::request::DEFAULT_TIMEOUT;
     use crate::core::migration::testing::{self, copy, pair};
-    use crate::core::snapshot::CopyName;
+    use crate::core::snapshot::DomainNameKind;
     use crate::core::status_file::{Moment, StateEntry};
 
     fn state_entry(state: MigrationState) -> StateEntry {
@@ -214,20 +218,20 @@ mod tests {
     }
 
     fn stop_mark() -> StopMark {
-        StopMark::after(None, true, Moment(1), "root", None)
+        StopMark::superseding(None, true, Moment(1), "root", None)
     }
 
     /// The requests that are permitted, by their first words.
     fn permitted(here: &DomuSnapshot, peer: &str) -> String {
-        let later = StopMark::after(Some(&stop_mark()), true, Moment(1), "root", None);
+        let later = StopMark::superseding(Some(&stop_mark()), true, Moment(1), "root", None);
         let requests = [
             LifecycleRequest::Mark(later),
             LifecycleRequest::Stop(DEFAULT_TIMEOUT),
-            LifecycleRequest::Halt(DEFAULT_TIMEOUT, vec![]),
+            LifecycleRequest::HaltForColdMove(DEFAULT_TIMEOUT, vec![]),
             LifecycleRequest::Forget,
             LifecycleRequest::HideConfig,
-            LifecycleRequest::Boot(vec![]),
-            LifecycleRequest::Left,
+            LifecycleRequest::BootForColdMove(vec![]),
+            LifecycleRequest::ConfirmColdMove,
         ];
         let mut words = Vec::new();
         for request in requests {
@@ -241,7 +245,7 @@ mod tests {
     /// dom0-b, which shares the disk with dom0-a. The domU runs nowhere.
     fn standby() -> DomuSnapshot {
         let (_, mut there) = pair();
-        there.listed = None;
+        there.table_hosts = None;
         there.replicas[0].replica.peers[0].role = Role::Secondary;
         let peer = r#"{"name": "dom0-a", "hosts": ["dom0-a"], "connected": true}"#;
         there.replicas[0].configured.peers = vec![serde_json::from_str(peer).unwrap()];
@@ -260,7 +264,7 @@ mod tests {
 
     fn home() -> DomuSnapshot {
         DomuSnapshot {
-            listed: Some(vec!["dom0-a".parse().unwrap()]),
+            table_hosts: Some(vec!["dom0-a".parse().unwrap()]),
             ..standby()
         }
     }
@@ -277,7 +281,7 @@ mod tests {
     fn a_peer_has_no_power_over_a_domu_that_is_at_home_here() {
         let mut here = kept_off(home());
         assert_eq!(permitted(&here, "dom0-a"), "");
-        here.copies = vec![copy(CopyName::Plain, "-b----")];
+        here.domains = vec![copy(DomainNameKind::Plain, "-b----")];
         assert_eq!(permitted(&here, "dom0-a"), "");
     }
 
@@ -297,7 +301,7 @@ mod tests {
     fn a_visitor_is_stopped_for_its_home_alone_and_is_not_forgotten() {
         let mut here = standby();
         here.state_entry = Some(state_entry(MigrationState::Visiting));
-        here.copies = vec![copy(CopyName::Plain, "-b----")];
+        here.domains = vec![copy(DomainNameKind::Plain, "-b----")];
         assert_eq!(permitted(&here, "dom0-a"), "mark halt");
         let here = kept_off(here);
         assert_eq!(permitted(&here, "dom0-a"), "mark stop halt");

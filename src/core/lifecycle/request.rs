@@ -3,14 +3,14 @@
 
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::names::{ResourceName, join};
-use crate::core::protocol::{bytes, hex};
+use crate::core::protocol::{decode_hex, hex};
 use std::time::Duration;
 
 /// How long a guest gets to shut down.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The longest timeout of a request, in seconds. A longer one is shortened to it.
-const LONGEST_TIMEOUT: u64 = 86_400;
+const MAX_TIMEOUT_SECONDS: u64 = 86_400;
 
 /// A request to a peer about one domU. Each can be repeated without harm.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,12 +25,12 @@ pub enum LifecycleRequest {
     HideConfig,
     /// On the source of a cold move: save that the domU leaves, disconnect the third hosts of these
     /// resources, and shut it down within this time.
-    Halt(Duration, Vec<ResourceName>),
+    HaltForColdMove(Duration, Vec<ResourceName>),
     /// On the target of a cold move, or on its source after a failure: start the domU, from a
     /// config that has these resources. An older release names none.
-    Boot(Vec<ResourceName>),
+    BootForColdMove(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
-    Left,
+    ConfirmColdMove,
     /// The domU runs here, and is to be kept in place of its home.
     TakeOver(Takeover),
     /// The domU that was kept here runs on another host.
@@ -42,7 +42,7 @@ pub enum LifecycleRequest {
 impl LifecycleRequest {
     /// The words behind `lifecycle DOMU`.
     pub fn words(&self) -> String {
-        let seconds = |time: &Duration| time.as_secs().min(LONGEST_TIMEOUT);
+        let seconds = |time: &Duration| time.as_secs().min(MAX_TIMEOUT_SECONDS);
         match self {
             LifecycleRequest::Mark(mark) => {
                 let json = serde_json::to_string(mark).unwrap_or_default();
@@ -51,19 +51,21 @@ impl LifecycleRequest {
             LifecycleRequest::Stop(time) => format!("stop {}", seconds(time)),
             LifecycleRequest::Forget => "forget".to_string(),
             LifecycleRequest::HideConfig => "hide-config".to_string(),
-            LifecycleRequest::Halt(time, with_absent_thirds) if with_absent_thirds.is_empty() => {
+            LifecycleRequest::HaltForColdMove(time, with_absent_thirds)
+                if with_absent_thirds.is_empty() =>
+            {
                 format!("halt {}", seconds(time))
             }
-            LifecycleRequest::Halt(time, with_absent_thirds) => {
+            LifecycleRequest::HaltForColdMove(time, with_absent_thirds) => {
                 format!(
                     "halt-holding-off {} {}",
                     seconds(time),
                     join(with_absent_thirds, " ")
                 )
             }
-            LifecycleRequest::Boot(used) if used.is_empty() => "boot".to_string(),
-            LifecycleRequest::Boot(used) => format!("boot-with {}", join(used, " ")),
-            LifecycleRequest::Left => "left".to_string(),
+            LifecycleRequest::BootForColdMove(used) if used.is_empty() => "boot".to_string(),
+            LifecycleRequest::BootForColdMove(used) => format!("boot-with {}", join(used, " ")),
+            LifecycleRequest::ConfirmColdMove => "left".to_string(),
             LifecycleRequest::TakeOver(Takeover { home: Some(home) }) => {
                 format!("take-over {home}")
             }
@@ -76,25 +78,25 @@ impl LifecycleRequest {
     /// Parses the words behind `lifecycle DOMU`.
     pub(crate) fn from_words(words: &[&str]) -> Option<LifecycleRequest> {
         let time = |word: &str| {
-            let seconds = word.parse().ok().filter(|n| *n <= LONGEST_TIMEOUT)?;
+            let seconds = word.parse().ok().filter(|n| *n <= MAX_TIMEOUT_SECONDS)?;
             Some(Duration::from_secs(seconds))
         };
         Some(match words {
             ["mark", digits] => {
-                let json = String::from_utf8(bytes(digits)?).ok()?;
+                let json = String::from_utf8(decode_hex(digits)?).ok()?;
                 let mark = serde_json::from_str(&json).ok();
                 LifecycleRequest::Mark(mark.filter(StopMark::is_well_formed)?)
             }
             ["stop", seconds] => LifecycleRequest::Stop(time(seconds)?),
             ["forget"] => LifecycleRequest::Forget,
             ["hide-config"] => LifecycleRequest::HideConfig,
-            ["halt", seconds] => LifecycleRequest::Halt(time(seconds)?, Vec::new()),
+            ["halt", seconds] => LifecycleRequest::HaltForColdMove(time(seconds)?, Vec::new()),
             ["halt-holding-off", seconds, with_absent_thirds @ ..] => {
-                LifecycleRequest::Halt(time(seconds)?, resources(with_absent_thirds)?)
+                LifecycleRequest::HaltForColdMove(time(seconds)?, resources(with_absent_thirds)?)
             }
-            ["boot"] => LifecycleRequest::Boot(Vec::new()),
-            ["boot-with", used @ ..] => LifecycleRequest::Boot(resources(used)?),
-            ["left"] => LifecycleRequest::Left,
+            ["boot"] => LifecycleRequest::BootForColdMove(Vec::new()),
+            ["boot-with", used @ ..] => LifecycleRequest::BootForColdMove(resources(used)?),
+            ["left"] => LifecycleRequest::ConfirmColdMove,
             ["end-take-over"] => LifecycleRequest::EndTakeOver,
             ["accept-old-data"] => LifecycleRequest::AcceptOldData,
             ["take-over"] => LifecycleRequest::TakeOver(Takeover { home: None }),
@@ -106,15 +108,15 @@ impl LifecycleRequest {
     }
 
     /// How many seconds the peer may take.
-    pub fn limit(&self) -> u64 {
+    pub fn timeout_seconds(&self) -> u64 {
         match self {
             // The extra time is for demoting each disk afterwards.
-            LifecycleRequest::Stop(time) | LifecycleRequest::Halt(time, _) => {
-                time.as_secs().min(LONGEST_TIMEOUT) + 300
+            LifecycleRequest::Stop(time) | LifecycleRequest::HaltForColdMove(time, _) => {
+                time.as_secs().min(MAX_TIMEOUT_SECONDS) + 300
             }
             // It may wait five minutes for other starts, and `xl create` takes longer the larger
             // the guest is.
-            LifecycleRequest::Boot(_) => 3600,
+            LifecycleRequest::BootForColdMove(_) => 3600,
             _ => 90,
         }
     }
@@ -129,7 +131,7 @@ fn resources(words: &[&str]) -> Option<Vec<ResourceName>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::protocol::LONGEST;
+    use crate::core::protocol::MAX_REQUEST_BYTES;
     use crate::core::status_file::Moment;
 
     fn parsed(words: &str) -> Option<LifecycleRequest> {
@@ -139,17 +141,17 @@ mod tests {
     #[test]
     fn requests_are_parsed_as_they_were_written() {
         let longest = "𝄞".repeat(1000);
-        let mark = StopMark::after(None, true, Moment(7), &longest, Some(&longest));
+        let mark = StopMark::superseding(None, true, Moment(7), &longest, Some(&longest));
         for request in [
             LifecycleRequest::Mark(mark),
             LifecycleRequest::Stop(DEFAULT_TIMEOUT),
             LifecycleRequest::Forget,
             LifecycleRequest::HideConfig,
-            LifecycleRequest::Halt(Duration::ZERO, vec![]),
-            LifecycleRequest::Halt(DEFAULT_TIMEOUT, vec!["r0".parse().unwrap()]),
-            LifecycleRequest::Boot(vec![]),
-            LifecycleRequest::Boot(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
-            LifecycleRequest::Left,
+            LifecycleRequest::HaltForColdMove(Duration::ZERO, vec![]),
+            LifecycleRequest::HaltForColdMove(DEFAULT_TIMEOUT, vec!["r0".parse().unwrap()]),
+            LifecycleRequest::BootForColdMove(vec![]),
+            LifecycleRequest::BootForColdMove(vec!["r0".parse().unwrap(), "r1".parse().unwrap()]),
+            LifecycleRequest::ConfirmColdMove,
             LifecycleRequest::EndTakeOver,
             LifecycleRequest::AcceptOldData,
             LifecycleRequest::TakeOver(Takeover { home: None }),
@@ -157,7 +159,7 @@ mod tests {
                 home: Some("dom0-a".parse().unwrap()),
             }),
         ] {
-            assert!(request.words().len() < LONGEST - 600);
+            assert!(request.words().len() < MAX_REQUEST_BYTES - 600);
             assert_eq!(parsed(&request.words()), Some(request));
         }
     }

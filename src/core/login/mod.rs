@@ -15,7 +15,7 @@ use trace::KeyVerdict;
 
 /// ssh's config file (`ssh -F`). The operator may create it, for another port or the addresses of a
 /// migration network. Without it ssh reads none.
-pub(crate) const CONFIG: &str = "/root/.ssh/xen-migrate.config";
+pub(crate) const SSH_CONFIG: &str = "/root/.ssh/xen-migrate.config";
 
 /// Where `setup` installs a key.
 pub(crate) const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
@@ -27,7 +27,7 @@ pub(crate) const USUAL_PORT: u16 = 22;
 pub(crate) struct LoginFacts {
     pub verdict: KeyVerdict,
     /// The address from which this host has connected.
-    pub source: Option<IpAddr>,
+    pub source_address: Option<IpAddr>,
     /// The peer knows the key over IPv6 after a denial over IPv4, or the other way round.
     pub is_known_over_other_family: bool,
     /// The peer's own settings, if root could ask for them.
@@ -40,7 +40,7 @@ pub(crate) struct LoginFacts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LoginObstacle {
     RootForbidden,
-    SecondMethod,
+    NeedsSecondMethod,
     /// `from=` lacks this address.
     AddressNotListed(IpAddr),
     /// sshd reads root's keys from this file instead.
@@ -53,22 +53,22 @@ pub(crate) enum LoginObstacle {
 pub(crate) fn obstacle(facts: &LoginFacts) -> Option<LoginObstacle> {
     match facts.verdict {
         KeyVerdict::KnownButDenied => return Some(LoginObstacle::RootForbidden),
-        KeyVerdict::NotEnough => return Some(LoginObstacle::SecondMethod),
+        KeyVerdict::PartialSuccess => return Some(LoginObstacle::NeedsSecondMethod),
         KeyVerdict::Accepted => return None,
         KeyVerdict::Unknown => {}
     }
     if facts.is_known_over_other_family {
-        return facts.source.map(LoginObstacle::AddressNotListed);
+        return facts.source_address.map(LoginObstacle::AddressNotListed);
     }
     if let Some(there) = &facts.sshd_there {
-        return obstacle_in(there);
+        return obstacle_in_settings(there);
     }
     let file = facts.sshd_here.as_ref()?.other_key_file.clone()?;
     Some(LoginObstacle::OtherKeyFileHere(file))
 }
 
 /// What keeps a key in [`AUTHORIZED_KEYS`] from working with these settings.
-pub(crate) fn obstacle_in(sshd: &SshdSettings) -> Option<LoginObstacle> {
+pub(crate) fn obstacle_in_settings(sshd: &SshdSettings) -> Option<LoginObstacle> {
     if sshd.forbids_root {
         return Some(LoginObstacle::RootForbidden);
     }
@@ -77,10 +77,10 @@ pub(crate) fn obstacle_in(sshd: &SshdSettings) -> Option<LoginObstacle> {
 
 impl LoginObstacle {
     /// Whether the line for authorized_keys must be added or changed.
-    pub(crate) fn needs_line(&self) -> bool {
+    pub(crate) fn needs_authorized_keys_line(&self) -> bool {
         !matches!(
             self,
-            LoginObstacle::RootForbidden | LoginObstacle::SecondMethod
+            LoginObstacle::RootForbidden | LoginObstacle::NeedsSecondMethod
         )
     }
 
@@ -91,7 +91,7 @@ impl LoginObstacle {
                 msg!("sshd on {} does not let root log in.", host),
                 [in_sshd_config("PermitRootLogin forced-commands-only")],
             ),
-            LoginObstacle::SecondMethod => Note::new(
+            LoginObstacle::NeedsSecondMethod => Note::new(
                 msg!("sshd on {} asks root for more than a key.", host),
                 [in_sshd_config("AuthenticationMethods publickey")],
             ),
@@ -132,7 +132,7 @@ fn in_sshd_config(setting: &str) -> Advice {
 }
 
 /// Where to find the reason for a denial that has no known obstacle.
-pub(crate) fn unexplained(peer: &HostName, source: Option<IpAddr>) -> Note {
+pub(crate) fn note_for_unexplained_denial(peer: &HostName, source: Option<IpAddr>) -> Note {
     let what = match source {
         Some(address) => msg!(
             "If the line is there, its from= must have {}. sshd logs any other reason.",
@@ -149,15 +149,19 @@ pub(crate) fn unexplained(peer: &HostName, source: Option<IpAddr>) -> Note {
 pub(crate) struct KnownPorts {
     pub tried: u16,
     /// The port in root's own ssh config for the peer.
-    pub of_root: Option<u16>,
+    pub in_root_ssh_config: Option<u16>,
     /// The ports of this host's sshd.
-    pub here: Vec<u16>,
+    pub of_local_sshd: Vec<u16>,
 }
 
 /// Why the port may be wrong. `is_refused`: the peer is up, and nothing listens there.
-pub(crate) fn wrong_port(peer: &HostName, ports: &KnownPorts, is_refused: bool) -> Option<Note> {
-    let set = |port: u16| Advice::Do(msg!("Set Port {} for {} in {}.", port, peer, CONFIG));
-    if let Some(port) = ports.of_root.filter(|port| *port != ports.tried) {
+pub(crate) fn note_for_wrong_port(
+    peer: &HostName,
+    ports: &KnownPorts,
+    is_refused: bool,
+) -> Option<Note> {
+    let set = |port: u16| Advice::Do(msg!("Set Port {} for {} in {}.", port, peer, SSH_CONFIG));
+    if let Some(port) = ports.in_root_ssh_config.filter(|port| *port != ports.tried) {
         let what = msg!(
             "Port {} was tried, but root's own ssh uses port {}.",
             ports.tried,
@@ -166,8 +170,8 @@ pub(crate) fn wrong_port(peer: &HostName, ports: &KnownPorts, is_refused: bool) 
         return Some(Note::new(what, [set(port)]));
     }
     if ports.tried == USUAL_PORT
-        && !ports.here.contains(&USUAL_PORT)
-        && let Some(&port) = ports.here.first()
+        && !ports.of_local_sshd.contains(&USUAL_PORT)
+        && let Some(&port) = ports.of_local_sshd.first()
     {
         let what = msg!(
             "Port {} was tried, but sshd on this host uses port {}.",
@@ -179,13 +183,13 @@ pub(crate) fn wrong_port(peer: &HostName, ports: &KnownPorts, is_refused: bool) 
     let what = msg!(
         "Port {} was tried. Another one can be set in {}.",
         ports.tried,
-        CONFIG
+        SSH_CONFIG
     );
     is_refused.then(|| Note::new(what, None))
 }
 
 /// The advice for a name such as `dom0-beta-drbd`, which stands for another network of `real`.
-pub(crate) fn for_second_name(typed: &HostName, real: &HostName) -> Option<Advice> {
+pub(crate) fn advice_for_network_alias(typed: &HostName, real: &HostName) -> Option<Advice> {
     let short = real.as_str().split('.').next()?;
     let rest = typed.as_str().strip_prefix(short)?;
     rest.starts_with(['-', '_', '.']).then(|| {
@@ -193,7 +197,7 @@ pub(crate) fn for_second_name(typed: &HostName, real: &HostName) -> Option<Advic
             "Call it {}, and set HostName {} for it in {}.",
             real,
             typed,
-            CONFIG
+            SSH_CONFIG
         ))
     })
 }
@@ -235,7 +239,7 @@ mod tests {
 
     #[test]
     fn the_settings_of_the_peer_outrank_those_of_this_host() {
-        let elsewhere = SshdSettings::read("authorizedkeysfile /etc/ssh/keys/%u\n", "/root");
+        let elsewhere = SshdSettings::parse("authorizedkeysfile /etc/ssh/keys/%u\n", "/root");
         let mut facts = LoginFacts {
             sshd_here: Some(elsewhere),
             ..LoginFacts::default()
@@ -250,19 +254,19 @@ mod tests {
     fn a_silent_peer_has_a_wrong_port_only_if_another_is_known() {
         let mut ports = KnownPorts {
             tried: 22,
-            of_root: None,
-            here: vec![2222, 22],
+            in_root_ssh_config: None,
+            of_local_sshd: vec![2222, 22],
         };
-        assert_eq!(wrong_port(&host("b"), &ports, false), None);
-        ports.here.pop();
-        let note = wrong_port(&host("b"), &ports, false).unwrap();
+        assert_eq!(note_for_wrong_port(&host("b"), &ports, false), None);
+        ports.of_local_sshd.pop();
+        let note = note_for_wrong_port(&host("b"), &ports, false).unwrap();
         assert!(note.what.english().contains("port 2222"), "{note:?}");
     }
 
     #[test]
     fn only_a_longer_form_of_its_name_is_a_second_name() {
         for (typed, is_second) in [("xen1-drbd", true), ("xen10", false), ("xen2", false)] {
-            let advice = for_second_name(&host(typed), &host("xen1.example.net"));
+            let advice = advice_for_network_alias(&host(typed), &host("xen1.example.net"));
             assert_eq!(advice.is_some(), is_second, "{typed}");
         }
     }

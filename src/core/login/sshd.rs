@@ -11,9 +11,9 @@ pub(crate) struct SshdSettings {
 
 impl SshdSettings {
     /// Parses the output of `sshd -T`. `home` is root's home directory on that host.
-    pub(crate) fn read(shown: &str, home: &str) -> SshdSettings {
+    pub(crate) fn parse(output: &str, home: &str) -> SshdSettings {
         let mut settings = SshdSettings::default();
-        for line in shown.lines() {
+        for line in output.lines() {
             match line.split_once(' ') {
                 Some(("port", port)) => settings.ports.extend(port.parse::<u16>().ok()),
                 Some(("permitrootlogin", value)) => settings.forbids_root = value == "no",
@@ -67,7 +67,7 @@ mod tests {
             ("/etc/ssh/keys/%u", Some("/etc/ssh/keys/root")),
             (".ssh/keys", Some("/root/.ssh/keys")),
         ] {
-            let settings = SshdSettings::read(&format!("authorizedkeysfile {files}\n"), "/root");
+            let settings = SshdSettings::parse(&format!("authorizedkeysfile {files}\n"), "/root");
             assert_eq!(settings.other_key_file.as_deref(), other, "{files}");
         }
     }

@@ -1,8 +1,9 @@
-//! What `ssh -v` shows of a login (`sshconnect.c`, `sshconnect2.c`).
+//! Reads the output of `ssh -v`, to find out why a login was denied. The texts are those of
+//! OpenSSH's `sshconnect.c` and `sshconnect2.c`.
 
 use std::net::IpAddr;
 
-/// What sshd has made of the key.
+/// How sshd has answered the offer of the key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum KeyVerdict {
     /// sshd has no line for the key and this address, or was not reached.
@@ -12,18 +13,18 @@ pub(crate) enum KeyVerdict {
     /// afterwards.
     KnownButDenied,
     /// sshd wants a second key, a password or a code as well.
-    NotEnough,
+    PartialSuccess,
     Accepted,
 }
 
 impl KeyVerdict {
-    pub(crate) fn of(trace: &str) -> KeyVerdict {
+    pub(crate) fn from_trace(trace: &str) -> KeyVerdict {
         let has = |words: &str| trace.contains(words);
         // sshd accepts the public key before the private one has to sign. If that fails, the denial
         // is not sshd's doing.
         let cannot_sign = has("signing failed") || has("do not match") || has("Load key ");
         if has("with partial success") {
-            KeyVerdict::NotEnough
+            KeyVerdict::PartialSuccess
         } else if has("Authenticated to ") {
             KeyVerdict::Accepted
         } else if has("Server accepts key") && !cannot_sign {
@@ -48,9 +49,9 @@ mod tests {
     #[test]
     fn a_key_whose_halves_differ_is_not_the_fault_of_sshd() {
         let known = "debug1: Server accepts key: k ED25519 SHA256:x explicit\n";
-        assert_eq!(KeyVerdict::of(known), KeyVerdict::KnownButDenied);
+        assert_eq!(KeyVerdict::from_trace(known), KeyVerdict::KnownButDenied);
         let unsigned =
             format!("{known}identity_sign: private key k contents do not match public\n");
-        assert_eq!(KeyVerdict::of(&unsigned), KeyVerdict::Unknown);
+        assert_eq!(KeyVerdict::from_trace(&unsigned), KeyVerdict::Unknown);
     }
 }

@@ -7,33 +7,35 @@ use crate::core::drbd::Role;
 use crate::core::message::Message;
 use crate::core::migration::cleanup;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{CopyName, DomuSnapshot, resources_of};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
-pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
-    let entry = here.state_entry.as_ref();
-    let expected = entry.filter(|entry| entry.state.comes() && entry.host.same_host(peer));
-    let is_here_alone = here.running().is_some() && here.copies.len() == 1;
-    let Some(entry) = expected.filter(|_| is_here_alone && here.nameless == 0) else {
+pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
+    let Some(entry) = here.state_entry.as_ref() else {
         return vec![];
     };
+    let is_expected = entry.state.is_incoming() && entry.host.same_host(peer);
+    let is_here_alone = here.running_domain().is_some() && here.domains.len() == 1;
+    if !is_expected || !is_here_alone || here.nameless_domain_count != 0 {
+        return vec![];
+    }
     // The options are restored only while every resource is connected. Otherwise they would differ
     // between the hosts, and DRBD could not connect again.
-    let is_in_order = |name| {
+    let can_restore_options = |name| {
         here.replica(name).is_some_and(|resource| {
             resource.replica.is_connected() && !resource.replica.peer_is_primary()
         })
     };
     if !here.read_errors.is_empty()
-        || !entry.open.iter().all(is_in_order)
-        || !doubts(here).is_empty()
+        || !entry.resources_to_restore.iter().all(can_restore_options)
+        || !disk_problems(here).is_empty()
     {
         return vec![];
     }
-    let changed = cleanup::changed_options(here).into_iter();
+    let changed = cleanup::resources_with_changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
     // On its home the domU needs no entry, but that is not cleared yet. The source has to restore
     // its own options first: if the link is cut before that, `recover` finds the reason in the
@@ -44,7 +46,7 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
             .as_ref()
             .is_none_or(|home| home.same_host(&here.host));
     if !comes_home {
-        steps.push(Action::Arrived);
+        steps.push(Action::RecordArrival);
     }
     steps
 }
@@ -53,8 +55,8 @@ pub(crate) fn steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
 /// its domain may be gone or started again, and then only the log tells.
 pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     let reason = after
-        .copy(CopyName::Plain)
-        .and_then(|copy| copy.domain.state.shutdown);
+        .domain_named(DomainNameKind::Plain)
+        .and_then(|domain| domain.domain.state.shutdown);
     matches!(
         reason,
         Some(ShutdownReason::Crash | ShutdownReason::Watchdog)
@@ -62,25 +64,25 @@ pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
 }
 
 /// What is wrong with a domU that has arrived on `there`.
-pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
-    let (host, mut doubts) = (&there.host, Vec::new());
+pub(crate) fn disk_problems(there: &DomuSnapshot) -> Vec<Message> {
+    let (host, mut problems) = (&there.host, Vec::new());
     // An HVM guest without PV drivers never connects these devices.
-    let copy = there.copy(CopyName::Plain);
-    let copy = copy.filter(|copy| copy.kind.as_deref() != Some("hvm"));
-    if let Some(blocks) = copy.and_then(|copy| copy.blocks.as_ref()) {
+    let domain = there.domain_named(DomainNameKind::Plain);
+    let domain = domain.filter(|domain| domain.guest_type.as_deref() != Some("hvm"));
+    if let Some(blocks) = domain.and_then(|domain| domain.block_devices.as_ref()) {
         // 4 is `XenbusStateConnected`.
         let unconnected = blocks.iter().filter(|block| block.state != 4);
         let unconnected = Message::join(unconnected.map(BlockDevice::describe), ", ");
         let disks = there.disks.iter().filter(|d| d.resource.is_some()).count();
         let count = blocks.len();
         if !unconnected.is_empty() {
-            doubts.push(msg!(
+            problems.push(msg!(
                 "its disks are not connected on {}: {}",
                 host,
                 unconnected
             ));
         } else if count < disks {
-            doubts.push(msg!(
+            problems.push(msg!(
                 "only {} of its {} disks are connected on {}",
                 count,
                 disks,
@@ -89,16 +91,16 @@ pub(crate) fn doubts(there: &DomuSnapshot) -> Vec<Message> {
         }
     }
     for replica in there.replicas.iter().map(|resource| &resource.replica) {
-        if replica.role != Role::Primary && may_use(there, &replica.resource) {
-            doubts.push(msg!("{} is {} on {}", replica.resource, replica.role, host));
+        if replica.role != Role::Primary && may_use_resource(there, &replica.resource) {
+            problems.push(msg!("{} is {} on {}", replica.resource, replica.role, host));
         }
     }
-    doubts
+    problems
 }
 
 /// Whether the domU that has arrived on `there` has a disk on this resource, or its disks are not
 /// known. The config on either host may name resources that the running domU does not have.
-pub(super) fn may_use(there: &DomuSnapshot, resource: &ResourceName) -> bool {
+pub(super) fn may_use_resource(there: &DomuSnapshot, resource: &ResourceName) -> bool {
     there.disks.known().is_none_or(Vec::is_empty) || resources_of(&there.disks).contains(&resource)
 }
 
@@ -112,11 +114,11 @@ mod tests {
     fn arrived() -> DomuSnapshot {
         let (_, mut there) = pair();
         there.state_entry = Some(StateEntry {
-            open: vec!["r0".parse().unwrap()],
+            resources_to_restore: vec!["r0".parse().unwrap()],
             home: Some("dom0-a".parse().unwrap()),
             ..state_entry(MigrationState::Arriving)
         });
-        there.copies = vec![copy(CopyName::Plain, "-b----")];
+        there.domains = vec![copy(DomainNameKind::Plain, "-b----")];
         there.replicas = vec![replica(Role::Primary, Role::Secondary)];
         there.replicas[0].options = Some(Options {
             two_primaries: true,
@@ -130,23 +132,23 @@ mod tests {
         let peer: HostName = "dom0-a".parse().unwrap();
         let all = [
             Action::RestoreOptions("r0".parse().unwrap()),
-            Action::Arrived,
+            Action::RecordArrival,
         ];
-        assert_eq!(steps(&arrived(), &peer), all);
-        assert_eq!(steps(&arrived(), &"dom0-c".parse().unwrap()), []);
+        assert_eq!(cleanup_steps(&arrived(), &peer), all);
+        assert_eq!(cleanup_steps(&arrived(), &"dom0-c".parse().unwrap()), []);
         let mut back = arrived();
         back.state_entry.as_mut().unwrap().state = MigrationState::Returning;
         assert_eq!(
-            steps(&back, &peer),
+            cleanup_steps(&back, &peer),
             all[..1],
             "the row stays until the source is done"
         );
         for spoil in [
             |end: &mut DomuSnapshot| end.state_entry = None,
             |end: &mut DomuSnapshot| end.state_entry = Some(state_entry(MigrationState::Visiting)),
-            |end: &mut DomuSnapshot| end.copies.clear(),
-            |end: &mut DomuSnapshot| end.copies = vec![copy(CopyName::Plain, "--p---")],
-            |end: &mut DomuSnapshot| end.copies.push(copy(CopyName::Incoming, "--p---")),
+            |end: &mut DomuSnapshot| end.domains.clear(),
+            |end: &mut DomuSnapshot| end.domains = vec![copy(DomainNameKind::Plain, "--p---")],
+            |end: &mut DomuSnapshot| end.domains.push(copy(DomainNameKind::Incoming, "--p---")),
             |end: &mut DomuSnapshot| end.read_errors = vec!["DRBD's roles".to_string()],
             |end: &mut DomuSnapshot| end.replicas.clear(),
             |end: &mut DomuSnapshot| end.replicas[0].replica.role = Role::Secondary,
@@ -157,7 +159,7 @@ mod tests {
         ] {
             let mut end = arrived();
             spoil(&mut end);
-            assert_eq!(steps(&end, &peer), [], "{end:?}");
+            assert_eq!(cleanup_steps(&end, &peer), [], "{end:?}");
         }
     }
 }

@@ -8,41 +8,44 @@ use crate::core::message::Message;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::migration::reconnect;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// Checks that the peer may ask for this action. The error says what is here instead.
 pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
     if !matches!(action, Action::ExpectIncoming { .. }) {
-        nobody_else_is_at_work(here)?;
+        refuse_if_locked(here)?;
     }
     // The entry of a migration with that peer.
     let entry = here
         .state_entry
         .as_ref()
         .filter(|entry| entry.host.same_host(peer));
-    let is_coming = entry.is_some_and(|entry| entry.state.comes());
+    let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
     // Whether the resource belongs to that migration: the domU has it, or the entry names it.
     let is_migrated_disk = |name: &ResourceName| {
         let mut disks = here.disks.iter();
         let is_its_own = disks.any(|disk| disk.resource.as_ref() == Some(name));
-        entry.is_some_and(|entry| is_its_own || entry.open.contains(name))
+        entry.is_some_and(|entry| is_its_own || entry.resources_to_restore.contains(name))
     };
-    let incoming = here.copy(CopyName::Incoming);
+    let incoming = here.domain_named(DomainNameKind::Incoming);
     let is_permitted = match action {
-        Action::ExpectIncoming { open, .. } => may_come(here, open, peer),
-        Action::AllowTwoPrimaries(name) | Action::DisconnectThirds(name) => {
-            is_coming && is_migrated_disk(name)
+        Action::ExpectIncoming {
+            dual_primary_resources: resources,
+            ..
+        } => may_begin_migration(here, resources, peer),
+        Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
+            is_incoming && is_migrated_disk(name)
         }
         Action::Promote(name) => match here.replica(name) {
-            Some(resource) if is_coming && is_migrated_disk(name) => {
+            Some(resource) if is_incoming && is_migrated_disk(name) => {
                 return may_promote(resource, here.major_version);
             }
             _ => false,
         },
         Action::Demote(name) => {
-            is_migrated_disk(name) && here.copies.iter().all(|copy| copy.domain.state.dying)
+            is_migrated_disk(name) && here.domains.iter().all(|domain| domain.domain.state.dying)
         }
         Action::RestoreOptions(name) | Action::Connect(name)
             if is_stranded_third_replica(here, name, peer) =>
@@ -61,7 +64,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         Action::Connect(name) => entry.is_some() && here.replica(name).is_some(),
         Action::ConnectTo(name, host) => {
             resource_with_peer(here, name, peer).is_some_and(|resource| {
-                reconnect::can_keep(resource)
+                reconnect::can_be_sync_source(resource)
                     || reconnect::has_nothing_to_lose(here, resource, host)
             })
         }
@@ -69,18 +72,28 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
         Action::Resync(name, _) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| resource.configured.has_three_disks()),
-        Action::EndReceiving => entry.is_some(),
+        Action::StopReceiver => entry.is_some(),
         // If there is no incoming domain, it has been destroyed already, which is fine.
         Action::Destroy {
-            called: CopyName::Incoming,
+            name_kind: DomainNameKind::Incoming,
             id,
-        } => entry.is_some() && (incoming.is_none() || is_waiting(here, CopyName::Incoming, *id)),
-        Action::Adopt { id } => {
-            let is_alone = here.copy(CopyName::Plain).is_none();
-            entry.is_some() && is_alone && is_waiting(here, CopyName::Incoming, *id)
+        } => {
+            entry.is_some()
+                && (incoming.is_none()
+                    || is_paused_after_receive(here, DomainNameKind::Incoming, *id))
         }
-        Action::Unpause { id } => entry.is_some() && is_waiting(here, CopyName::Plain, *id),
-        Action::Arrived => entry.is_some() && here.copy(CopyName::Plain).is_some(),
+        Action::AdoptIncoming { id } => {
+            let is_alone = here.domain_named(DomainNameKind::Plain).is_none();
+            entry.is_some()
+                && is_alone
+                && is_paused_after_receive(here, DomainNameKind::Incoming, *id)
+        }
+        Action::Unpause { id } => {
+            entry.is_some() && is_paused_after_receive(here, DomainNameKind::Plain, *id)
+        }
+        Action::RecordArrival => {
+            entry.is_some() && here.domain_named(DomainNameKind::Plain).is_some()
+        }
         // The peer may end the entry of a domU that is not here. Its home has started it again
         // while this host was down, or after it was forwarded.
         Action::CancelIncoming
@@ -89,36 +102,37 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
                 .as_ref()
                 .is_some_and(|entry| is_guest_of(entry, peer)) =>
         {
-            here.copies.is_empty()
+            here.domains.is_empty()
         }
         Action::CancelIncoming => {
-            entry.is_some() && incoming.is_none_or(|copy| copy.domain.state.dying)
+            entry.is_some() && incoming.is_none_or(|domain| domain.domain.state.dying)
         }
-        Action::WriteStatus(_)
-        | Action::ClearStatus
-        | Action::Send(_)
+        Action::WriteStateEntry(_)
+        | Action::RemoveStateEntry
+        | Action::SendDomu(_)
         | Action::Resume { .. }
         | Action::Destroy { .. } => false,
     };
     if is_permitted {
         Ok(())
-    } else if here.state_entry.is_none() && here.copies.is_empty() {
+    } else if here.state_entry.is_none() && here.domains.is_empty() {
         Err(msg!(
             "no migration of {} from {} was announced",
             here.domu,
             peer
         ))
     } else {
-        Err(msg!("not possible now: {}", situation(here)))
+        Err(msg!("not possible now: {}", describe_situation(here)))
     }
 }
 
-/// All that may be the reason for a refusal.
-fn situation(here: &DomuSnapshot) -> Message {
+/// Describes the domains, the state entry, the locks and the replicas here. Any of them may be the
+/// reason for a refusal.
+fn describe_situation(here: &DomuSnapshot) -> Message {
     let mut facts = vec![here.describe_domains()];
     let entry = here.state_entry.as_ref();
     facts.extend(entry.map(|entry| msg!("state file: {} {}", entry.state, entry.host)));
-    let holders = here.busy.iter().chain(&here.receiving);
+    let holders = here.locked_by.iter().chain(&here.receive_lock_holder);
     facts.extend(holders.map(|holder| msg!("locked by {}", holder)));
     facts.extend(here.replicas.iter().map(|r| Message::plain(r.describe())));
     Message::join(facts, "; ")
@@ -142,7 +156,7 @@ fn is_primary(resource: &ResourceSnapshot) -> bool {
 /// options of a migration on to every replica. If a host of the migration boots with those of
 /// drbd.conf, a replica that took no part in it is left StandAlone.
 fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
-    here.copies.is_empty()
+    here.domains.is_empty()
         && !here
             .state_entry
             .as_ref()
@@ -157,51 +171,54 @@ fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &Ho
 }
 
 /// Whether this domain is paused, and is not being received any more.
-fn is_waiting(here: &DomuSnapshot, called: CopyName, id: u32) -> bool {
-    let mut copies = here.copies.iter();
-    let copy = copies.find(|copy| copy.called == called && copy.domain.id == id);
-    let state = copy.map(|copy| &copy.domain.state);
-    here.receiving.is_none() && state.is_some_and(|s| s.paused && s.shutdown.is_none())
+fn is_paused_after_receive(here: &DomuSnapshot, name_kind: DomainNameKind, id: u32) -> bool {
+    let mut domains = here.domains.iter();
+    let domain = domains.find(|domain| domain.name_kind == name_kind && domain.domain.id == id);
+    let state = domain.map(|domain| &domain.domain.state);
+    here.receive_lock_holder.is_none() && state.is_some_and(|s| s.paused && s.shutdown.is_none())
 }
 
-/// Whether a migration from that peer may begin. `open`: the resources whose options it changes
-/// here.
-fn may_come(here: &DomuSnapshot, open: &[ResourceName], peer: &HostName) -> bool {
+/// Whether a migration from that peer may begin. `resources`: those whose options it changes here.
+fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &HostName) -> bool {
     let entry = here.state_entry.as_ref();
     // A resource is already Primary if the same request was done before and its answer was lost.
     // Otherwise another domU uses it.
     let is_free = |name: &ResourceName| {
-        entry.is_some_and(|entry| entry.open.contains(name))
+        entry.is_some_and(|entry| entry.resources_to_restore.contains(name))
             || !here.replica(name).is_some_and(is_primary)
     };
     let state_allows_it = match entry {
         Some(entry) if entry.state == MigrationState::Leaving => false,
-        Some(entry) if entry.state.in_flight() && !entry.host.same_host(peer) => false,
-        _ if is_elsewhere(here, peer) => false,
+        Some(entry) if entry.state.is_in_flight() && !entry.host.same_host(peer) => false,
+        _ if is_on_other_host(here, peer) => false,
         // `reverse` on this host holds the lock while it waits for the peer.
         Some(entry) if entry.state == MigrationState::Returning => true,
-        _ => here.busy.is_none(),
+        _ => here.locked_by.is_none(),
     };
-    here.copies.is_empty() && open.iter().all(is_free) && state_allows_it
+    here.domains.is_empty() && resources.iter().all(is_free) && state_allows_it
 }
 
 /// Whether the state file has the domU on another host than `peer`, and DRBD does not show that
 /// `peer` is Primary. A domU that was forwarded may come from a third host. Then there are at least
 /// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. If the entry has an address
 /// instead of a name, or the domU has no resource here, this cannot be checked.
-fn is_elsewhere(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn is_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();
     let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
-    here.went_on_to().is_some_and(is_other)
+    here.migrated_to().is_some_and(is_other)
         && !here.replicas.is_empty()
-        && !links.any(|link| link.is_primary() && link.is_named() && link.leads_to(peer))
+        && !links.any(|link| link.is_primary() && link.has_connection_name() && link.leads_to(peer))
 }
 
 /// Fails if another command holds the domU's lock here. A `failover` or a start may have promoted
 /// disks that a peer must not demote. `reverse` and `recover` hold the lock while they wait for
 /// steps that they have asked a peer to do, so they do not count.
-pub(crate) fn nobody_else_is_at_work(here: &DomuSnapshot) -> Result<(), Message> {
-    match here.busy.as_ref().filter(|holder| !holder.waits_for_peer()) {
+pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
+    match here
+        .locked_by
+        .as_ref()
+        .filter(|holder| !holder.waits_for_peer())
+    {
         Some(holder) => Err(msg!("{} is locked here by {}", here.domu, holder)),
         None => Ok(()),
     }
@@ -210,20 +227,20 @@ pub(crate) fn nobody_else_is_at_work(here: &DomuSnapshot) -> Result<(), Message>
 /// Whether the domU came from that host or has its home there, and no migration is unfinished.
 fn is_guest_of(entry: &StateEntry, host: &HostName) -> bool {
     let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
-    entry.visits_from(host) || entry.state == MigrationState::Passed && is_home
+    entry.is_visiting_from(host) || entry.state == MigrationState::Passed && is_home
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::core::drbd::{Connection, Fencing, Options};
-    use crate::core::lock_holder::Holder;
+    use crate::core::lock_holder::LockHolder;
     use crate::core::migration::testing::*;
 
     fn arriving() -> DomuSnapshot {
         let (_, mut there) = pair();
         there.state_entry = Some(StateEntry {
-            open: vec!["r0".parse().unwrap()],
+            resources_to_restore: vec!["r0".parse().unwrap()],
             ..state_entry(MigrationState::Arriving)
         });
         there.replicas[0].options = Some(Options {
@@ -250,9 +267,9 @@ mod tests {
                 home,
                 ..state_entry(state)
             });
-            there.copies.clear();
+            there.domains.clear();
             assert_eq!(may(Action::CancelIncoming, &there), ok, "{state} {host}");
-            there.copies.push(copy(CopyName::Plain, "-b----"));
+            there.domains.push(copy(DomainNameKind::Plain, "-b----"));
             assert!(
                 !may(Action::CancelIncoming, &there) || state == MigrationState::Away,
                 "{state} {host}"
@@ -276,7 +293,7 @@ mod tests {
                 e.replicas[0].replica.peers[0].connection = Connection::Connected
             },
             |e: &mut DomuSnapshot| e.replicas[0].replica.role = Role::Primary,
-            |e: &mut DomuSnapshot| e.copies.push(copy(CopyName::Plain, "-b----")),
+            |e: &mut DomuSnapshot| e.domains.push(copy(DomainNameKind::Plain, "-b----")),
         ] {
             let mut snapshot = stranded.clone();
             spoil(&mut snapshot);
@@ -299,26 +316,26 @@ mod tests {
             |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap(),
         ] {
             let mut end = arriving();
-            end.copies = vec![
-                copy(CopyName::Incoming, "--p---"),
-                copy(CopyName::Plain, "--p---"),
+            end.domains = vec![
+                copy(DomainNameKind::Incoming, "--p---"),
+                copy(DomainNameKind::Plain, "--p---"),
             ];
             spoil(&mut end);
             for action in [
                 Action::AllowTwoPrimaries(r0()),
-                Action::DisconnectThirds(r0()),
+                Action::DisconnectThirdHosts(r0()),
                 Action::RestoreOptions(r0()),
                 Action::Connect(r0()),
-                Action::EndReceiving,
+                Action::StopReceiver,
                 Action::Promote(r0()),
                 Action::Demote(r0()),
                 Action::Destroy {
-                    called: CopyName::Incoming,
+                    name_kind: DomainNameKind::Incoming,
                     id: 7,
                 },
-                Action::Adopt { id: 7 },
+                Action::AdoptIncoming { id: 7 },
                 Action::Unpause { id: 7 },
-                Action::Arrived,
+                Action::RecordArrival,
                 Action::CancelIncoming,
             ] {
                 assert!(!may(action.clone(), &end), "{action}");
@@ -342,7 +359,7 @@ mod tests {
             },
             |e: &mut DomuSnapshot| e.replicas[0].replica.peers[0].role = Role::Secondary,
             |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().state = MigrationState::Visiting,
-            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().open.clear(),
+            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().resources_to_restore.clear(),
         ] {
             let mut end = arriving();
             spoil(&mut end);
@@ -353,11 +370,11 @@ mod tests {
     #[test]
     fn only_a_paused_copy_that_is_not_being_received_is_changed() {
         let mut end = arriving();
-        end.copies = vec![copy(CopyName::Incoming, "--p---")];
-        assert!(may(Action::Adopt { id: 7 }, &end));
+        end.domains = vec![copy(DomainNameKind::Incoming, "--p---")];
+        assert!(may(Action::AdoptIncoming { id: 7 }, &end));
         assert!(may(
             Action::Destroy {
-                called: CopyName::Incoming,
+                name_kind: DomainNameKind::Incoming,
                 id: 7
             },
             &end
@@ -365,7 +382,7 @@ mod tests {
         assert!(
             !may(
                 Action::Destroy {
-                    called: CopyName::Incoming,
+                    name_kind: DomainNameKind::Incoming,
                     id: 8
                 },
                 &end
@@ -375,7 +392,7 @@ mod tests {
         assert!(
             may(
                 Action::Destroy {
-                    called: CopyName::Incoming,
+                    name_kind: DomainNameKind::Incoming,
                     id: 7
                 },
                 &arriving()
@@ -384,25 +401,28 @@ mod tests {
         );
         assert!(!may(Action::Demote(r0()), &end), "it is in use");
         assert!(!may(Action::CancelIncoming, &end));
-        end.receiving = Some(Holder::awake("pid 1"));
-        assert!(!may(Action::Adopt { id: 7 }, &end));
-        end.receiving = None;
-        end.copies = vec![copy(CopyName::Incoming, "-b----")];
+        end.receive_lock_holder = Some(LockHolder::running("pid 1"));
+        assert!(!may(Action::AdoptIncoming { id: 7 }, &end));
+        end.receive_lock_holder = None;
+        end.domains = vec![copy(DomainNameKind::Incoming, "-b----")];
         assert!(
             !may(
                 Action::Destroy {
-                    called: CopyName::Incoming,
+                    name_kind: DomainNameKind::Incoming,
                     id: 7
                 },
                 &end
             ),
             "it executes"
         );
-        end.copies = vec![
-            copy(CopyName::Incoming, "--p---"),
-            copy(CopyName::Plain, "-b----"),
+        end.domains = vec![
+            copy(DomainNameKind::Incoming, "--p---"),
+            copy(DomainNameKind::Plain, "-b----"),
         ];
-        assert!(!may(Action::Adopt { id: 7 }, &end), "there is one already");
+        assert!(
+            !may(Action::AdoptIncoming { id: 7 }, &end),
+            "there is one already"
+        );
     }
 
     #[test]
@@ -412,7 +432,7 @@ mod tests {
                 Action::Demote(r0()),
                 Action::RestoreOptions(r0()),
                 Action::Connect(r0()),
-                Action::EndReceiving,
+                Action::StopReceiver,
                 Action::CancelIncoming,
             ]
         };
@@ -428,7 +448,7 @@ mod tests {
             ("xen-migrate reverse web (pid 1, since x)", true),
             ("xen-migrate recover web", true),
         ] {
-            end.busy = Some(Holder::awake(holder));
+            end.locked_by = Some(LockHolder::running(holder));
             for action in actions() {
                 assert_eq!(may(action.clone(), &end), ok, "{action}, {holder}");
             }
@@ -438,25 +458,25 @@ mod tests {
     #[test]
     fn a_domu_may_come_only_if_no_copy_of_it_is_here() {
         let expect = || Action::ExpectIncoming {
-            open: vec![],
+            dual_primary_resources: vec![],
             home: None,
         };
         let mut end = arriving();
         assert!(may(expect(), &end), "again, after a lost answer");
         end.state_entry = None;
         assert!(may(expect(), &end));
-        end.busy = Some(Holder::awake("pid 1"));
+        end.locked_by = Some(LockHolder::running("pid 1"));
         assert!(!may(expect(), &end));
         end.state_entry = Some(state_entry(MigrationState::Returning));
         assert!(may(expect(), &end), "a reverse waits for it");
-        end.busy = None;
+        end.locked_by = None;
         end.state_entry = Some(StateEntry {
             host: "dom0-x".parse().unwrap(),
             ..state_entry(MigrationState::Arriving)
         });
         assert!(!may(expect(), &end));
         end.state_entry = None;
-        end.copies = vec![copy(CopyName::Plain, "--p---")];
+        end.domains = vec![copy(DomainNameKind::Plain, "--p---")];
         assert!(!may(expect(), &end));
     }
 
@@ -466,7 +486,7 @@ mod tests {
         end.state_entry = None;
         let name = end.replicas[0].replica.resource.clone();
         let expect = || Action::ExpectIncoming {
-            open: vec![name.clone()],
+            dual_primary_resources: vec![name.clone()],
             home: None,
         };
         end.replicas[0].replica.role = Role::Secondary;
@@ -475,7 +495,7 @@ mod tests {
         assert!(!may(expect(), &end));
         // The same request was done before, and its answer was lost.
         end.state_entry = Some(StateEntry {
-            open: vec![name.clone()],
+            resources_to_restore: vec![name.clone()],
             ..state_entry(MigrationState::Arriving)
         });
         assert!(may(expect(), &end));
@@ -484,7 +504,7 @@ mod tests {
     #[test]
     fn a_domu_that_is_on_another_host_by_the_state_file_comes_only_from_a_primary() {
         let expect = || Action::ExpectIncoming {
-            open: vec![],
+            dual_primary_resources: vec![],
             home: None,
         };
         let (_, mut end) = three_replicas();

@@ -1,23 +1,23 @@
-//! The commands for what a person has to decide: there are two domains, or none that runs, or a
-//! disk may lack its last writes.
+//! Builds the advice for a migration whose outcome a person has to decide: there are two domains,
+//! or none that runs, or a disk may lack its last writes.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::migration::split_brain;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
 /// The advice to run `recover` afterwards, on either host.
-pub(crate) fn recover(domu: &DomuName) -> Advice {
+pub(crate) fn recover_afterwards(domu: &DomuName) -> Advice {
     Advice::recover(domu).when(msg!("that is resolved"))
 }
 
 /// The advice for a domU that executes on each of these hosts. Both domains are paused first, so
 /// that nothing more is written. `recover` then says how to keep one of them.
-pub(crate) fn pause_all<'a>(
+pub(crate) fn advice_to_pause_all<'a>(
     domu: &DomuName,
     ends: impl Iterator<Item = (&'a HostName, Toolstack)>,
 ) -> Vec<Advice> {
@@ -30,7 +30,7 @@ pub(crate) fn pause_all<'a>(
 
 /// The advice when both hosts have a domain under the plain name, and at most one executes.
 /// Unpausing one could make the domU run twice.
-pub(super) fn choose_copy(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advice> {
+pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advice> {
     let uptime = |end: &DomuSnapshot| {
         let command = format!("{} uptime {}", end.toolstack, end.domu);
         Advice::See(command).on(&end.host)
@@ -60,41 +60,46 @@ pub(super) fn choose_copy(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advi
 /// The advice for a domU that has gone on with a disk that may lack its last writes. The disk on
 /// the source is offered first, because the domU's memory knows of writes that the target's disk
 /// lacks.
-pub(super) fn choose_disk(
+pub(super) fn advice_to_choose_disk(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
-    lost: &[&ResourceName],
+    suspect_resources: &[&ResourceName],
 ) -> Vec<Advice> {
-    let (domu, tool, id) = (&here.domu, there.toolstack, copy_id(there));
+    let (domu, tool, id) = (&here.domu, there.toolstack, domain_id_or_placeholder(there));
     let recover = OwnCommand::Recover(domu).to_string();
     let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
-    for name in lost {
+    for name in suspect_resources {
         let source = LinkEnd::of(here, name, &there.host);
         let target = LinkEnd::of(there, name, &here.host);
         for (loser, keeper) in [(&source, &target), (&target, &source)] {
-            if let Err(refusal) = may_connect(loser, keeper, Intent::GiveUpChanges) {
-                return vec![pause, refusal.remove_policies(), Advice::Then(recover)];
+            if let Err(refusal) = may_connect(loser, keeper, ConnectIntent::GiveUpChanges) {
+                return vec![
+                    pause,
+                    refusal.advice_to_remove_policies(),
+                    Advice::Then(recover),
+                ];
             }
         }
     }
     // The commands that connect the disks of `end`, and those that discard its changes.
     let connect = |end: &DomuSnapshot, to: &DomuSnapshot| {
-        let replicas = lost
+        let replicas = suspect_resources
             .iter()
             .filter_map(|name| end.replica(name).or(here.replica(name)));
         join(
-            replicas.map(|resource| split_brain::connecting(resource, to.host.as_str())),
+            replicas.map(|resource| split_brain::connect_command(resource, to.host.as_str())),
             "; ",
         )
     };
     let discard = |end: &DomuSnapshot, keeper: &DomuSnapshot| {
-        let replicas = lost
+        let replicas = suspect_resources
             .iter()
             .filter_map(|name| end.replica(name).or(here.replica(name)));
         let keeper = keeper.host.as_str();
         join(
-            replicas
-                .flat_map(|resource| split_brain::discarding(end.major_version, resource, keeper)),
+            replicas.flat_map(|resource| {
+                split_brain::discard_commands(end.major_version, resource, keeper)
+            }),
             "; ",
         )
     };
@@ -125,13 +130,14 @@ pub(super) fn choose_disk(
     ]
 }
 
-/// The advice that lets a domain go on that does not execute. It may have been paused on purpose.
-pub(crate) fn go_on(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
-    let (tool, state) = (end.toolstack, &copy.domain.state);
+/// The advice for a domain that does not execute: to destroy it if it has shut down, and to unpause
+/// it if it is paused. Both are conditional, because the state may be intended.
+pub(crate) fn advice_to_unpause_or_destroy(end: &DomuSnapshot, domain: &DomainSnapshot) -> Advice {
+    let (tool, state) = (end.toolstack, &domain.domain.state);
     let (condition, command) = match state.shutdown {
         Some(_) => (
             msg!("its console is of no more use"),
-            format!("{tool} destroy {}", copy.domain.id),
+            format!("{tool} destroy {}", domain.domain.id),
         ),
         None if state.paused && !state.dying => (
             msg!("it was not paused on purpose"),
@@ -143,16 +149,16 @@ pub(crate) fn go_on(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
 }
 
 /// The id of the domain under the domU's own name, or a placeholder if there is none.
-pub(super) fn copy_id(end: &DomuSnapshot) -> String {
-    end.copy(CopyName::Plain)
+pub(super) fn domain_id_or_placeholder(end: &DomuSnapshot) -> String {
+    end.domain_named(DomainNameKind::Plain)
         .map_or("ID".to_string(), |c| c.domain.id.to_string())
 }
 
 /// The command that lets a suspended domain go on under the domU's name.
-pub(super) fn resume_command(here: &DomuSnapshot, copy: &DomainSnapshot) -> String {
-    let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
-    let rename = match copy.called {
-        CopyName::Plain => String::new(),
+pub(super) fn resume_command(here: &DomuSnapshot, domain: &DomainSnapshot) -> String {
+    let (domu, tool, id) = (&here.domu, here.toolstack, domain.domain.id);
+    let rename = match domain.name_kind {
+        DomainNameKind::Plain => String::new(),
         _ => format!("; {tool} rename {id} {domu}"),
     };
     format!("{tool} save -c {id} /dev/null{rename}")
@@ -160,13 +166,16 @@ pub(super) fn resume_command(here: &DomuSnapshot, copy: &DomainSnapshot) -> Stri
 
 /// The advice for a suspended domain. It may only go on if the domU has certainly not run anywhere
 /// since: else its memory is older than the disk.
-pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> Vec<Advice> {
-    let (domu, tool, id) = (&here.domu, here.toolstack, copy.domain.id);
+pub(super) fn advice_to_resume_or_restart(
+    here: &DomuSnapshot,
+    domain: &DomainSnapshot,
+) -> Vec<Advice> {
+    let (domu, tool, id) = (&here.domu, here.toolstack, domain.domain.id);
     let restart = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
     let is_latest = msg!("{} has certainly not run on another host since", domu);
     let may_be_old = msg!("it has, or you are unsure");
     vec![
-        Advice::If(is_latest, resume_command(here, copy)).on(&here.host),
+        Advice::If(is_latest, resume_command(here, domain)).on(&here.host),
         Advice::If(may_be_old, restart).on(&here.host),
         Advice::Do(msg!(
             "\"save -c\" lets the domain go on; its errors do not matter."
@@ -176,7 +185,7 @@ pub(super) fn resume_or_restart(here: &DomuSnapshot, copy: &DomainSnapshot) -> V
 
 /// The advice to start the domU from its disk, and then to clean up after the migration. That disk
 /// is only known to be the newest if all replicas are connected.
-pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
+pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
     let is_whole = |resource: &ResourceSnapshot| {
         let replica = &resource.replica;
         resource.is_secondary_everywhere()
@@ -185,12 +194,12 @@ pub(super) fn start_again(here: &DomuSnapshot) -> Vec<Advice> {
     };
     if here.is_shared_only() {
         // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.
-        return vec![recover(&here.domu)];
+        return vec![recover_afterwards(&here.domu)];
     }
     let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_whole) {
         Advice::Fix(here.create_command()).on(&here.host)
     } else {
         Advice::Do(msg!("Restore the DRBD connection between its hosts."))
     };
-    vec![first, recover(&here.domu)]
+    vec![first, recover_afterwards(&here.domu)]
 }

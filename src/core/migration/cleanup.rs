@@ -4,74 +4,81 @@
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{self, ConnectIntent, LinkEnd, may_connect};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::{
-    self, Split, disconnected_third, is_connected, is_either_standalone, is_standalone,
+    self, ResourceProblem, disconnected_third_problem, is_connected, is_either_standalone,
+    is_standalone,
 };
 use crate::core::names::{ResourceName, unique};
-use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::msg;
 
-/// Adds the steps that clean up to `found`. What a person has to do for the cleanup is put before
-/// the commands that `found` already has, because DRBD has to be connected before the domU is
+/// Adds the cleanup steps to `settlement`. What a person has to do for the cleanup is put before
+/// the advice that `settlement` already has, because DRBD has to be connected before the domU is
 /// started.
 pub(crate) fn clean_up(
-    found: Settlement,
+    settlement: Settlement,
     here: &DomuSnapshot,
     peer: PeerView<'_>,
     migration: &Migration,
 ) -> Settlement {
     let there = match peer {
-        PeerView::Seen(there) => Some(there),
-        PeerView::Hidden(_) | PeerView::Blind => None,
+        PeerView::Inspected(there) => Some(there),
+        PeerView::Unavailable(_) | PeerView::NoMigrationKey => None,
     };
     let mut cleanup = Cleanup {
         here,
         peer,
         there,
         migration,
-        settlement: found,
+        settlement,
     };
-    let commands = std::mem::take(&mut cleanup.settlement.commands);
-    match cleanup.settlement.ending {
+    let commands = std::mem::take(&mut cleanup.settlement.advice);
+    match cleanup.settlement.outcome {
         Outcome::Arrived(_) => cleanup.after_arrival(),
         Outcome::Stayed(_) => cleanup.after_staying(),
         // Something is wrong on the target: only the state file is written.
-        Outcome::Unwell(_) => cleanup.write_interim_entry(cleanup.entry_when_arrived()),
-        Outcome::Nowhere(_) => cleanup.while_stopped(),
-        Outcome::Moving(_) | Outcome::Undecided(_) => {}
+        Outcome::ArrivedWithProblems(_) => {
+            cleanup.write_interim_entry(cleanup.entry_when_arrived())
+        }
+        Outcome::RunsNowhere(_) => cleanup.while_stopped(),
+        Outcome::InProgress(_) | Outcome::Undecided(_) => {}
     }
     cleanup.reconnect_thirds();
-    cleanup.report_shared();
-    cleanup.settlement.commands.extend(commands);
+    cleanup.report_shared_splits();
+    cleanup.settlement.advice.extend(commands);
     cleanup.settlement
 }
 
 /// The steps that end a migration for which the domU has stayed or arrived here, and whose other
 /// host will not answer.
-pub(crate) fn without_peer(here: &DomuSnapshot, entry: &StateEntry, now: Moment) -> Vec<Step> {
+pub(crate) fn steps_without_peer(
+    here: &DomuSnapshot,
+    entry: &StateEntry,
+    now: Moment,
+) -> Vec<Step> {
     let mut actions = Vec::new();
-    for name in changed_options(here) {
+    for name in resources_with_changed_options(here) {
         actions.push(Action::RestoreOptions(name));
     }
     let remaining = match entry.state {
         MigrationState::Leaving => Migration::of_entry(entry, now).entry_when_stayed(&here.domu),
         MigrationState::Visiting => Some(StateEntry {
-            open: Vec::new(),
+            resources_to_restore: Vec::new(),
             ..entry.clone()
         }),
         _ => None,
     };
     actions.push(match remaining {
-        Some(entry) => Action::WriteStatus(entry),
-        None if entry.state.comes() => Action::Arrived,
-        None => Action::ClearStatus,
+        Some(entry) => Action::WriteStateEntry(entry),
+        None if entry.state.is_incoming() => Action::RecordArrival,
+        None => Action::RemoveStateEntry,
     });
     actions.into_iter().map(Step::here).collect()
 }
@@ -97,7 +104,7 @@ impl Cleanup<'_> {
                 .as_ref()
                 .is_some_and(|entry| match entry.state {
                     MigrationState::Here => false,
-                    MigrationState::Arriving => entry.from.is_some(),
+                    MigrationState::Arriving => entry.previous_host.is_some(),
                     _ => true,
                 });
         if !has_left_from_here && !self.here.is_at_home() {
@@ -110,13 +117,13 @@ impl Cleanup<'_> {
     fn after_arrival(&mut self) {
         let entry = self.entry_when_arrived();
         self.write_interim_entry(entry.clone());
-        let is_stale = |copy: &&DomainSnapshot| {
-            let state = &copy.domain.state;
-            copy.called != CopyName::Plain && !state.dying && !state.executes()
+        let is_stale = |domain: &&DomainSnapshot| {
+            let state = &domain.domain.state;
+            domain.name_kind != DomainNameKind::Plain && !state.dying && !state.is_executing()
         };
-        let stale = self.here.copies.iter().find(is_stale);
-        self.add_steps(stale.map(|copy| Step::here(destroy(copy))));
-        self.add_steps(demote(Side::Here, self.here));
+        let stale = self.here.domains.iter().find(is_stale);
+        self.add_steps(stale.map(|domain| Step::here(destroy(domain))));
+        self.add_steps(demote_steps(Side::Here, self.here));
         self.restore_options();
         self.notify_peer();
         self.write_final_entry(entry);
@@ -128,14 +135,14 @@ impl Cleanup<'_> {
         let entry = self.migration.entry_when_stayed(&self.here.domu);
         self.write_interim_entry(entry.clone());
         if let Some(there) = self.there {
-            let incoming = there.copy(CopyName::Incoming);
-            let incoming = incoming.filter(|copy| !copy.domain.state.dying);
-            self.add_steps(incoming.map(|copy| Step::there(destroy(copy))));
-            if there.copy(CopyName::Plain).is_none() {
-                self.add_steps(demote(Side::There, there));
+            let incoming = there.domain_named(DomainNameKind::Incoming);
+            let incoming = incoming.filter(|domain| !domain.domain.state.dying);
+            self.add_steps(incoming.map(|domain| Step::there(destroy(domain))));
+            if there.domain_named(DomainNameKind::Plain).is_none() {
+                self.add_steps(demote_steps(Side::There, there));
             }
         }
-        if matches!(self.peer, PeerView::Blind) {
+        if matches!(self.peer, PeerView::NoMigrationKey) {
             self.report_primary_target();
         }
         self.restore_options();
@@ -143,15 +150,15 @@ impl Cleanup<'_> {
         // started here while the peer was down, and the peer still has it as a visitor.
         let was_started = self.here.state_entry.as_ref();
         let was_started = was_started.is_some_and(|entry| entry.state == MigrationState::Here);
-        let visits = |entry: &StateEntry| entry.visits_from(&self.here.host);
+        let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
         let must_be_told = |there: &DomuSnapshot| {
-            let is_visited =
-                there.copies.is_empty() && there.state_entry.as_ref().is_some_and(visits);
-            there.in_flight() || was_started && is_visited
+            let has_stale_visit =
+                there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);
+            there.has_unfinished_migration() || was_started && has_stale_visit
         };
         // As long as DRBD is not connected, the target must still expect the domU: else it does not
         // let this host connect the resources there.
-        if !self.settlement.waits && self.there.is_some_and(must_be_told) {
+        if !self.settlement.needs_later_recover && self.there.is_some_and(must_be_told) {
             self.add_steps([Step::there(Action::CancelIncoming)]);
         }
         self.write_final_entry(entry);
@@ -171,10 +178,10 @@ impl Cleanup<'_> {
             return;
         };
         let name = &resource.replica.resource;
-        self.report(Split {
+        self.report(ResourceProblem {
             resource: name.clone(),
             what: msg!("DRBD {} is still Primary on {}", name, to),
-            commands: vec![
+            advice: vec![
                 Advice::See(format!("{tool} list")).on(to),
                 Advice::Do(msg!("If a paused domain stays there, destroy it.")),
             ],
@@ -198,15 +205,16 @@ impl Cleanup<'_> {
         {
             return;
         }
-        let has_no_copy = |end: &DomuSnapshot| end.copies.iter().all(|c| c.domain.state.dying);
-        if has_no_copy(there) && there.state_entry.is_some() {
-            self.add_steps(demote(Side::There, there));
+        let has_no_live_domain =
+            |end: &DomuSnapshot| end.domains.iter().all(|c| c.domain.state.dying);
+        if has_no_live_domain(there) && there.state_entry.is_some() {
+            self.add_steps(demote_steps(Side::There, there));
         }
-        if has_no_copy(here) {
-            self.add_steps(demote(Side::Here, here));
+        if has_no_live_domain(here) {
+            self.add_steps(demote_steps(Side::Here, here));
         }
         let both_primary = primaries(there).any(|name| primaries(here).any(|other| other == name));
-        if has_no_copy(there) || has_no_copy(here) || !both_primary {
+        if has_no_live_domain(there) || has_no_live_domain(here) || !both_primary {
             self.restore_options();
         }
     }
@@ -217,20 +225,25 @@ impl Cleanup<'_> {
         let Some(entry) = &self.here.state_entry else {
             return;
         };
-        if !matches!(self.peer, PeerView::Hidden(_))
-            || matches!(self.settlement.ending, Outcome::Moving(_))
+        if !matches!(self.peer, PeerView::Unavailable(_))
+            || matches!(self.settlement.outcome, Outcome::InProgress(_))
             || self.migration.has_reconnected_thirds
         {
             return;
         }
-        for resource in entry.open.iter().filter_map(|name| self.here.replica(name)) {
+        for resource in entry
+            .resources_to_restore
+            .iter()
+            .filter_map(|name| self.here.replica(name))
+        {
             if resource.replica.peer_is_primary() && resource.replica.role == Role::Primary {
                 continue;
             }
-            for link in resource.thirds(&self.migration.to) {
+            for link in resource.links_to_thirds(&self.migration.to) {
                 if let Some(host) = link.host().filter(|_| link.is_standalone()) {
-                    let call = Action::ConnectTo(resource.replica.resource.clone(), host.clone());
-                    self.add_steps([Step::here(call)]);
+                    let connect =
+                        Action::ConnectTo(resource.replica.resource.clone(), host.clone());
+                    self.add_steps([Step::here(connect)]);
                 }
             }
         }
@@ -244,31 +257,43 @@ impl Cleanup<'_> {
     /// restored yet. While the peer cannot be inspected, its options may not be restored, so the
     /// resources stay in the entry.
     fn write_interim_entry(&mut self, entry: Option<StateEntry>) {
-        let is_hidden = matches!(self.peer, PeerView::Hidden(_));
+        let is_peer_unavailable = matches!(self.peer, PeerView::Unavailable(_));
         // Only a person can end a split brain, so the state file does not wait for that.
         let is_split = |name: &ResourceName| {
-            (self.migration.reconnected.contains(name) || self.has_peer_forgotten())
+            (self.migration.reconnected_resources.contains(name) || self.has_peer_forgotten())
                 && self.is_standalone(name)
         };
-        let is_done =
-            |name: &&ResourceName| !is_hidden && (self.is_connected(name) || is_split(name));
-        let opened = self.migration.opened.iter();
-        let waiting = opened.filter(|name| !is_done(name)).cloned();
-        let open = unique(changed_options(self.here).into_iter().chain(waiting));
+        let is_done = |name: &&ResourceName| {
+            !is_peer_unavailable && (self.is_connected(name) || is_split(name))
+        };
+        let affected = self.migration.affected_resources.iter();
+        let waiting = affected.filter(|name| !is_done(name)).cloned();
+        let unrestored = unique(
+            resources_with_changed_options(self.here)
+                .into_iter()
+                .chain(waiting),
+        );
         // A host that will end up without an entry still needs one while something is left to do.
         let entry = match entry {
             Some(entry) => entry,
-            None if open.is_empty() && !(is_hidden && self.here.state_entry.is_some()) => return,
+            None if unrestored.is_empty()
+                && !(is_peer_unavailable && self.here.state_entry.is_some()) =>
+            {
+                return;
+            }
             None => {
                 let (domu, to) = (&self.here.domu, &self.migration.to);
                 self.migration.state_entry(domu, MigrationState::Here, to)
             }
         };
-        self.write(StateEntry { open, ..entry });
+        self.write_entry(StateEntry {
+            resources_to_restore: unrestored,
+            ..entry
+        });
     }
 
     /// Writes the entry, unless only its time would change.
-    fn write(&mut self, entry: StateEntry) {
+    fn write_entry(&mut self, entry: StateEntry) {
         let since = entry.since;
         let current = self
             .here
@@ -276,7 +301,7 @@ impl Cleanup<'_> {
             .clone()
             .map(|current| StateEntry { since, ..current });
         if current.as_ref() != Some(&entry) {
-            self.add_steps([Step::here(Action::WriteStatus(entry))]);
+            self.add_steps([Step::here(Action::WriteStateEntry(entry))]);
         }
     }
 
@@ -284,32 +309,34 @@ impl Cleanup<'_> {
     /// connect (`incompatible allow-two-primaries settings`). Then connects what is StandAlone for
     /// that reason.
     fn restore_options(&mut self) {
-        let changed = changed_options(self.here);
+        let changed = resources_with_changed_options(self.here);
         match self.peer {
-            PeerView::Seen(there) => {
-                let changed_there = changed_options(there);
+            PeerView::Inspected(there) => {
+                let changed_there = resources_with_changed_options(there);
                 let first_step = self.settlement.steps.len();
                 for name in unique(changed.iter().chain(&changed_there)) {
-                    let there = changed_there.contains(name);
-                    self.add_steps(there.then(|| restore(Side::There, name)));
-                    let here = changed.contains(name);
-                    self.add_steps(here.then(|| restore(Side::Here, name)));
+                    if changed_there.contains(name) {
+                        self.add_steps([restore_options_step(Side::There, name)]);
+                    }
+                    if changed.contains(name) {
+                        self.add_steps([restore_options_step(Side::Here, name)]);
+                    }
                 }
-                self.connect(there, first_step);
+                self.connect_standalone(there, first_step);
                 self.report_disconnected(there);
             }
-            PeerView::Hidden(why) => {
+            PeerView::Unavailable(why) => {
                 if self.here.state_entry.is_some() {
-                    self.wait_for(why.clone());
+                    self.defer_to_recover(why.clone());
                 }
             }
             // DRBD passes the option on to a connected peer, and nothing else was changed there.
-            PeerView::Blind => {
+            PeerView::NoMigrationKey => {
                 for name in &changed {
                     if self.is_connected(name) {
-                        self.add_steps([restore(Side::Here, name)])
+                        self.add_steps([restore_options_step(Side::Here, name)])
                     } else {
-                        self.wait_for(not_connected(name))
+                        self.defer_to_recover(not_connected(name))
                     }
                 }
             }
@@ -319,13 +346,14 @@ impl Cleanup<'_> {
     /// Connects each resource of this migration that is StandAlone, once. If it is StandAlone again
     /// afterwards, that is a split brain. `first_restore`: where the steps begin that restore the
     /// options.
-    fn connect(&mut self, there: &DomuSnapshot, first_restore: usize) {
+    fn connect_standalone(&mut self, there: &DomuSnapshot, first_restore: usize) {
         for resource in &self.here.replicas {
             let name = &resource.replica.resource;
-            let was_connected = self.migration.reconnected.contains(name);
+            let was_connected = self.migration.reconnected_resources.contains(name);
             let mut entries = self.here.state_entry.iter().chain(&there.state_entry);
             if there.replica(name).is_none()
-                || !(was_connected || entries.any(|entry| entry.open.contains(name)))
+                || !(was_connected
+                    || entries.any(|entry| entry.resources_to_restore.contains(name)))
                 || !self.is_standalone(name)
             {
                 continue;
@@ -336,7 +364,7 @@ impl Cleanup<'_> {
             if is_for_a_person || !self.may_connect(name, there) {
                 // If only the present roles forbid the connect, the migration stays in the state
                 // file. A later `recover` may find other roles, with which DRBD overwrites nothing.
-                self.settlement.waits |= !is_for_a_person;
+                self.settlement.needs_later_recover |= !is_for_a_person;
                 let migration = Some(self.migration);
                 let split = split_brain::split_between_two(
                     resource,
@@ -368,38 +396,42 @@ impl Cleanup<'_> {
     fn may_connect(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
         let after_steps = |place: Side, end: LinkEnd| {
             let action = Action::Demote(name.clone());
-            if self.settlement.steps.contains(&Step { place, action }) {
+            if self.settlement.steps.contains(&Step {
+                side: place,
+                action,
+            }) {
                 end.demoted()
             } else {
                 end
             }
         };
-        let ours = after_steps(Side::Here, LinkEnd::of(self.here, name, &there.host));
-        let theirs = after_steps(Side::There, LinkEnd::of(there, name, &self.here.host));
-        may_connect(&ours, &theirs, Intent::Join).is_ok()
+        let local_end = after_steps(Side::Here, LinkEnd::of(self.here, name, &there.host));
+        let peer_end = after_steps(Side::There, LinkEnd::of(there, name, &self.here.host));
+        may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).is_ok()
     }
 
     /// Reports the resources of this migration that are not connected again, with advice.
     fn report_disconnected(&mut self, there: &DomuSnapshot) {
-        for name in &self.migration.opened {
+        for name in &self.migration.affected_resources {
             // The link is down, or the resource is down on one of the hosts.
             if !self.is_connected(name) && !self.is_standalone(name) {
-                self.wait_for(not_connected(name));
+                self.defer_to_recover(not_connected(name));
                 let is_down =
                     |end: &&&DomuSnapshot| !end.replica(name).is_some_and(|r| r.replica.is_up());
                 let up = format!("drbdadm up {name}");
                 let advice = match [self.here, there].iter().find(is_down) {
                     Some(end) => {
                         let file = self.here.replica(name).map(|resource| &resource.configured);
-                        connect::checked(Advice::Fix(up), file, None).on(&end.host)
+                        connect::guard_adjust_advice(Advice::Fix(up), file, None).on(&end.host)
                     }
                     None => Advice::Do(msg!("Restore the network link between the hosts.")),
                 };
-                self.settlement.commands.push(advice);
+                self.settlement.advice.push(advice);
             }
             // The state file does not wait for a third host. One that is away connects by itself.
-            let third = disconnected_third(name, self.here, there);
-            third.into_iter().for_each(|third| self.report(third));
+            if let Some(problem) = disconnected_third_problem(name, self.here, there) {
+                self.report(problem);
+            }
         }
     }
 
@@ -426,27 +458,27 @@ impl Cleanup<'_> {
     }
 
     /// Notes something that a later `recover` can do.
-    fn wait_for(&mut self, what: Message) {
+    fn defer_to_recover(&mut self, what: Message) {
         self.settlement.pending.push(what);
-        self.settlement.waits = true;
+        self.settlement.needs_later_recover = true;
     }
 
     /// Reports the split brains of shared resources. Two Primaries that have lost each other count
     /// as one even before DRBD says so.
-    fn report_shared(&mut self) {
-        let splits = split_brain::of_shared(self.here, self.there);
-        let has_arrived = matches!(self.settlement.ending, Outcome::Arrived(_));
+    fn report_shared_splits(&mut self) {
+        let splits = split_brain::shared_resource_problems(self.here, self.there);
+        let has_arrived = matches!(self.settlement.outcome, Outcome::Arrived(_));
         for resource in &self.here.shared_replicas {
             let name = &resource.replica.resource;
             let is_reported = splits.iter().any(|split| split.resource == *name);
             if has_arrived && !is_reported && !is_connected(resource, &self.migration.to) {
-                self.report(Split {
+                self.report(ResourceProblem {
                     resource: name.clone(),
                     what: msg!(
                         "the shared resource {} has lost its connection, which may be a split brain",
                         name
                     ),
-                    commands: vec![OwnCommand::StatusOfFleet.see()],
+                    advice: vec![OwnCommand::StatusOfFleet.as_see()],
                 });
             }
         }
@@ -455,36 +487,38 @@ impl Cleanup<'_> {
         }
     }
 
-    fn report(&mut self, split: Split) {
+    fn report(&mut self, split: ResourceProblem) {
         self.settlement.pending.push(split.what);
-        self.settlement.commands.extend(split.commands);
+        self.settlement.advice.extend(split.advice);
     }
 
     /// Tells the peer that the migration is over, if its state file still has it or waits for the
     /// connection. That happens if the target restored its options while this host was away.
     fn notify_peer(&mut self) {
         let must_be_told = |there: &DomuSnapshot| {
-            let is_open = there
+            let has_unrestored_resources = there
                 .state_entry
                 .as_ref()
-                .is_some_and(|entry| !entry.open.is_empty());
-            there.in_flight()
-                || is_open && !self.settlement.waits && changed_options(there).is_empty()
+                .is_some_and(|entry| !entry.resources_to_restore.is_empty());
+            there.has_unfinished_migration()
+                || has_unrestored_resources
+                    && !self.settlement.needs_later_recover
+                    && resources_with_changed_options(there).is_empty()
         };
         if self.there.is_some_and(must_be_told) {
-            self.add_steps([Step::there(Action::Arrived)]);
+            self.add_steps([Step::there(Action::RecordArrival)]);
         }
     }
 
     /// Writes the final entry, or clears it, if nothing is left for a later `recover`.
     fn write_final_entry(&mut self, entry: Option<StateEntry>) {
-        if self.settlement.waits {
+        if self.settlement.needs_later_recover {
             return;
         }
         match entry {
-            Some(entry) => self.write(entry),
+            Some(entry) => self.write_entry(entry),
             None if self.here.state_entry.is_some() => {
-                self.add_steps([Step::here(Action::ClearStatus)])
+                self.add_steps([Step::here(Action::RemoveStateEntry)])
             }
             None => {}
         }
@@ -497,25 +531,28 @@ fn not_connected(name: &ResourceName) -> Message {
     msg!("DRBD resource {} is not connected", name)
 }
 
-fn destroy(copy: &DomainSnapshot) -> Action {
+fn destroy(domain: &DomainSnapshot) -> Action {
     Action::Destroy {
-        called: copy.called,
-        id: copy.domain.id,
+        name_kind: domain.name_kind,
+        id: domain.domain.id,
     }
 }
 
 /// The resources whose options a migration has changed on that host and not restored yet. Options
 /// that differ from drbd.conf but are not in the state file were changed by a person. DRBD 8.3
 /// cannot change them at run time. A third host that is disconnected counts as a change.
-pub(crate) fn changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
+pub(crate) fn resources_with_changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
     let Some(entry) = end.state_entry.as_ref() else {
         return vec![];
     };
     end.resources_where(|resource| {
-        entry.open.contains(&resource.replica.resource)
+        entry
+            .resources_to_restore
+            .contains(&resource.replica.resource)
             && end.major_version != Some(DrbdVersion::V83)
             && resource.replica.is_up()
-            && (resource.is_changed() || !resource.standalone_thirds(&entry.host).is_empty())
+            && (resource.has_changed_options()
+                || !resource.standalone_thirds(&entry.host).is_empty())
     })
 }
 
@@ -526,16 +563,16 @@ fn primaries(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
     primary.map(|replica| &replica.resource)
 }
 
-pub(crate) fn demote(place: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
+pub(crate) fn demote_steps(place: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
     primaries(end).map(move |name| Step {
-        place,
+        side: place,
         action: Action::Demote(name.clone()),
     })
 }
 
-pub(crate) fn restore(place: Side, name: &ResourceName) -> Step {
+pub(crate) fn restore_options_step(place: Side, name: &ResourceName) -> Step {
     Step {
-        place,
+        side: place,
         action: Action::RestoreOptions(name.clone()),
     }
 }

@@ -53,7 +53,7 @@ pub struct Migration {
     pub to: HostName,
     pub transfer: Transfer,
     /// The target has asked for it, with `reverse`.
-    pub is_fetched: bool,
+    pub is_reverse: bool,
     /// The migration is part of a `migrate ALL` that a person has typed, and that can still fail
     /// without harm.
     pub empties_source: bool,
@@ -64,25 +64,25 @@ pub struct Migration {
     /// The domU's home, if that is not the source.
     pub home: Option<HostName>,
     /// The host that the domU came from, if it is a visitor on the source.
-    pub from: Option<HostName>,
+    pub came_from: Option<HostName>,
     pub now: Moment,
     /// The resources for which this migration allowed two Primaries, or all that a cold move hands
     /// over. They stay in the state file until their options are restored and DRBD is connected,
     /// because only then is a split brain ruled out.
-    pub opened: Vec<ResourceName>,
+    pub affected_resources: Vec<ResourceName>,
     /// The resources that the cleanup has tried to connect again. If one is StandAlone afterwards,
     /// it has a split brain.
-    pub reconnected: Vec<ResourceName>,
+    pub reconnected_resources: Vec<ResourceName>,
     /// The third hosts were reconnected while the peer could not be inspected, which is tried only
     /// once.
     pub has_reconnected_thirds: bool,
     /// The suspended domain was resumed, which is tried only once.
-    pub resumed: bool,
+    pub has_tried_resume: bool,
     /// The source still had its suspended domain when recovery began. So the domU has written
     /// nothing there since the target took it over.
     pub was_suspended: bool,
     /// The cleanup has waited long enough for a receiver on the target to end by itself.
-    pub waited: bool,
+    pub has_waited_for_receiver: bool,
 }
 
 impl Migration {
@@ -91,19 +91,19 @@ impl Migration {
         Migration {
             to: host.clone(),
             transfer: Transfer::Live,
-            is_fetched: false,
+            is_reverse: false,
             empties_source: false,
             leave_paused: false,
             own_transport: false,
             home: None,
-            from: None,
+            came_from: None,
             now,
-            opened: vec![],
-            reconnected: vec![],
+            affected_resources: vec![],
+            reconnected_resources: vec![],
             has_reconnected_thirds: false,
-            resumed: false,
+            has_tried_resume: false,
             was_suspended: false,
-            waited: false,
+            has_waited_for_receiver: false,
         }
     }
 
@@ -117,23 +117,23 @@ impl Migration {
                 (home(), Some(entry.host.clone()))
             }
             MigrationState::Passed => (home(), home()),
-            _ => (entry.home.clone(), entry.from.clone()),
+            _ => (entry.home.clone(), entry.previous_host.clone()),
         };
         Migration {
             home,
-            from,
-            opened: entry.open.clone(),
+            came_from: from,
+            affected_resources: entry.resources_to_restore.clone(),
             ..Migration::to(&entry.host, now)
         }
     }
 
-    /// An entry of this migration. Only a leaving domU keeps `from`, so that its visit can be
-    /// restored if the migration fails.
+    /// An entry of this migration. Only a leaving domU keeps the host that it came from, so that
+    /// its visit can be restored if the migration fails.
     fn state_entry(&self, domu: &DomuName, state: MigrationState, host: &HostName) -> StateEntry {
         let leaving = state == MigrationState::Leaving;
         StateEntry {
             home: self.home.clone(),
-            from: self.from.clone().filter(|_| leaving),
+            previous_host: self.came_from.clone().filter(|_| leaving),
             ..StateEntry::new(domu, state, host, self.now)
         }
     }
@@ -141,15 +141,19 @@ impl Migration {
     /// Whether the target gets a copy of the source's config before the transfer. A target that
     /// fetches a domU cold asks for none.
     pub(crate) fn copies_config(&self, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
-        let is_fetched_cold = self.is_fetched && self.transfer == Transfer::Cold;
-        !is_fetched_cold && source.copies_config_to(target)
+        let is_fetched_cold = self.is_reverse && self.transfer == Transfer::Cold;
+        !is_fetched_cold && source.should_send_config_to(target)
     }
 
-    /// The entry on the source before a cold move. `open`: the resources that `recover` has to look
+    /// The entry on the source before a cold move. `resources`: those that `recover` has to look
     /// at.
-    pub(crate) fn entry_when_leaving(&self, domu: &DomuName, open: &[ResourceName]) -> StateEntry {
+    pub(crate) fn entry_when_leaving(
+        &self,
+        domu: &DomuName,
+        resources: &[ResourceName],
+    ) -> StateEntry {
         StateEntry {
-            open: open.to_vec(),
+            resources_to_restore: resources.to_vec(),
             ..self.state_entry(domu, MigrationState::Leaving, &self.to)
         }
     }
@@ -164,20 +168,22 @@ impl Migration {
     }
 
     /// The entry on the source when `xl` reports success: the options are not restored yet.
-    pub(crate) fn entry_when_reported(&self, domu: &DomuName) -> Option<StateEntry> {
-        let open = self.opened.clone();
-        // A domU that has gone home leaves no entry here, unless options have to be restored.
-        let cleanup_pending = || {
-            let is_open = !open.is_empty();
-            is_open.then(|| self.state_entry(domu, MigrationState::Here, &self.to))
+    pub(crate) fn entry_when_success_reported(&self, domu: &DomuName) -> Option<StateEntry> {
+        let entry = match self.entry_when_arrived(domu) {
+            Some(entry) => entry,
+            // A domU that has gone home leaves no entry here, unless options have to be restored.
+            None if self.affected_resources.is_empty() => return None,
+            None => self.state_entry(domu, MigrationState::Here, &self.to),
         };
-        let entry = self.entry_when_arrived(domu).or_else(cleanup_pending)?;
-        Some(StateEntry { open, ..entry })
+        Some(StateEntry {
+            resources_to_restore: self.affected_resources.clone(),
+            ..entry
+        })
     }
 
     /// The entry on the source if the domU stays there. `None`: the source is its home.
     pub(crate) fn entry_when_stayed(&self, domu: &DomuName) -> Option<StateEntry> {
-        self.from
+        self.came_from
             .as_ref()
             .map(|from| self.state_entry(domu, MigrationState::Visiting, from))
     }
@@ -194,8 +200,8 @@ impl DomuSnapshot {
 }
 
 /// Says why this entry of the state file needs a `recover`.
-pub(crate) fn unfinished(entry: &StateEntry) -> Message {
-    if entry.state.in_flight() {
+pub(crate) fn describe_unfinished(entry: &StateEntry) -> Message {
+    if entry.state.is_in_flight() {
         msg!("interrupted migration ({})", entry.describe())
     } else {
         msg!("cleanup pending after its migration ({})", entry.host)
@@ -209,12 +215,12 @@ pub(crate) fn unfinished(entry: &StateEntry) -> Message {
 /// promotes when the disks are attached, migrate2 when the memory is complete, DRBD 9 when the
 /// device is opened. But `xend` does not use migrate2, and before Xen 4.6 migrate2 cannot find the
 /// end of the memory stream.
-fn promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &ResourceName) -> bool {
+fn is_promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &ResourceName) -> bool {
     let by_migrate2 = || {
         let mut disks = there.disks.iter();
         disks.any(|d| d.resource.as_ref() == Some(resource) && d.promoter == Promoter::Nobody)
     };
-    here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen, "4.6") && by_migrate2())
+    here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen_version, "4.6") && by_migrate2())
 }
 
 /// Whether version `a` is older than `b`, by the first two numbers.

@@ -18,18 +18,19 @@ use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
-use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::failover;
 use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::{
-    choose_copy, choose_disk, copy_id, pause_all, recover, resume_command, resume_or_restart,
-    start_again,
+    advice_to_choose_disk, advice_to_choose_domain, advice_to_pause_all,
+    advice_to_resume_or_restart, advice_to_start_again, domain_id_or_placeholder,
+    recover_afterwards, resume_command,
 };
-use crate::core::migration::{Migration, arrival, cleanup, promoted_early, split_brain};
-use crate::core::names::{HostName, ResourceName, join};
-use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::migration::{Migration, arrival, cleanup, is_promoted_early, split_brain};
+use crate::core::names::{ResourceName, join};
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::StateEntry;
 use crate::core::xen::Toolstack;
 use crate::msg;
@@ -40,14 +41,14 @@ pub(crate) enum Outcome {
     /// On the target. The text replaces the usual sentence, if the domU does not simply run there.
     Arrived(Option<Message>),
     /// On the target, but something is wrong there. It may only need more time.
-    Unwell(Message),
+    ArrivedWithProblems(Message),
     /// On the source. The text is as for [`Outcome::Arrived`].
     Stayed(Option<Message>),
     /// Something is still in progress. The hosts are inspected again later.
-    Moving(Message),
+    InProgress(Message),
     /// The domU executes on neither host, and it is unknown whether a domain can go on. A person
     /// must decide.
-    Nowhere(Message),
+    RunsNowhere(Message),
     /// The domU's location is unknown, or it is on both hosts. A person must look.
     Undecided(Message),
 }
@@ -55,47 +56,47 @@ pub(crate) enum Outcome {
 /// One decision: where the domU is, and what to do next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Settlement {
-    pub ending: Outcome,
+    pub outcome: Outcome,
     /// What to do now, in this order, before both hosts are inspected again.
     pub steps: Vec<Step>,
     /// What cannot be cleaned up yet, and why.
     pub pending: Vec<Message>,
     /// Some of `pending` is for a later `recover`, so the migration stays in the state file.
-    pub waits: bool,
+    pub needs_later_recover: bool,
     /// What a person can do.
-    pub commands: Vec<Advice>,
+    pub advice: Vec<Advice>,
 }
 
 impl Settlement {
     /// Whether the domU's location is known, and nothing is pending.
     pub(crate) fn is_over(&self) -> bool {
-        matches!(self.ending, Outcome::Arrived(_) | Outcome::Stayed(_)) && self.pending.is_empty()
+        matches!(self.outcome, Outcome::Arrived(_) | Outcome::Stayed(_)) && self.pending.is_empty()
     }
 
     /// Whether the domU has arrived, and nothing is left to do after these steps. They only restore
     /// options and write state files, so both hosts need not be inspected again.
-    pub(crate) fn is_last(&self) -> bool {
-        let is_light = |step: &Step| {
+    pub(crate) fn needs_no_reinspection(&self) -> bool {
+        let is_bookkeeping = |step: &Step| {
             matches!(
                 step.action,
-                Action::WriteStatus(_)
-                    | Action::ClearStatus
+                Action::WriteStateEntry(_)
+                    | Action::RemoveStateEntry
                     | Action::RestoreOptions(_)
-                    | Action::Arrived
+                    | Action::RecordArrival
             )
         };
-        matches!(self.ending, Outcome::Arrived(None))
+        matches!(self.outcome, Outcome::Arrived(None))
             && self.pending.is_empty()
-            && self.steps.iter().all(is_light)
+            && self.steps.iter().all(is_bookkeeping)
     }
 
     fn new(ending: Outcome, commands: Vec<Advice>) -> Settlement {
         Settlement {
-            ending,
+            outcome: ending,
             steps: vec![],
             pending: vec![],
-            waits: false,
-            commands,
+            needs_later_recover: false,
+            advice: commands,
         }
     }
 }
@@ -103,56 +104,60 @@ impl Settlement {
 /// What is known of the peer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PeerView<'a> {
-    Seen(&'a DomuSnapshot),
+    Inspected(&'a DomuSnapshot),
     /// The peer could not be inspected just now, for this reason.
-    Hidden(&'a Message),
+    Unavailable(&'a Message),
     /// There is no migration key, so it can never be inspected. Nothing was changed there either.
-    Blind,
+    NoMigrationKey,
 }
 
-/// Decides where the domU is, and which steps come next. `reported` is whether `xl` has said that
-/// the target reported success, which counts only if the target cannot be inspected.
+/// Decides where the domU is, and which steps come next. `success_reported`: `xl` has said that
+/// the target reported success. That counts only if the target cannot be inspected.
 pub(crate) fn settle(
     here: &DomuSnapshot,
     there: PeerView<'_>,
     migration: &Migration,
-    reported: bool,
+    success_reported: bool,
 ) -> Settlement {
     let read_errors;
     let there = match there {
         // An incomplete snapshot must not permit anything.
-        PeerView::Seen(there) if !there.read_errors.is_empty() => {
+        PeerView::Inspected(there) if !there.read_errors.is_empty() => {
             read_errors = Message::plain(there.read_errors.join("; "));
-            PeerView::Hidden(&read_errors)
+            PeerView::Unavailable(&read_errors)
         }
         there => there,
     };
-    let found = match there {
+    let settlement = match there {
         _ if !here.read_errors.is_empty() => Settlement::new(
             Outcome::Undecided(msg!("{}: {}", here.host, here.read_errors.join("; "))),
-            vec![Advice::Do(msg!("Fix that first.")), recover(&here.domu)],
+            vec![
+                Advice::Do(msg!("Fix that first.")),
+                recover_afterwards(&here.domu),
+            ],
         ),
-        PeerView::Seen(there) => BothHosts {
+        PeerView::Inspected(there) => BothHosts {
             here,
             there,
             migration,
-            on_source: Copies::of(here),
-            on_target: Copies::of(there),
+            on_source: DomainsByName::of(here),
+            on_target: DomainsByName::of(there),
         }
         .decide(),
-        PeerView::Hidden(why) => by_source_alone(here, why, migration, reported),
-        PeerView::Blind => {
-            let has_arrived = reported || xend_has_handed_over(here, migration);
-            by_source_alone(here, &msg!("no migration key"), migration, has_arrived)
+        PeerView::Unavailable(why) => decide_without_peer(here, why, migration, success_reported),
+        PeerView::NoMigrationKey => {
+            let has_arrived = success_reported || xend_has_handed_over(here, migration);
+            decide_without_peer(here, &msg!("no migration key"), migration, has_arrived)
         }
     };
-    let mut found = cleanup::clean_up(found, here, there, migration);
-    let is_stuck = found.waits || matches!(found.ending, Outcome::Undecided(_));
-    if is_stuck && matches!(there, PeerView::Blind) {
-        let setup = OwnCommand::Setup(migration.to.as_str()).fix();
-        found.commands.insert(0, setup.on(&here.host));
+    let mut settlement = cleanup::clean_up(settlement, here, there, migration);
+    let is_stuck =
+        settlement.needs_later_recover || matches!(settlement.outcome, Outcome::Undecided(_));
+    if is_stuck && matches!(there, PeerView::NoMigrationKey) {
+        let setup = OwnCommand::Setup(migration.to.as_str()).as_fix();
+        settlement.advice.insert(0, setup.on(&here.host));
     }
-    found
+    settlement
 }
 
 /// The state of a domain, as far as it matters for the outcome.
@@ -167,7 +172,7 @@ enum Liveness {
 
 /// The domains of the domU on one host, by their names. Those that are being destroyed are only in
 /// `dying`.
-struct Copies<'a> {
+struct DomainsByName<'a> {
     plain: Option<(&'a DomainSnapshot, Liveness)>,
     incoming: Option<(&'a DomainSnapshot, Liveness)>,
     /// The sender's domain after the toolstack has renamed it: `NAME--migratedaway` with `xl`,
@@ -176,14 +181,14 @@ struct Copies<'a> {
     dying: Option<&'a DomainSnapshot>,
 }
 
-impl<'a> Copies<'a> {
+impl<'a> DomainsByName<'a> {
     /// Sorts the domains of a snapshot by their names.
-    fn of(end: &'a DomuSnapshot) -> Copies<'a> {
-        let find = |names: &[CopyName]| {
-            let mut copies = end.copies.iter();
-            let copy = copies.find(|c| names.contains(&c.called) && !c.domain.state.dying)?;
-            let state = &copy.domain.state;
-            let is = if state.is_suspended() {
+    fn of(end: &'a DomuSnapshot) -> DomainsByName<'a> {
+        let find = |names: &[DomainNameKind]| {
+            let mut domains = end.domains.iter();
+            let domain = domains.find(|c| names.contains(&c.name_kind) && !c.domain.state.dying)?;
+            let state = &domain.domain.state;
+            let liveness = if state.is_suspended() {
                 Liveness::Suspended
             } else if state.shutdown.is_some() {
                 Liveness::Ended
@@ -192,20 +197,20 @@ impl<'a> Copies<'a> {
             } else {
                 Liveness::Executing
             };
-            Some((copy, is))
+            Some((domain, liveness))
         };
-        Copies {
-            plain: find(&[CopyName::Plain]),
-            incoming: find(&[CopyName::Incoming]),
-            sent: find(&[CopyName::MigratedAway, CopyName::Migrating]),
-            dying: end.copies.iter().find(|c| c.domain.state.dying),
+        DomainsByName {
+            plain: find(&[DomainNameKind::Plain]),
+            incoming: find(&[DomainNameKind::Incoming]),
+            sent: find(&[DomainNameKind::MigratedAway, DomainNameKind::Migrating]),
+            dying: end.domains.iter().find(|c| c.domain.state.dying),
         }
     }
 
     fn uuid(&self) -> Option<&'a str> {
-        let copies = [self.plain, self.sent, self.incoming].into_iter().flatten();
-        copies
-            .flat_map(|(copy, _)| copy.domain.uuid.as_deref())
+        let domains = [self.plain, self.sent, self.incoming].into_iter().flatten();
+        domains
+            .flat_map(|(domain, _)| domain.domain.uuid.as_deref())
             .next()
     }
 }
@@ -216,9 +221,9 @@ struct BothHosts<'a> {
     there: &'a DomuSnapshot,
     migration: &'a Migration,
     /// The domains on this host.
-    on_source: Copies<'a>,
+    on_source: DomainsByName<'a>,
     /// The domains on the target.
-    on_target: Copies<'a>,
+    on_target: DomainsByName<'a>,
 }
 
 impl BothHosts<'_> {
@@ -227,22 +232,24 @@ impl BothHosts<'_> {
         let (here, there) = (self.here, self.there);
         let (on_source, on_target) = (&self.on_source, &self.on_target);
         let domu = &here.domu;
-        let executes = |end: &&DomuSnapshot| end.copies.iter().any(|c| c.domain.state.executes());
+        let executes =
+            |end: &&DomuSnapshot| end.domains.iter().any(|c| c.domain.state.is_executing());
         // A domU that runs twice is reported first, whatever its domains are called and whoever
         // holds the lock.
         if [here, there].iter().all(executes) {
             let what = msg!("{} IS RUNNING TWICE{}", domu, self.describe_both_hosts());
             let ends = [here, there].map(|end| (&end.host, end.toolstack));
-            let pause = pause_all(domu, ends.into_iter());
+            let pause = advice_to_pause_all(domu, ends.into_iter());
             return Settlement::new(Outcome::Undecided(what), pause);
         }
         if let Some(in_progress) = self.in_progress() {
             return in_progress;
         }
         if self.has_foreign_domains() {
-            return self.unclear();
+            return self.unclear_outcome();
         }
-        let (is_expected, leave_paused) = (self.is_expected(), self.migration.leave_paused);
+        let (is_expected, leave_paused) =
+            (self.is_expected_on_target(), self.migration.leave_paused);
         match (
             on_source.plain,
             on_source.sent,
@@ -251,80 +258,97 @@ impl BothHosts<'_> {
         ) {
             // One domain executes.
             (None, _, Some((_, Liveness::Executing)), _) => self.arrived(),
-            (Some((copy, Liveness::Executing)), None, None, _) => {
+            (Some((domain, Liveness::Executing)), None, None, _) => {
                 // It has stayed here, unless a third host may run it as well.
-                let elsewhere = may_be_elsewhere(here).then(|| self.passed_on(None));
-                let stayed = || stayed(here, copy, Liveness::Executing);
-                elsewhere.flatten().unwrap_or_else(stayed)
+                if may_be_elsewhere(here)
+                    && let Some(settlement) = self.on_third_host(None)
+                {
+                    return settlement;
+                }
+                stayed(here, domain, Liveness::Executing)
             }
             (Some((_, Liveness::Executing)), ..) | (_, _, Some((_, Liveness::Executing)), _) => {
-                self.unclear()
+                self.unclear_outcome()
             }
-            (_, Some((copy, Liveness::Executing)), ..) if here.toolstack == Toolstack::Xm => {
-                still_sending(here, copy)
+            (_, Some((domain, Liveness::Executing)), ..) if here.toolstack == Toolstack::Xm => {
+                still_sending(here, domain)
             }
 
             // The target has a domain that does not execute, but is complete. xend gives it its
             // final name at once, so a paused one may lack its last pages. Only xend may unpause
             // it.
-            (None, _, Some((copy, Liveness::Paused)), _)
+            (None, _, Some((domain, Liveness::Paused)), _)
                 if there.toolstack == Toolstack::Xm && !leave_paused =>
             {
                 let what = msg!("xend on {} is still building {}", there.host, domu);
-                let destroy = destroy(there, copy).when(msg!("it stays paused"));
+                let destroy = destroy(there, domain).when(msg!("it stays paused"));
                 let again = Advice::Then(OwnCommand::Recover(domu).to_string());
-                Settlement::new(Outcome::Moving(what), vec![destroy, again])
+                Settlement::new(Outcome::InProgress(what), vec![destroy, again])
             }
             // The target has acknowledged everything, so its domain is complete, and it has never
             // run.
-            (None, Some((_, Liveness::Suspended)), None, Some((copy, Liveness::Paused)))
+            (None, Some((_, Liveness::Suspended)), None, Some((domain, Liveness::Paused)))
                 if here.toolstack == Toolstack::Xl && is_expected =>
             {
-                single_step(here, Step::there(Action::Adopt { id: copy.domain.id }))
+                single_step(
+                    here,
+                    Step::there(Action::AdoptIncoming {
+                        id: domain.domain.id,
+                    }),
+                )
             }
             (None, _, Some((_, Liveness::Paused)), None) if leave_paused => self.arrived(),
             // It has its final name, so it was given permission to run, but it was not unpaused.
-            (None, None | Some((_, Liveness::Suspended)), Some((copy, Liveness::Paused)), None)
-                if is_expected =>
-            {
-                single_step(here, Step::there(Action::Unpause { id: copy.domain.id }))
-            }
+            (
+                None,
+                None | Some((_, Liveness::Suspended)),
+                Some((domain, Liveness::Paused)),
+                None,
+            ) if is_expected => single_step(
+                here,
+                Step::there(Action::Unpause {
+                    id: domain.domain.id,
+                }),
+            ),
             // It has arrived, and has ended or been suspended there since.
             (
                 None,
                 None | Some((_, Liveness::Suspended | Liveness::Ended)),
-                Some((copy, Liveness::Ended | Liveness::Suspended)),
+                Some((domain, Liveness::Ended | Liveness::Suspended)),
                 None,
-            ) => Settlement::new(Outcome::Arrived(Some(state_of(there, copy))), vec![]),
+            ) => Settlement::new(Outcome::Arrived(Some(state_of(there, domain))), vec![]),
 
             // The source has a suspended domain, and the target has none under the final name.
-            (Some((copy, Liveness::Suspended)), None, None, incoming) => {
-                self.suspended_here(copy, incoming)
+            (Some((domain, Liveness::Suspended)), None, None, incoming) => {
+                self.suspended_here(domain, incoming)
             }
-            (None, Some((copy, Liveness::Suspended)), None, None) => {
-                self.suspended_here(copy, None)
+            (None, Some((domain, Liveness::Suspended)), None, None) => {
+                self.suspended_here(domain, None)
             }
 
             // The source's domain is paused or has ended, and stays as it is.
-            (Some((copy, is)), None, None, _) => stayed(here, copy, is),
+            (Some((domain, liveness)), None, None, _) => stayed(here, domain, liveness),
             // Only the incoming domain is left, and it is destroyed. It has never run, but that on
             // the source may have run on after it was made, so its memory may be older than the
             // disk.
-            (None, None, None, Some((copy, Liveness::Paused))) if is_expected => {
-                let (called, id) = (CopyName::Incoming, copy.domain.id);
-                single_step(here, Step::there(Action::Destroy { called, id }))
+            (None, None, None, Some((domain, Liveness::Paused))) if is_expected => {
+                let destroy = Action::Destroy {
+                    name_kind: DomainNameKind::Incoming,
+                    id: domain.domain.id,
+                };
+                single_step(here, Step::there(destroy))
             }
-            (None, None, None, Some((copy, _))) => {
+            (None, None, None, Some((domain, _))) => {
                 let host = &there.host;
                 let what = msg!("{} is stopped; {} has a part of its memory", domu, host);
-                let commands = vec![destroy(there, copy), recover(domu)];
-                Settlement::new(Outcome::Nowhere(what), commands)
+                let commands = vec![destroy(there, domain), recover_afterwards(domu)];
+                Settlement::new(Outcome::RunsNowhere(what), commands)
             }
-            (None, None, None, None) => self.passed_on(None).unwrap_or_else(|| {
+            (None, None, None, None) => self.on_third_host(None).unwrap_or_else(|| {
                 let what = msg!("{} is stopped on {} and {}", domu, here.host, there.host);
-                Settlement::new(Outcome::Nowhere(what), start_again(here))
+                Settlement::new(Outcome::RunsNowhere(what), advice_to_start_again(here))
             }),
-            _ => self.unclear(),
+            _ => self.unclear_outcome(),
         }
     }
 
@@ -334,7 +358,7 @@ impl BothHosts<'_> {
     }
 
     /// The outcome for a combination of domains that only a person can judge.
-    fn unclear(&self) -> Settlement {
+    fn unclear_outcome(&self) -> Settlement {
         let (here, there) = (self.here, self.there);
         let list =
             |end: &DomuSnapshot| Advice::See(format!("{} list", end.toolstack)).on(&end.host);
@@ -343,51 +367,51 @@ impl BothHosts<'_> {
             self.on_target.plain,
             self.on_target.incoming,
         ) {
-            (Some(_), Some(_), _) => choose_copy(here, there),
+            (Some(_), Some(_), _) => advice_to_choose_domain(here, there),
             // The domU was started again here while a migrated domain was waiting on the target.
-            (Some(_), None, Some((copy, Liveness::Paused))) => {
-                vec![destroy(there, copy), recover(&here.domu)]
+            (Some(_), None, Some((domain, Liveness::Paused))) => {
+                vec![destroy(there, domain), recover_afterwards(&here.domu)]
             }
             // Each host has an unfinished migration to the other.
             (None, None, None)
-                if here.copies.is_empty()
+                if here.domains.is_empty()
                     && matches!(self.on_target.sent, Some((_, Liveness::Suspended))) =>
             {
-                let copies = there.copies.iter();
-                copies
-                    .flat_map(|copy| resume_or_restart(there, copy))
+                let domains = there.domains.iter();
+                domains
+                    .flat_map(|domain| advice_to_resume_or_restart(there, domain))
                     .collect()
             }
             _ => {
-                let copies = |end: &DomuSnapshot| {
-                    let destroy = |copy: &DomainSnapshot| {
-                        let name = &copy.domain.name;
+                let mut advice = vec![list(here), list(there)];
+                for end in [here, there] {
+                    for domain in &end.domains {
+                        let name = &domain.domain.name;
                         let wrong = msg!("{} on {} is the wrong domain", name, end.host);
-                        Advice::If(wrong, format!("{} destroy {name}", end.toolstack)).on(&end.host)
-                    };
-                    end.copies.iter().map(destroy).collect::<Vec<_>>()
-                };
-                let looks = [list(here), list(there)].into_iter();
-                let copies = looks.chain(copies(here)).chain(copies(there));
-                let ways_on = self.unpause_last_copy().into_iter();
-                copies.chain(ways_on).chain([recover(&here.domu)]).collect()
+                        let destroy = format!("{} destroy {name}", end.toolstack);
+                        advice.push(Advice::If(wrong, destroy).on(&end.host));
+                    }
+                }
+                advice.extend(self.advice_to_unpause_last_domain());
+                advice.push(recover_afterwards(&here.domu));
+                advice
             }
         };
-        let copies = self.describe_both_hosts();
-        let what = msg!("it is unclear which {} is right{}", here.domu, copies);
+        let domains = self.describe_both_hosts();
+        let what = msg!("it is unclear which {} is right{}", here.domu, domains);
         Settlement::new(Outcome::Undecided(what), commands)
     }
 
     /// The advice to unpause the only domain that is left, if that is the target's and its disks
     /// are still Primary, so that its memory fits them. This is the state after the domU ran twice,
     /// both domains were paused, and that on this host was destroyed.
-    fn unpause_last_copy(&self) -> Option<Advice> {
+    fn advice_to_unpause_last_domain(&self) -> Option<Advice> {
         let there = self.there;
-        let is_last = self.here.copies.is_empty() && there.copies.len() == 1;
+        let is_last = self.here.domains.is_empty() && there.domains.len() == 1;
         let mut replicas = there.replicas.iter();
         let has_disks = replicas.all(|resource| {
             resource.replica.role == Role::Primary
-                || !arrival::may_use(there, &resource.replica.resource)
+                || !arrival::may_use_resource(there, &resource.replica.resource)
         });
         if !is_last || !has_disks || !matches!(self.on_target.plain, Some((_, Liveness::Paused))) {
             return None;
@@ -400,22 +424,27 @@ impl BothHosts<'_> {
     /// The outcome while another process is still at work on the domU.
     fn in_progress(&self) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
-        if let Some(holder) = &here.busy {
-            return Some(moving(msg!("{} is locked by {}", here.domu, holder)));
+        if let Some(holder) = &here.locked_by {
+            return Some(still_in_progress(msg!(
+                "{} is locked by {}",
+                here.domu,
+                holder
+            )));
         }
-        if there.receiving.is_some() {
+        if there.receive_lock_holder.is_some() {
             // `xl migrate` has ended here, or the lock would be held. So the receiver will never be
             // given permission to run the domU.
-            return Some(if self.migration.waited {
-                single_step(here, Step::there(Action::EndReceiving))
+            return Some(if self.migration.has_waited_for_receiver {
+                single_step(here, Step::there(Action::StopReceiver))
             } else {
-                moving(msg!("{} is still receiving {}", there.host, here.domu))
+                still_in_progress(msg!("{} is still receiving {}", there.host, here.domu))
             });
         }
         // A dying domain is waited for only if neither host has one under the plain name.
-        let copy = self.on_source.dying.or(self.on_target.dying)?;
+        let domain = self.on_source.dying.or(self.on_target.dying)?;
         let has_no_plain_domain = self.on_source.plain.is_none() && self.on_target.plain.is_none();
-        has_no_plain_domain.then(|| moving(msg!("{} is being torn down", copy.domain.name)))
+        has_no_plain_domain
+            .then(|| still_in_progress(msg!("{} is being torn down", domain.domain.name)))
     }
 
     /// Whether some of the domains do not belong to this migration.
@@ -427,8 +456,9 @@ impl BothHosts<'_> {
         let is_other_way =
             on_target.sent.is_some() || on_source.incoming.is_some() && !self.is_rolled_back();
         // `xl` never runs a domain under these names.
-        let executes =
-            |copy: Option<(_, Liveness)>| copy.is_some_and(|(_, is)| is == Liveness::Executing);
+        let executes = |domain: Option<(_, Liveness)>| {
+            domain.is_some_and(|(_, liveness)| liveness == Liveness::Executing)
+        };
         let was_started = executes(on_target.incoming)
             || self.here.toolstack == Toolstack::Xl && executes(on_source.sent);
         is_other_domu || is_other_way || was_started
@@ -441,16 +471,16 @@ impl BothHosts<'_> {
             .here
             .state_entry
             .as_ref()
-            .is_some_and(|entry| entry.state.comes());
+            .is_some_and(|entry| entry.state.is_incoming());
         is_target && matches!(self.on_target.plain, Some((_, Liveness::Executing)))
     }
 
     /// Whether the target's state file still expects the domU from this host. If it does not, the
     /// migration was settled without this host, and the domU may have run elsewhere since: no
     /// domain may be started.
-    fn is_expected(&self) -> bool {
+    fn is_expected_on_target(&self) -> bool {
         let expects =
-            |entry: &StateEntry| entry.state.comes() && entry.host.same_host(&self.here.host);
+            |entry: &StateEntry| entry.state.is_incoming() && entry.host.same_host(&self.here.host);
         self.there.state_entry.as_ref().is_some_and(expects)
     }
 
@@ -458,57 +488,64 @@ impl BothHosts<'_> {
     /// not run anywhere since: else its memory is older than the disk.
     fn suspended_here(
         &self,
-        copy: &DomainSnapshot,
+        domain: &DomainSnapshot,
         incoming: Option<(&DomainSnapshot, Liveness)>,
     ) -> Settlement {
         let (here, there) = (self.here, self.there);
         let may_resume = here.toolstack == Toolstack::Xl
-            && self.is_expected()
+            && self.is_expected_on_target()
             && third_primary(here, there).is_none()
-            && match copy.called {
+            && match domain.name_kind {
                 // `xl` has not renamed it, so it has not given the target permission to run the
                 // domU.
-                CopyName::Plain => true,
+                DomainNameKind::Plain => true,
                 // The domU may have run on the target, unless migrate2 there has seen that it did
                 // not.
-                _ => there.state_entry.as_ref().is_some_and(|entry| entry.never),
+                _ => there
+                    .state_entry
+                    .as_ref()
+                    .is_some_and(|entry| entry.never_ran_here),
             };
-        let (called, id) = (copy.called, copy.domain.id);
+        let (name_kind, id) = (domain.name_kind, domain.domain.id);
         match incoming {
             // The target's domain goes first, so that there is only one when this one is resumed.
             Some((incoming, Liveness::Paused)) if may_resume => {
-                let (called, id) = (CopyName::Incoming, incoming.domain.id);
-                single_step(here, Step::there(Action::Destroy { called, id }))
+                let (name_kind, id) = (DomainNameKind::Incoming, incoming.domain.id);
+                single_step(here, Step::there(Action::Destroy { name_kind, id }))
             }
-            Some(_) => self.unclear(),
-            None if may_resume && !self.migration.resumed => {
-                single_step(here, Step::here(Action::Resume { called, id }))
+            Some(_) => self.unclear_outcome(),
+            None if may_resume && !self.migration.has_tried_resume => {
+                single_step(here, Step::here(Action::Resume { name_kind, id }))
             }
-            None => self.passed_on(Some(copy)).unwrap_or_else(|| {
+            None => self.on_third_host(Some(domain)).unwrap_or_else(|| {
                 let what = msg!("{} is suspended on {}", here.domu, here.host);
-                Settlement::new(Outcome::Nowhere(what), resume_or_restart(here, copy))
+                Settlement::new(
+                    Outcome::RunsNowhere(what),
+                    advice_to_resume_or_restart(here, domain),
+                )
             }),
         }
     }
 
-    /// The outcome when the domU is on a third host, by the peer's state file or by DRBD. `stale`
-    /// is its domain here, which can never run again.
-    fn passed_on(&self, stale: Option<&DomainSnapshot>) -> Option<Settlement> {
+    /// The outcome when the domU is on a third host, by the peer's state file or by DRBD. `None`
+    /// if neither says so. `stale` is its domain here, which can never run again.
+    fn on_third_host(&self, stale: Option<&DomainSnapshot>) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
-        let trail = there
-            .went_on_to()
+        let forwarded_to = there
+            .migrated_to()
             .filter(|next| !next.same_host(&here.host));
-        let third = trail
-            .map(HostName::to_string)
-            .or_else(|| Some(third_primary(here, there)?.called()))?;
+        let third = match forwarded_to {
+            Some(next) => next.to_string(),
+            None => third_primary(here, there)?.display_name(),
+        };
         let domu = &here.domu;
-        let mut commands = vec![OwnCommand::Where(domu).see()];
-        commands.extend(stale.map(|copy| {
-            let (tool, id) = (here.toolstack, copy.domain.id);
+        let mut commands = vec![OwnCommand::Where(domu).as_see()];
+        commands.extend(stale.map(|domain| {
+            let (tool, id) = (here.toolstack, domain.domain.id);
             let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
             Advice::If(msg!("it is running there"), destroy).on(&here.host)
         }));
-        let what = match trail {
+        let what = match forwarded_to {
             Some(next) => msg!("{} forwarded {} to {}", there.host, domu, next),
             None => msg!("{} may be running on {}", domu, third),
         };
@@ -525,54 +562,54 @@ impl BothHosts<'_> {
         }
         // After a live migration, check that the guest has its disks, and that they have all its
         // writes.
-        let mut doubts = arrival::doubts(there);
+        let mut problems = arrival::disk_problems(there);
         let mut commands = Vec::new();
-        if !doubts.is_empty() {
-            let (tool, id) = (there.toolstack, copy_id(there));
+        if !problems.is_empty() {
+            let (tool, id) = (there.toolstack, domain_id_or_placeholder(there));
             let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(&here.domu));
             commands = vec![
                 Advice::See(format!("{tool} block-list {id}")).on(&there.host),
                 Advice::If(msg!("its disks stay disconnected"), destroy).on(&there.host),
             ];
         }
-        let lost = may_lack_writes(here, there, self.migration);
-        if !lost.is_empty() && !self.is_rolled_back() {
-            doubts.push(msg!(
+        let suspect_resources = resources_that_may_lack_writes(here, there, self.migration);
+        if !suspect_resources.is_empty() && !self.is_rolled_back() {
+            problems.push(msg!(
                 "{} may lack its last writes ({} is not connected)",
                 there.host,
-                join(&lost, ", ")
+                join(&suspect_resources, ", ")
             ));
-            commands = choose_disk(here, there, &lost);
+            commands = advice_to_choose_disk(here, there, &suspect_resources);
         }
-        let ending = if doubts.is_empty() {
+        let ending = if problems.is_empty() {
             Outcome::Arrived(None)
         } else {
-            Outcome::Unwell(Message::join(doubts, "; "))
+            Outcome::ArrivedWithProblems(Message::join(problems, "; "))
         };
         Settlement::new(ending, commands)
     }
 }
 
-fn destroy(end: &DomuSnapshot, copy: &DomainSnapshot) -> Advice {
-    let command = format!("{} destroy {}", end.toolstack, copy.domain.id);
+fn destroy(end: &DomuSnapshot, domain: &DomainSnapshot) -> Advice {
+    let command = format!("{} destroy {}", end.toolstack, domain.domain.id);
     Advice::Fix(command).on(&end.host)
 }
 
-fn moving(what: Message) -> Settlement {
-    Settlement::new(Outcome::Moving(what), vec![])
+fn still_in_progress(what: Message) -> Settlement {
+    Settlement::new(Outcome::InProgress(what), vec![])
 }
 
 /// The outcome when a domain still has its name for the migration. xend can fail to rename it back,
 /// if the guest reboots during the migration.
-fn still_sending(here: &DomuSnapshot, copy: &DomainSnapshot) -> Settlement {
+fn still_sending(here: &DomuSnapshot, domain: &DomainSnapshot) -> Settlement {
     let domu = &here.domu;
-    let rename = format!("xm rename {} {domu}", copy.domain.name);
+    let rename = format!("xm rename {} {domu}", domain.domain.name);
     let commands = vec![
         Advice::If(msg!("xend.log shows that the migration has failed"), rename).on(&here.host),
         Advice::Then(OwnCommand::Recover(domu).to_string()),
     ];
     Settlement::new(
-        Outcome::Moving(msg!("xend is still sending {}", domu)),
+        Outcome::InProgress(msg!("xend is still sending {}", domu)),
         commands,
     )
 }
@@ -581,19 +618,19 @@ fn still_sending(here: &DomuSnapshot, copy: &DomainSnapshot) -> Settlement {
 fn single_step(here: &DomuSnapshot, step: Step) -> Settlement {
     Settlement {
         steps: vec![step],
-        ..moving(msg!("{} is not running yet", here.domu))
+        ..still_in_progress(msg!("{} is not running yet", here.domu))
     }
 }
 
 /// The state of a domain in a sentence: `web is shut down on dom0-beta.`
-fn state_of(end: &DomuSnapshot, copy: &DomainSnapshot) -> Message {
-    let state = copy.domain.state.to_message();
+fn state_of(end: &DomuSnapshot, domain: &DomainSnapshot) -> Message {
+    let state = domain.domain.state.to_message();
     msg!("{} is {} on {}.", end.domu, state, end.host)
 }
 
 /// The outcome when the only domain is on the source, and is not suspended.
-fn stayed(here: &DomuSnapshot, copy: &DomainSnapshot, is: Liveness) -> Settlement {
-    let state = (is != Liveness::Executing).then(|| state_of(here, copy));
+fn stayed(here: &DomuSnapshot, domain: &DomainSnapshot, liveness: Liveness) -> Settlement {
+    let state = (liveness != Liveness::Executing).then(|| state_of(here, domain));
     Settlement::new(Outcome::Stayed(state), vec![])
 }
 
@@ -603,12 +640,12 @@ fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
     let is_unused_elsewhere =
         !here.is_shared_only() && replicas.all(ResourceSnapshot::is_secondary_elsewhere);
-    here.went_on_to().is_some() && !is_unused_elsewhere
+    here.migrated_to().is_some() && !is_unused_elsewhere
 }
 
 /// The resources whose last writes the target may lack: it promoted them before the domU had
 /// stopped on the source, and they are not connected.
-fn may_lack_writes<'a>(
+fn resources_that_may_lack_writes<'a>(
     here: &'a DomuSnapshot,
     there: &DomuSnapshot,
     migration: &Migration,
@@ -619,17 +656,17 @@ fn may_lack_writes<'a>(
         let mut entries = here.state_entry.iter().chain(&there.state_entry);
         let source = LinkEnd::of(here, name, &there.host).demoted();
         let target = LinkEnd::of(there, name, &here.host);
-        !migration.reconnected.contains(name)
-            && may_connect(&source, &target, Intent::Join).is_ok()
-            && entries.any(|entry| entry.open.contains(name))
+        !migration.reconnected_resources.contains(name)
+            && may_connect(&source, &target, ConnectIntent::KeepBothSides).is_ok()
+            && entries.any(|entry| entry.resources_to_restore.contains(name))
             && split_brain::is_either_standalone(name, here, there)
     };
     let replicas = here.replicas.iter();
     let disconnected = replicas.filter(|r| !split_brain::is_connected(r, &there.host));
     disconnected
         .map(|r| &r.replica.resource)
-        .filter(|name| arrival::may_use(there, name))
-        .filter(|name| promoted_early(here, there, name) && !will_be_connected(name))
+        .filter(|name| arrival::may_use_resource(there, name))
+        .filter(|name| is_promoted_early(here, there, name) && !will_be_connected(name))
         .collect()
 }
 
@@ -643,7 +680,9 @@ fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
             && links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
     };
     let is_unused = |resource: &ResourceSnapshot| {
-        !migration.opened.contains(&resource.replica.resource)
+        !migration
+            .affected_resources
+            .contains(&resource.replica.resource)
             && resource.replica.role != Role::Primary
             && !resource.replica.peer_is_primary()
     };
@@ -654,15 +693,15 @@ fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
 }
 
 /// Decides where the domU is when only this host could be inspected.
-fn by_source_alone(
+fn decide_without_peer(
     here: &DomuSnapshot,
     why: &Message,
     migration: &Migration,
-    reported: bool,
+    success_reported: bool,
 ) -> Settlement {
-    let (domu, to, on_source) = (&here.domu, &migration.to, Copies::of(here));
-    if let Some(holder) = &here.busy {
-        return moving(msg!("{} is locked by {}", domu, holder));
+    let (domu, to, on_source) = (&here.domu, &migration.to, DomainsByName::of(here));
+    if let Some(holder) = &here.locked_by {
+        return still_in_progress(msg!("{} is locked by {}", domu, holder));
     }
     match (on_source.plain, on_source.sent) {
         (Some((_, Liveness::Executing)), None) if may_be_elsewhere(here) => {
@@ -672,18 +711,23 @@ fn by_source_alone(
                 to
             );
             let list = Advice::See(format!("{} list", here.toolstack)).on(to);
-            return Settlement::new(Outcome::Undecided(what), vec![list, recover(domu)]);
+            return Settlement::new(
+                Outcome::Undecided(what),
+                vec![list, recover_afterwards(domu)],
+            );
         }
-        (Some((copy, is)), None) if is != Liveness::Suspended => return stayed(here, copy, is),
-        (None, None) if reported => return Settlement::new(Outcome::Arrived(None), vec![]),
-        (_, Some((copy, Liveness::Executing))) if here.toolstack == Toolstack::Xm => {
-            return still_sending(here, copy);
+        (Some((domain, liveness)), None) if liveness != Liveness::Suspended => {
+            return stayed(here, domain, liveness);
+        }
+        (None, None) if success_reported => return Settlement::new(Outcome::Arrived(None), vec![]),
+        (_, Some((domain, Liveness::Executing))) if here.toolstack == Toolstack::Xm => {
+            return still_sending(here, domain);
         }
         _ => {}
     }
     let mut what = msg!("{} may be running on {}.\n  {}", domu, to, why);
     let mut commands = vec![];
-    if !here.copies.is_empty() {
+    if !here.domains.is_empty() {
         what += msg!("\n  Here: {}", here.describe_domains());
         commands.push(Advice::Do(msg!(
             "Do not resume it here until you know that it is not running there."
@@ -696,15 +740,15 @@ fn by_source_alone(
     commands.push(Advice::Do(inspect_command));
     // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
     // the name `--incoming` it has never run there.
-    if let Some((copy, Liveness::Suspended)) = on_source.sent
+    if let Some((domain, Liveness::Suspended)) = on_source.sent
         && here.toolstack == Toolstack::Xl
     {
-        let incoming = domu.incoming();
+        let incoming = domu.incoming_name();
         let only = msg!(
             "only a paused {} is there, and you have destroyed it",
             incoming
         );
-        commands.push(Advice::If(only, resume_command(here, copy)).on(&here.host));
+        commands.push(Advice::If(only, resume_command(here, domain)).on(&here.host));
     }
     commands.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
     // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::core::action::Side;
 use crate::core::drbd::{Connection, Fencing, Options};
-use crate::core::lock_holder::Holder;
+use crate::core::lock_holder::LockHolder;
 use crate::core::message::ToMessage;
 use crate::core::migration::testing::*;
 use crate::core::status_file::{MigrationState, StateEntry};
@@ -18,15 +18,15 @@ fn migrating() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();
     let open = vec!["r0".parse().unwrap()];
     here.state_entry = Some(StateEntry {
-        open: open.clone(),
+        resources_to_restore: open.clone(),
         ..state_entry(MigrationState::Leaving)
     });
     there.state_entry = Some(StateEntry {
-        open,
+        resources_to_restore: open,
         ..state_entry(MigrationState::Arriving)
     });
     for end in [&mut here, &mut there] {
-        end.copies.clear();
+        end.domains.clear();
         end.replicas = vec![replica(Role::Primary, Role::Primary)];
         end.replicas[0].options = Some(Options {
             two_primaries: true,
@@ -43,9 +43,9 @@ fn text(advice: &Advice) -> String {
 #[test]
 fn after_a_success_everything_is_cleaned_up() {
     let (here, mut there) = migrating();
-    there.copies.push(copy(CopyName::Plain, "-b----"));
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert_eq!(s.ending, Outcome::Arrived(None));
+    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert_eq!(s.outcome, Outcome::Arrived(None));
     assert_eq!(
         words(&s.steps),
         [
@@ -62,10 +62,10 @@ fn after_a_success_everything_is_cleaned_up() {
 #[test]
 fn after_a_failure_everything_is_restored() {
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::Plain, "-b----"));
-    there.copies.push(copy(CopyName::Incoming, "--p---"));
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert_eq!(s.ending, Outcome::Stayed(None));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert_eq!(s.outcome, Outcome::Stayed(None));
     assert_eq!(
         words(&s.steps),
         [
@@ -83,32 +83,33 @@ fn after_a_failure_everything_is_restored() {
 #[test]
 fn xl_lost_its_connection_when_it_gave_permission() {
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::MigratedAway, "---ss-"));
-    there.copies.push(copy(CopyName::Incoming, "--p---"));
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    here.domains
+        .push(copy(DomainNameKind::MigratedAway, "---ss-"));
+    there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert_eq!(words(&s.steps), ["There: adopt=7"]);
 
-    there.copies = vec![copy(CopyName::Plain, "--p---")];
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    there.domains = vec![copy(DomainNameKind::Plain, "--p---")];
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert_eq!(words(&s.steps), ["There: unpause=7"]);
 
-    there.copies = vec![copy(CopyName::Plain, "------")];
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert_eq!(s.ending, Outcome::Arrived(None));
+    there.domains = vec![copy(DomainNameKind::Plain, "------")];
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert_eq!(s.outcome, Outcome::Arrived(None));
     assert!(words(&s.steps).contains(&"Here: destroy=7".to_string()));
 
     // The domU may have run on the target and ended there: the source's memory may be older than
     // the disk.
-    there.copies.clear();
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert!(matches!(s.ending, Outcome::Nowhere(_)));
+    there.domains.clear();
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert!(matches!(s.outcome, Outcome::RunsNowhere(_)));
     assert!(
         only_options(&s),
         "no copy is destroyed or resumed: {:?}",
         words(&s.steps)
     );
     let is_open = |c: &Advice| matches!(c, Advice::Do(_)) || text(c).starts_with("If ");
-    assert!(s.commands.iter().all(is_open));
+    assert!(s.advice.iter().all(is_open));
 }
 
 /// No domain is destroyed or started.
@@ -129,39 +130,39 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
             end.replicas[0].replica.role = Role::Secondary;
             end.replicas[0].replica.peers[0].role = Role::Secondary;
         }
-        there.copies.push(copy(CopyName::Incoming, "--p---"));
+        there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
         (here, there)
     };
     let (here, mut there) = both_secondary();
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert_eq!(words(&s.steps), ["There: destroy-incoming=7"]);
-    there.copies = vec![copy(CopyName::Incoming, "---sc-")];
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert!(matches!(s.ending, Outcome::Nowhere(_)));
+    there.domains = vec![copy(DomainNameKind::Incoming, "---sc-")];
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert!(matches!(s.outcome, Outcome::RunsNowhere(_)));
     assert_eq!(words(&s.steps), ["There: close=r0", "Here: close=r0"]);
 
     let (mut here, mut there) = both_secondary();
-    here.copies.push(copy(CopyName::Plain, "---ss-"));
+    here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
     there.state_entry = Some(StateEntry {
         host: "dom0-c".parse().unwrap(),
         ..state_entry(MigrationState::Passed)
     });
     assert!(
-        settle(&here, PeerView::Seen(&there), &migration(), false)
+        settle(&here, PeerView::Inspected(&there), &migration(), false)
             .steps
             .is_empty(),
         "another migration"
     );
 
     let (mut here, mut there) = both_secondary();
-    here.copies.push(copy(CopyName::Plain, "---ss-"));
+    here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
     there.state_entry = None;
     for end in [&mut here, &mut there] {
         end.replicas[0].replica.role = Role::Primary;
         end.replicas[0].replica.peers[0].role = Role::Primary;
     }
     assert!(
-        settle(&here, PeerView::Seen(&there), &migration(), false)
+        settle(&here, PeerView::Inspected(&there), &migration(), false)
             .steps
             .is_empty(),
         "both are Primary"
@@ -172,19 +173,19 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
 fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     // xl was killed before it renamed the source's domain: the target's domain has never run.
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::Plain, "---ss-"));
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert_eq!(words(&s.steps), ["Here: resume=7"]);
     let s = settle(
         &here,
-        PeerView::Seen(&there),
+        PeerView::Inspected(&there),
         &Migration {
-            resumed: true,
+            has_tried_resume: true,
             ..migration()
         },
         false,
     );
-    assert!(matches!(s.ending, Outcome::Nowhere(_)) && only_options(&s));
+    assert!(matches!(s.outcome, Outcome::RunsNowhere(_)) && only_options(&s));
 
     // The migration was settled without the source, or the domU was forwarded: no domain is
     // started.
@@ -196,16 +197,16 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     ] {
         there.state_entry = state.map(state_entry);
         for (ours, theirs) in [
-            (CopyName::Plain, None),
-            (CopyName::MigratedAway, Some(CopyName::Incoming)),
-            (CopyName::MigratedAway, Some(CopyName::Plain)),
+            (DomainNameKind::Plain, None),
+            (DomainNameKind::MigratedAway, Some(DomainNameKind::Incoming)),
+            (DomainNameKind::MigratedAway, Some(DomainNameKind::Plain)),
         ] {
-            here.copies = vec![copy(ours, "---ss-")];
-            there.copies = theirs
+            here.domains = vec![copy(ours, "---ss-")];
+            there.domains = theirs
                 .map(|name| copy(name, "--p---"))
                 .into_iter()
                 .collect();
-            let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+            let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
             assert!(
                 only_options(&s),
                 "{state:?} {ours:?} {theirs:?}: {:?}",
@@ -218,9 +219,9 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     let mut third = there.replicas[0].replica.peers[0].clone();
     third.name = "dom0-c".into();
     there.replicas[0].replica.peers.push(third);
-    here.copies = vec![copy(CopyName::Plain, "---ss-")];
+    here.domains = vec![copy(DomainNameKind::Plain, "---ss-")];
     assert!(
-        settle(&here, PeerView::Seen(&there), &migration(), false)
+        settle(&here, PeerView::Inspected(&there), &migration(), false)
             .steps
             .is_empty()
     );
@@ -229,16 +230,16 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
 #[test]
 fn a_copy_with_a_name_of_the_other_side_belongs_to_another_migration() {
     for (ours, theirs) in [
-        (CopyName::Incoming, CopyName::Plain),
-        (CopyName::Plain, CopyName::MigratedAway),
-        (CopyName::Plain, CopyName::Migrating),
+        (DomainNameKind::Incoming, DomainNameKind::Plain),
+        (DomainNameKind::Plain, DomainNameKind::MigratedAway),
+        (DomainNameKind::Plain, DomainNameKind::Migrating),
     ] {
         let (mut here, mut there) = migrating();
-        here.copies = vec![copy(ours, "---ss-")];
-        there.copies = vec![copy(theirs, "-b----")];
-        let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+        here.domains = vec![copy(ours, "---ss-")];
+        there.domains = vec![copy(theirs, "-b----")];
+        let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
         assert!(
-            matches!(s.ending, Outcome::Undecided(_)) && s.steps.is_empty(),
+            matches!(s.outcome, Outcome::Undecided(_)) && s.steps.is_empty(),
             "{ours:?} {theirs:?}: {:?}",
             words(&s.steps)
         );
@@ -248,26 +249,56 @@ fn a_copy_with_a_name_of_the_other_side_belongs_to_another_migration() {
 #[test]
 fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_counts() {
     let (mut here, _) = migrating();
-    here.copies.push(copy(CopyName::MigratedAway, "---ss-"));
+    here.domains
+        .push(copy(DomainNameKind::MigratedAway, "---ss-"));
     assert!(matches!(
-        settle(&here, PeerView::Hidden(&no_answer()), &migration(), false).ending,
+        settle(
+            &here,
+            PeerView::Unavailable(&no_answer()),
+            &migration(),
+            false
+        )
+        .outcome,
         Outcome::Undecided(_)
     ));
     assert!(matches!(
-        settle(&here, PeerView::Hidden(&no_answer()), &migration(), true).ending,
+        settle(
+            &here,
+            PeerView::Unavailable(&no_answer()),
+            &migration(),
+            true
+        )
+        .outcome,
         Outcome::Undecided(_)
     ));
-    here.copies.clear();
+    here.domains.clear();
     assert!(matches!(
-        settle(&here, PeerView::Hidden(&no_answer()), &migration(), false).ending,
+        settle(
+            &here,
+            PeerView::Unavailable(&no_answer()),
+            &migration(),
+            false
+        )
+        .outcome,
         Outcome::Undecided(_)
     ));
-    let reported = settle(&here, PeerView::Hidden(&no_answer()), &migration(), true);
-    assert_eq!(reported.ending, Outcome::Arrived(None));
+    let reported = settle(
+        &here,
+        PeerView::Unavailable(&no_answer()),
+        &migration(),
+        true,
+    );
+    assert_eq!(reported.outcome, Outcome::Arrived(None));
     assert_eq!(reported.pending.len(), 1, "the options wait for the peer");
-    here.copies.push(copy(CopyName::Plain, "-b----"));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     assert_eq!(
-        settle(&here, PeerView::Hidden(&no_answer()), &migration(), false).ending,
+        settle(
+            &here,
+            PeerView::Unavailable(&no_answer()),
+            &migration(),
+            false
+        )
+        .outcome,
         Outcome::Stayed(None)
     );
 }
@@ -275,7 +306,7 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
 #[test]
 fn options_are_restored_on_both_hosts_or_on_neither() {
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::Plain, "-b----"));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     there.replicas[0].replica.role = Role::Secondary;
     for end in [&mut here, &mut there] {
         end.replicas[0].replica.peers[0].connection = Connection::Connecting;
@@ -286,28 +317,36 @@ fn options_are_restored_on_both_hosts_or_on_neither() {
             .filter(|s| matches!(s.action, Action::RestoreOptions(_)))
             .count()
     };
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert_eq!(
         closes(&s),
         2,
         "both can be reached, although DRBD is not connected"
     );
     assert!(
-        s.pending.len() == 1 && !s.steps.iter().any(|s| s.action == Action::ClearStatus),
+        s.pending.len() == 1 && !s.steps.iter().any(|s| s.action == Action::RemoveStateEntry),
         "there may be a split brain"
     );
-    for hidden in [PeerView::Hidden(&no_answer()), PeerView::Blind] {
+    for hidden in [
+        PeerView::Unavailable(&no_answer()),
+        PeerView::NoMigrationKey,
+    ] {
         let s = settle(&here, hidden, &migration(), false);
         assert_eq!((closes(&s), s.pending.len()), (0, 1));
         assert!(
-            !s.steps.iter().any(|s| s.action == Action::ClearStatus),
+            !s.steps.iter().any(|s| s.action == Action::RemoveStateEntry),
             "{:?}",
             words(&s.steps)
         );
     }
     here.replicas[0].replica.peers[0].connection = Connection::Connected;
     assert_eq!(
-        closes(&settle(&here, PeerView::Blind, &migration(), false)),
+        closes(&settle(
+            &here,
+            PeerView::NoMigrationKey,
+            &migration(),
+            false
+        )),
         1,
         "DRBD passes the option on to a connected peer"
     );
@@ -316,10 +355,10 @@ fn options_are_restored_on_both_hosts_or_on_neither() {
 #[test]
 fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::Plain, "-b----"));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     there.replicas[0].replica.role = Role::Secondary;
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert_eq!(
         s.steps
             .iter()
@@ -328,10 +367,10 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
         2
     );
     let again = Migration {
-        reconnected: vec!["r0".parse().unwrap()],
+        reconnected_resources: vec!["r0".parse().unwrap()],
         ..migration()
     };
-    let s = settle(&here, PeerView::Seen(&there), &again, false);
+    let s = settle(&here, PeerView::Inspected(&there), &again, false);
     assert!(
         !s.steps
             .iter()
@@ -340,23 +379,23 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
     // After two remarks.
     assert!(
         s.pending[0].english().contains("split brain")
-            && text(&s.commands[2]).ends_with("(on dom0-b): drbdadm disconnect r0")
+            && text(&s.advice[2]).ends_with("(on dom0-b): drbdadm disconnect r0")
     );
 }
 
 #[test]
 fn a_receiver_without_a_source_is_ended_after_a_while() {
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::Plain, "-b----"));
-    there.copies.push(copy(CopyName::Incoming, "--p---"));
-    there.receiving = Some(Holder::awake("pid 7"));
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert!(matches!(s.ending, Outcome::Moving(_)) && s.steps.is_empty());
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
+    there.receive_lock_holder = Some(LockHolder::running("pid 7"));
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert!(matches!(s.outcome, Outcome::InProgress(_)) && s.steps.is_empty());
     let s = settle(
         &here,
-        PeerView::Seen(&there),
+        PeerView::Inspected(&there),
         &Migration {
-            waited: true,
+            has_waited_for_receiver: true,
             ..migration()
         },
         false,
@@ -367,9 +406,14 @@ fn a_receiver_without_a_source_is_ended_after_a_while() {
 #[test]
 fn while_the_target_is_unreachable_the_migration_stays_in_the_state_file() {
     let (mut here, _) = migrating();
-    here.copies.push(copy(CopyName::Plain, "-b----"));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.replicas[0].options = Some(Options::default());
-    let s = settle(&here, PeerView::Hidden(&no_answer()), &migration(), false);
+    let s = settle(
+        &here,
+        PeerView::Unavailable(&no_answer()),
+        &migration(),
+        false,
+    );
     assert_eq!(
         words(&s.steps),
         ["Here: write web here dom0-b open=r0"],
@@ -380,17 +424,17 @@ fn while_the_target_is_unreachable_the_migration_stays_in_the_state_file() {
 #[test]
 fn a_disk_that_does_not_work_on_the_target_is_not_a_success() {
     let (here, mut there) = migrating();
-    let mut dead = copy(CopyName::Plain, "-b----");
-    dead.blocks.as_mut().unwrap()[0].state = 6;
-    there.copies.push(dead);
+    let mut dead = copy(DomainNameKind::Plain, "-b----");
+    dead.block_devices.as_mut().unwrap()[0].state = 6;
+    there.domains.push(dead);
     assert!(matches!(
-        settle(&here, PeerView::Seen(&there), &migration(), true).ending,
-        Outcome::Unwell(_)
+        settle(&here, PeerView::Inspected(&there), &migration(), true).outcome,
+        Outcome::ArrivedWithProblems(_)
     ));
-    there.copies = vec![copy(CopyName::Plain, "-b----")];
+    there.domains = vec![copy(DomainNameKind::Plain, "-b----")];
     there.replicas[0].replica.role = Role::Secondary;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), true);
-    assert!(matches!(s.ending, Outcome::Unwell(_)));
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), true);
+    assert!(matches!(s.outcome, Outcome::ArrivedWithProblems(_)));
     assert!(
         !s.steps
             .iter()
@@ -401,10 +445,10 @@ fn a_disk_that_does_not_work_on_the_target_is_not_a_success() {
 #[test]
 fn options_that_are_not_in_the_state_file_are_not_restored() {
     let (mut here, mut there) = migrating();
-    here.copies.push(copy(CopyName::Plain, "-b----"));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.state_entry = None;
     there.state_entry = None;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert!(
         !s.steps
             .iter()
@@ -417,20 +461,20 @@ fn options_that_are_not_in_the_state_file_are_not_restored() {
 #[test]
 fn a_visitor_leaves_a_row_only_if_its_next_host_is_not_its_home() {
     let (here, mut there) = migrating();
-    there.copies.push(copy(CopyName::Plain, "-b----"));
+    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
     let home = Migration {
         home: Some("dom0-b".parse().unwrap()),
         ..migration()
     };
-    let s = settle(&here, PeerView::Seen(&there), &home, false);
-    assert_eq!(s.steps.last().unwrap().action, Action::ClearStatus);
+    let s = settle(&here, PeerView::Inspected(&there), &home, false);
+    assert_eq!(s.steps.last().unwrap().action, Action::RemoveStateEntry);
     let on = Migration {
         home: Some("dom0-c".parse().unwrap()),
         ..migration()
     };
-    let s = settle(&here, PeerView::Seen(&there), &on, false);
+    let s = settle(&here, PeerView::Inspected(&there), &on, false);
     assert!(
-        matches!(&s.steps.last().unwrap().action, Action::WriteStatus(entry) if entry.state == MigrationState::Passed)
+        matches!(&s.steps.last().unwrap().action, Action::WriteStateEntry(entry) if entry.state == MigrationState::Passed)
     );
 }
 
@@ -463,15 +507,20 @@ fn every_combination_of_copies_is_safe() {
                         here.toolstack = toolstack;
                         there.toolstack = toolstack;
                         let sent = if toolstack == Toolstack::Xl {
-                            CopyName::MigratedAway
+                            DomainNameKind::MigratedAway
                         } else {
-                            CopyName::Migrating
+                            DomainNameKind::Migrating
                         };
-                        here.copies.extend(hp.map(|l| copy(CopyName::Plain, l)));
-                        here.copies.extend(hs.map(|l| copy(sent, l)));
-                        there.copies.extend(tp.map(|l| copy(CopyName::Plain, l)));
-                        there.copies.extend(ti.map(|l| copy(CopyName::Incoming, l)));
-                        let s = settle(&here, PeerView::Seen(&there), &migration(), true);
+                        here.domains
+                            .extend(hp.map(|l| copy(DomainNameKind::Plain, l)));
+                        here.domains.extend(hs.map(|l| copy(sent, l)));
+                        there
+                            .domains
+                            .extend(tp.map(|l| copy(DomainNameKind::Plain, l)));
+                        there
+                            .domains
+                            .extend(ti.map(|l| copy(DomainNameKind::Incoming, l)));
+                        let s = settle(&here, PeerView::Inspected(&there), &migration(), true);
                         assert_safe(&here, &there, &s);
                         observed += 1;
                     }
@@ -488,48 +537,63 @@ fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
             "{:?} | {:?} -> {:?} {:?}",
             here.describe_domains(),
             there.describe_domains(),
-            s.ending,
+            s.outcome,
             words(&s.steps)
         )
     };
-    let executes = |end: &DomuSnapshot| end.copies.iter().any(|c| c.domain.state.executes());
+    let executes = |end: &DomuSnapshot| end.domains.iter().any(|c| c.domain.state.is_executing());
     let (h, t) = (executes(here), executes(there));
     for step in &s.steps {
-        match (&step.place, &step.action) {
-            (Side::There, Action::Adopt { .. } | Action::Unpause { .. }) => {
+        match (&step.side, &step.action) {
+            (Side::There, Action::AdoptIncoming { .. } | Action::Unpause { .. }) => {
                 assert!(!h && !t, "starts a second copy: {}", case());
                 assert_eq!(here.toolstack, Toolstack::Xl, "only xend may: {}", case());
             }
             (Side::Here, Action::Resume { .. }) => {
                 assert!(
-                    !h && !t && there.copies.iter().all(|c| c.domain.state.dying),
+                    !h && !t && there.domains.iter().all(|c| c.domain.state.dying),
                     "starts a second copy: {}",
                     case()
                 );
             }
-            (Side::There, Action::Destroy { called, .. }) => {
-                assert_eq!(*called, CopyName::Incoming);
+            (
+                Side::There,
+                Action::Destroy {
+                    name_kind: called, ..
+                },
+            ) => {
+                assert_eq!(*called, DomainNameKind::Incoming);
                 // Without a domain on the source nothing shows that this one is complete and
                 // recent.
-                let is_of_no_use = here.copies.iter().all(|c| c.domain.state.dying);
-                let source = here.copy(CopyName::Plain);
+                let is_of_no_use = here.domains.iter().all(|c| c.domain.state.dying);
+                let source = here.domain_named(DomainNameKind::Plain);
                 assert!(
                     is_of_no_use || source.is_some_and(|c| !c.domain.state.dying),
                     "destroys the last copy: {}",
                     case()
                 );
             }
-            (Side::Here, Action::Destroy { called, .. }) => {
-                assert_ne!(*called, CopyName::Plain, "{}", case());
+            (
+                Side::Here,
+                Action::Destroy {
+                    name_kind: called, ..
+                },
+            ) => {
+                assert_ne!(*called, DomainNameKind::Plain, "{}", case());
                 assert!(
                     there
-                        .copy(CopyName::Plain)
+                        .domain_named(DomainNameKind::Plain)
                         .is_some_and(|c| !c.domain.state.dying),
                     "destroys the last copy: {}",
                     case()
                 );
                 assert!(
-                    !here.copy(*called).unwrap().domain.state.executes(),
+                    !here
+                        .domain_named(*called)
+                        .unwrap()
+                        .domain
+                        .state
+                        .is_executing(),
                     "{}",
                     case()
                 );
@@ -539,13 +603,21 @@ fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
             _ => {}
         }
     }
-    match &s.ending {
-        Outcome::Arrived(_) => assert!(!h && there.copy(CopyName::Plain).is_some(), "{}", case()),
-        Outcome::Stayed(_) => assert!(!t && here.copy(CopyName::Plain).is_some(), "{}", case()),
+    match &s.outcome {
+        Outcome::Arrived(_) => assert!(
+            !h && there.domain_named(DomainNameKind::Plain).is_some(),
+            "{}",
+            case()
+        ),
+        Outcome::Stayed(_) => assert!(
+            !t && here.domain_named(DomainNameKind::Plain).is_some(),
+            "{}",
+            case()
+        ),
         Outcome::Undecided(_) => {
-            assert!(!s.commands.is_empty() && s.steps.is_empty(), "{}", case())
+            assert!(!s.advice.is_empty() && s.steps.is_empty(), "{}", case())
         }
-        Outcome::Nowhere(_) => {
+        Outcome::RunsNowhere(_) => {
             let harmless = |s: &Step| {
                 matches!(
                     s.action,
@@ -553,38 +625,38 @@ fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
                 )
             };
             assert!(
-                !s.commands.is_empty() && s.steps.iter().all(harmless),
+                !s.advice.is_empty() && s.steps.iter().all(harmless),
                 "{}",
                 case()
             );
         }
-        Outcome::Moving(_) | Outcome::Unwell(_) => {}
+        Outcome::InProgress(_) | Outcome::ArrivedWithProblems(_) => {}
     }
     if h && t {
-        assert!(matches!(s.ending, Outcome::Undecided(_)), "{}", case());
+        assert!(matches!(s.outcome, Outcome::Undecided(_)), "{}", case());
     }
 }
 
 #[test]
 fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
     let (mut here, mut there) = pair();
-    here.copies = vec![copy(CopyName::MigratedAway, "---ss-")];
-    there.copies.clear();
+    here.domains = vec![copy(DomainNameKind::MigratedAway, "---ss-")];
+    there.domains.clear();
     there.state_entry = Some(state_entry(MigrationState::Arriving));
     let resumes = |here: &DomuSnapshot, there: &DomuSnapshot| {
-        let verdict = settle(here, PeerView::Seen(there), &migration(), false);
+        let verdict = settle(here, PeerView::Inspected(there), &migration(), false);
         verdict.steps.iter().any(|s| {
             matches!(
                 s.action,
                 Action::Resume {
-                    called: CopyName::MigratedAway,
+                    name_kind: DomainNameKind::MigratedAway,
                     ..
                 }
             )
         })
     };
     assert!(!resumes(&here, &there), "it may have run there, and ended");
-    there.state_entry.as_mut().unwrap().never = true;
+    there.state_entry.as_mut().unwrap().never_ran_here = true;
     assert!(resumes(&here, &there));
     there.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap();
     assert!(!resumes(&here, &there), "another migration");
@@ -603,28 +675,40 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
         b.replicas,
     );
     there.replicas = b;
-    there.copies.push(copy(CopyName::Plain, "-b----"));
+    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.replicas[0].replica.role = Role::Secondary;
     there.replicas[0].replica.role = Role::Primary;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert_eq!((s.pending.len(), s.waits), (0, false), "{s:?}");
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert_eq!(
+        (s.pending.len(), s.needs_later_recover),
+        (0, false),
+        "{s:?}"
+    );
 
     // A replica that is only away joins again by itself, so nothing is left to do.
     here.replicas[0].replica.peers[1].connection = Connection::Connecting;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert_eq!(s.ending, Outcome::Arrived(None));
-    assert_eq!((s.pending.len(), s.waits), (0, false), "{s:?}");
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert_eq!(s.outcome, Outcome::Arrived(None));
+    assert_eq!(
+        (s.pending.len(), s.needs_later_recover),
+        (0, false),
+        "{s:?}"
+    );
     assert!(words(&s.steps).contains(&"Here: write web away dom0-b".to_string()));
 
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
-    assert_eq!(s.ending, Outcome::Arrived(None));
-    assert_eq!((s.pending.len(), s.waits), (1, false), "{s:?}");
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
+    assert_eq!(s.outcome, Outcome::Arrived(None));
     assert_eq!(
-        s.commands[0],
+        (s.pending.len(), s.needs_later_recover),
+        (1, false),
+        "{s:?}"
+    );
+    assert_eq!(
+        s.advice[0],
         Advice::Fix("drbdadm adjust r0".to_string()).on(&"dom0-c".parse().unwrap())
     );
-    let (fixes, last) = s.commands.split_at(s.commands.len() - 1);
+    let (fixes, last) = s.advice.split_at(s.advice.len() - 1);
     assert!(
         fixes.iter().all(|c| text(c).starts_with("Fix (on ")),
         "{s:?}"
@@ -639,9 +723,10 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     );
     // It does wait for the connection between source and target.
     here.replicas[0].replica.peers[0].connection = Connection::Connecting;
-    let s = settle(&here, PeerView::Seen(&there), &migration(), false);
+    let s = settle(&here, PeerView::Inspected(&there), &migration(), false);
     assert!(
-        s.waits && !words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
+        s.needs_later_recover
+            && !words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
         "{s:?}"
     );
 }

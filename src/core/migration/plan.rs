@@ -23,41 +23,43 @@ pub(crate) fn plan(
     there: Option<&DomuSnapshot>,
     migration: &Migration,
 ) -> Vec<Step> {
-    let open = opening(here);
+    let dual_primary_here = resources_needing_dual_primary(here);
     let leaving = StateEntry {
-        open: open.clone(),
+        resources_to_restore: dual_primary_here.clone(),
         ..migration.state_entry(&here.domu, MigrationState::Leaving, &migration.to)
     };
-    let mut steps = vec![Step::here(Action::WriteStatus(leaving))];
+    let mut steps = vec![Step::here(Action::WriteStateEntry(leaving))];
     let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.own_transport;
     // The resources that a step promotes before the transfer: none if migrate2 does it later.
     let mut promoted_now = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
     promoted_now.retain(|_| !uses_migrate2);
     if let Some(there) = there {
-        // The target allows two Primaries for the resources that are opened here, and for those
+        // The target allows two Primaries for the resources that need it here, and for those
         // that need it only there. Resources that only its config names, and the running domU does
         // not have, are left alone.
-        let is_opened = |r: &ResourceSnapshot| {
+        let needs_dual_primary = |r: &ResourceSnapshot| {
             let name = &r.replica.resource;
-            open.contains(name)
-                || here.replica(name).is_some() && needs_opening(r, there.major_version)
+            dual_primary_here.contains(name)
+                || here.replica(name).is_some() && needs_migration_options(r, there.major_version)
         };
-        let open_there = there.resources_where(is_opened);
+        let dual_primary_there = there.resources_where(needs_dual_primary);
         // The target promotes only what its config or its state file names. So its entry also gets
         // the resources to promote that its config lacks.
         let configured = resources_of(&there.disks);
         let expected = there.resources_where(|r| {
             let name = &r.replica.resource;
-            is_opened(r) || promoted_now.contains(name) && !configured.contains(&name)
+            needs_dual_primary(r) || promoted_now.contains(name) && !configured.contains(&name)
         });
         steps.push(Step::there(Action::ExpectIncoming {
-            open: expected,
+            dual_primary_resources: expected,
             home: migration.home.clone().or_else(|| Some(here.host.clone())),
         }));
-        let allow = open_there.into_iter().map(Action::AllowTwoPrimaries);
+        let allow = dual_primary_there
+            .into_iter()
+            .map(Action::AllowTwoPrimaries);
         steps.extend(allow.map(Step::there));
     }
-    let allow = open.into_iter().map(Action::AllowTwoPrimaries);
+    let allow = dual_primary_here.into_iter().map(Action::AllowTwoPrimaries);
     steps.extend(allow.map(Step::here));
     let mut checks = ReceiveChecks::default();
     if let Some(there) = there {
@@ -66,33 +68,33 @@ pub(crate) fn plan(
             // `auto-promote`). It would promote the others by itself, but then also demote them at
             // each reboot.
             let is_promoted =
-                |disk: &DiskSnapshot| disk.promoter != Promoter::Opening || disk.writable;
-            let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::Script;
+                |disk: &DiskSnapshot| disk.promoter != Promoter::AutoPromote || disk.writable;
+            let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::HotplugScript;
             checks = ReceiveChecks {
-                promote: resources_with(here, |disk| is_promoted(disk) && is_phy(disk)),
-                primary: resources_with(here, is_promoted),
-                shared: here.shared_resources().into_iter().cloned().collect(),
+                to_promote: resources_with(here, |disk| is_promoted(disk) && is_phy(disk)),
+                must_be_primary: resources_with(here, is_promoted),
+                shared_resources: here.shared_resources().into_iter().cloned().collect(),
             };
             // An older target does not know `shared`, so it checks those resources like the others.
-            if !there.contact().has(Ability::SharedDisks) {
-                checks.primary.append(&mut checks.shared);
+            if !there.capabilities().supports(Ability::SharedDisks) {
+                checks.must_be_primary.append(&mut checks.shared_resources);
             }
         } else {
             let promote = promoted_now.into_iter().map(Action::Promote);
             steps.extend(promote.map(Step::there));
         }
     }
-    steps.push(Step::here(Action::Send(checks)));
+    steps.push(Step::here(Action::SendDomu(checks)));
     steps
 }
 
 /// The steps that disconnect the absent third hosts before the shutdown of a cold move, for the
-/// resources of [`to_disconnect`](crate::core::migration::thirds::to_disconnect).
-pub(crate) fn disconnecting_thirds(with_absent_thirds: &[ResourceName]) -> Vec<Step> {
+/// resources of [`crate::core::migration::thirds::resources_to_disconnect`].
+pub(crate) fn steps_to_disconnect_thirds(with_absent_thirds: &[ResourceName]) -> Vec<Step> {
     let actions = with_absent_thirds
         .iter()
         .cloned()
-        .map(Action::DisconnectThirds);
+        .map(Action::DisconnectThirdHosts);
     let there = actions.clone().map(Step::there);
     there.chain(actions.map(Step::here)).collect()
 }
@@ -103,18 +105,18 @@ fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> V
     resources.into_iter().cloned().collect()
 }
 
-/// The resources that the plan opens on this host: it allows two Primaries for them, and sets
-/// fencing.
-pub(crate) fn opening(here: &DomuSnapshot) -> Vec<ResourceName> {
-    here.resources_where(|r| needs_opening(r, here.major_version))
+/// The resources for which the plan allows two Primaries and sets fencing on this host.
+pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<ResourceName> {
+    here.resources_where(|r| needs_migration_options(r, here.major_version))
 }
 
 /// Whether the options have to change for the migration: two Primaries are not allowed yet, fencing
 /// is not set, or a third host is away. Never with DRBD 8.3, which cannot change them at run time.
-fn needs_opening(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
-    let is_open = |options: &Options| options.two_primaries && options.fencing.guards();
-    let is_ready = resource.options.as_ref().is_some_and(is_open)
-        && resource.connections.values().all(is_open)
+fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
+    let has_migration_options =
+        |options: &Options| options.two_primaries && options.fencing.prevents_lone_promotion();
+    let is_ready = resource.options.as_ref().is_some_and(has_migration_options)
+        && resource.connections.values().all(has_migration_options)
         && (resource.connections.is_empty() || resource.replica.is_connected());
     version != Some(DrbdVersion::V83) && !is_ready
 }
@@ -150,10 +152,10 @@ mod tests {
         let r0 = || vec!["r0".parse().unwrap()];
         assert_eq!(
             steps.last().unwrap().action,
-            Action::Send(ReceiveChecks {
-                promote: r0(),
-                primary: r0(),
-                shared: vec![]
+            Action::SendDomu(ReceiveChecks {
+                to_promote: r0(),
+                must_be_primary: r0(),
+                shared_resources: vec![]
             }),
             "two volumes, promoted once"
         );
@@ -172,14 +174,14 @@ mod tests {
         assert!(matches!(steps[steps.len() - 2].action, Action::Promote(_)));
         assert_eq!(
             steps.last().unwrap().action,
-            Action::Send(ReceiveChecks::default())
+            Action::SendDomu(ReceiveChecks::default())
         );
     }
 
     #[test]
     fn drbd_9_does_not_promote_a_read_only_disk() {
         let (mut here, there) = pair();
-        here.disks.to_mut()[0].promoter = Promoter::Opening;
+        here.disks.to_mut()[0].promoter = Promoter::AutoPromote;
         let send = |here: &DomuSnapshot| {
             plan(here, Some(&there), &migration())
                 .pop()
@@ -187,14 +189,17 @@ mod tests {
         };
         assert_eq!(
             send(&here),
-            Some(Action::Send(ReceiveChecks {
-                shared: vec![],
-                promote: vec!["r0".parse().unwrap()],
-                primary: vec!["r0".parse().unwrap()]
+            Some(Action::SendDomu(ReceiveChecks {
+                shared_resources: vec![],
+                to_promote: vec!["r0".parse().unwrap()],
+                must_be_primary: vec!["r0".parse().unwrap()]
             }))
         );
         here.disks.to_mut()[0].writable = false;
-        assert_eq!(send(&here), Some(Action::Send(ReceiveChecks::default())));
+        assert_eq!(
+            send(&here),
+            Some(Action::SendDomu(ReceiveChecks::default()))
+        );
     }
 
     #[test]
@@ -237,10 +242,10 @@ mod tests {
     fn without_a_migration_key_only_this_host_is_prepared() {
         let (here, _) = pair();
         let steps = plan(&here, None, &migration());
-        assert!(steps.iter().all(|s| s.place == Side::Here));
+        assert!(steps.iter().all(|s| s.side == Side::Here));
         assert_eq!(
             steps.last().unwrap().action,
-            Action::Send(ReceiveChecks::default())
+            Action::SendDomu(ReceiveChecks::default())
         );
     }
 

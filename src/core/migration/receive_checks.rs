@@ -17,12 +17,12 @@ pub(crate) fn may_promote(
     let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
     // Two cases pass without fencing. If no connection leads to a source, the next check reports
     // that instead. And DRBD 8.3 cannot be given fencing at run time.
-    let guarded = towards_source
+    let is_fenced = towards_source
         .or(resource.options.as_ref())
-        .is_some_and(|o| o.fencing.guards())
+        .is_some_and(|o| o.fencing.prevents_lone_promotion())
         || source.is_none() && !resource.connections.is_empty()
         || version == Some(DrbdVersion::V83);
-    if !guarded {
+    if !is_fenced {
         return Err(msg!(
             "fencing is not set for {} here: after a cut link it could become Primary alone",
             name

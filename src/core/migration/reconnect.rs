@@ -1,10 +1,10 @@
-//! Two replicas that are disconnected, of which one provably has no changes. It can take the data
-//! of the other without a person.
+//! Finds pairs of disconnected replicas of which one provably has no changes. That one can take the
+//! data of the other, and no person has to decide.
 //!
 //! The only proof is DRBD's bitmap for the other host: empty, on an attached disk, and after the
 //! demotion. A crash marks blocks that were not written, so it leaves the choice to a person.
 
-use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::drbd::{Disk, Peer};
 use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::names::{HostName, ResourceName};
@@ -38,7 +38,8 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reconnect> {
             let own_and_shared: Vec<&ResourceSnapshot> =
                 own.iter().copied().chain(shared).collect();
             let either_way = |disconnected| {
-                of_all(disconnected, one, other).or_else(|| of_all(disconnected, other, one))
+                safe_reconnects(disconnected, one, other)
+                    .or_else(|| safe_reconnects(disconnected, other, one))
             };
             // If the shared resources cannot be reconnected, the domU's own ones still may be.
             found.extend(
@@ -53,45 +54,54 @@ pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reconnect> {
 
 /// Whether a shared resource of only these two hosts is StandAlone. The bitmap covers all its
 /// guests.
-fn is_pair_disconnected(ours: &ResourceSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
-    let name = &ours.replica.resource;
+fn is_pair_disconnected(
+    local_replica: &ResourceSnapshot,
+    one: &DomuSnapshot,
+    other: &DomuSnapshot,
+) -> bool {
+    let name = &local_replica.replica.resource;
     let mut sides = [one, other]
         .into_iter()
         .filter_map(|end| end.any_replica(name));
-    ours.configured.peers.len() == 1 && sides.any(|resource| resource.replica.is_standalone())
+    local_replica.configured.peers.len() == 1
+        && sides.any(|resource| resource.replica.is_standalone())
 }
 
 /// The reconnects of all these resources in one direction; `None` if any of them is not safe.
-fn of_all(
+fn safe_reconnects(
     replicas: &[&ResourceSnapshot],
     keeper: &DomuSnapshot,
     taker: &DomuSnapshot,
 ) -> Option<Vec<Reconnect>> {
     replicas
         .iter()
-        .map(|resource| of(resource, keeper, taker))
+        .map(|resource| safe_reconnect(resource, keeper, taker))
         .collect()
 }
 
-/// The reconnect of one resource, which this host shows as `ours`, if it is safe.
-fn of(ours: &ResourceSnapshot, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> Option<Reconnect> {
-    let name = &ours.replica.resource;
-    let (kept, taken) = (keeper.any_replica(name)?, taker.any_replica(name)?);
+/// The reconnect of one resource, if it is safe. `local_replica` is how this host shows it.
+fn safe_reconnect(
+    local_replica: &ResourceSnapshot,
+    keeper: &DomuSnapshot,
+    taker: &DomuSnapshot,
+) -> Option<Reconnect> {
+    let name = &local_replica.replica.resource;
+    let (keeper_replica, taker_replica) = (keeper.any_replica(name)?, taker.any_replica(name)?);
     // It must be certain which connection of the keeper leads to the taker.
-    kept.peer_towards(&taker.host)?;
+    keeper_replica.peer_towards(&taker.host)?;
     // A third host that is Primary may write to the taker at any moment.
     let taker_has_third_primary =
-        taken.replica.peer_is_primary() && !kept.replica.peer_is_primary();
-    let taking = LinkEnd::of(taker, name, &keeper.host).with_policies_of(ours);
-    let keeping = LinkEnd::of(keeper, name, &taker.host);
+        taker_replica.replica.peer_is_primary() && !keeper_replica.replica.peer_is_primary();
+    let taker_end = LinkEnd::of(taker, name, &keeper.host).with_policies_of(local_replica);
+    let keeper_end = LinkEnd::of(keeper, name, &taker.host);
     let is_possible = keeper.read_errors.is_empty()
-        && can_keep(kept)
-        && has_nothing_to_lose(taker, taken, &keeper.host)
-        && may_connect(&taking, &keeping, Intent::TakeData).is_ok()
+        && can_be_sync_source(keeper_replica)
+        && has_nothing_to_lose(taker, taker_replica, &keeper.host)
+        && may_connect(&taker_end, &keeper_end, ConnectIntent::DiscardUnchanged).is_ok()
         && !taker_has_third_primary
         // DRBD does not connect while one of them has the options of a migration.
-        && !kept.is_open()
-        && !taken.is_open();
+        && !keeper_replica.is_temporarily_dual_primary()
+        && !taker_replica.is_temporarily_dual_primary();
     is_possible.then(|| Reconnect {
         resource: name.clone(),
         keeper: keeper.host.clone(),
@@ -101,7 +111,7 @@ fn of(ours: &ResourceSnapshot, keeper: &DomuSnapshot, taker: &DomuSnapshot) -> O
 
 /// Whether the replica's data is complete. It needs its quorum, too: DRBD settles a split brain for
 /// the side that has one, whatever it is told.
-pub(crate) fn can_keep(resource: &ResourceSnapshot) -> bool {
+pub(crate) fn can_be_sync_source(resource: &ResourceSnapshot) -> bool {
     let volumes = &resource.replica.volumes;
     !volumes.is_empty()
         && volumes.iter().all(|volume| {
@@ -116,21 +126,21 @@ pub(crate) fn has_nothing_to_lose(
     keeper: &HostName,
 ) -> bool {
     let disk = LinkEnd::from_snapshot(&end.host, resource, resource.peer_towards(keeper));
-    end.copies.is_empty() && end.read_errors.is_empty() && !disk.may_have_changes()
+    end.domains.is_empty() && end.read_errors.is_empty() && !disk.may_have_changes()
 }
 
 impl ResourceSnapshot {
     /// The connection to that host, if it is certain which.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
         match &self.links_towards(host)[..] {
-            [link] if !link.is_named() || link.may_lead_to(host) => link.peer,
+            [link] if !link.has_connection_name() || link.may_lead_to(host) => link.peer,
             _ => None,
         }
     }
 
     /// How much was written here without that host, in KiB.
-    pub(crate) fn written_without(&self, host: &HostName) -> Option<u64> {
-        self.replica.written_without(self.peer_towards(host)?)
+    pub(crate) fn kib_written_without(&self, host: &HostName) -> Option<u64> {
+        self.replica.kib_written_without(self.peer_towards(host)?)
     }
 }
 
@@ -146,7 +156,7 @@ mod tests {
         for (end, kib) in ends.iter_mut().zip([200, 0]) {
             let peer = &mut end.replicas[0].replica.peers[0];
             (peer.connection, peer.role) = (Connection::StandAlone, Role::Unknown);
-            peer.volumes[0].unsent = Some(kib);
+            peer.volumes[0].out_of_sync_kib = Some(kib);
         }
         ends
     }
@@ -165,11 +175,11 @@ mod tests {
     fn every_doubt_leaves_it_to_a_person() {
         type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
         let cases: [Spoil; 8] = [
-            |_, taker| taker.replicas[0].replica.peers[0].volumes[0].unsent = Some(4),
-            |_, taker| taker.replicas[0].replica.peers[0].volumes[0].unsent = None,
+            |_, taker| taker.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(4),
+            |_, taker| taker.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = None,
             |_, taker| taker.replicas[0].replica.volumes[0].disk = Disk::Diskless,
             |_, taker| taker.replicas[0].replica.role = Role::Primary,
-            |keeper, taker| taker.copies = keeper.copies.clone(),
+            |keeper, taker| taker.domains = keeper.domains.clone(),
             |_, taker| taker.read_errors = vec!["xl list failed".into()],
             |keeper, _| keeper.replicas[0].replica.volumes[0].disk = Disk::Outdated,
             |keeper, _| keeper.replicas[0].replica.volumes[0].quorum = Some(false),

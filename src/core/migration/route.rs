@@ -1,6 +1,7 @@
-//! To which hosts a domU may migrate from here, with which options, and where its home is then.
+//! Decides to which hosts a domU may migrate from here, with which options, and where its home is
+//! then.
 
-use crate::core::migrate_options::{self, BadOption, Checked};
+use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::names::{HostName, add_host};
@@ -41,8 +42,9 @@ impl<'a> Route<'a> {
         }
         // A visitor can have an entry that was copied from its home, and that names this host. Such
         // an entry is not used.
-        let names_us = |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
-        let entry = entry.filter(|entry| way_back.is_empty() || !names_us(entry));
+        let names_this_host =
+            |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
+        let entry = entry.filter(|entry| way_back.is_empty() || !names_this_host(entry));
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
         // The host that has the domU already is asked first.
         if let Some(away) =
@@ -58,7 +60,7 @@ impl<'a> Route<'a> {
     }
 
     /// Restricts the route to one host. `None`: the domU may not go there.
-    pub(crate) fn only_to(&self, to: &HostName) -> Option<Route<'a>> {
+    pub(crate) fn restricted_to(&self, to: &HostName) -> Option<Route<'a>> {
         let host = self
             .hosts
             .iter()
@@ -75,8 +77,9 @@ impl<'a> Route<'a> {
         &self,
         toolstack: Toolstack,
         transfer: Transfer,
-    ) -> Result<Checked, BadOption> {
-        let usual = || migrate_options::check(toolstack, &migrate_options::live(toolstack));
+    ) -> Result<CheckedOptions, BadOption> {
+        let usual =
+            || migrate_options::check(toolstack, &migrate_options::default_options(toolstack));
         let Some(entry) = self.entry else {
             return usual();
         };
@@ -88,15 +91,15 @@ impl<'a> Route<'a> {
 }
 
 impl Migration {
-    /// The migration of the domU from `source` to `to`. `is_fetched`: that host wants it back.
+    /// The migration of the domU from `source` to `to`. `is_reverse`: that host wants it back.
     pub(crate) fn planned(
         source: &DomuSnapshot,
         to: &HostName,
-        is_fetched: bool,
+        is_reverse: bool,
         transfer: Transfer,
         now: Moment,
     ) -> Migration {
-        let visit = source.state_entry.as_ref().filter(|_| source.is_visited());
+        let visit = source.state_entry.as_ref().filter(|_| source.is_visiting());
         // The home is that of the visit, else the host that asks for the domU, else that of a
         // takeover. A host that asks is the home even if the state file here has no entry that says
         // so: the domU may have been started here at boot or by hand.
@@ -107,14 +110,14 @@ impl Migration {
         let home_by_takeover = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {
             transfer,
-            is_fetched,
+            is_reverse,
             home: home_by_visit
-                .or(is_fetched.then_some(to))
+                .or(is_reverse.then_some(to))
                 .or(home_by_takeover)
                 .cloned(),
-            from: visit.map(|entry| entry.host.clone()),
-            opened: match transfer {
-                Transfer::Live => plan::opening(source),
+            came_from: visit.map(|entry| entry.host.clone()),
+            affected_resources: match transfer {
+                Transfer::Live => plan::resources_needing_dual_primary(source),
                 Transfer::Cold => resources_of(&source.disks).into_iter().cloned().collect(),
             },
             ..Migration::to(to, now)
@@ -122,7 +125,7 @@ impl Migration {
     }
 
     /// Adds the options of the domU's entry, which only a live migration follows.
-    pub(crate) fn with_options(mut self, options: &Checked) -> Migration {
+    pub(crate) fn with_options(mut self, options: &CheckedOptions) -> Migration {
         if self.transfer == Transfer::Live {
             self.leave_paused = options.leave_paused;
             self.own_transport = options.own_transport;
@@ -146,7 +149,7 @@ mod tests {
             domu: "web".parse().unwrap(),
             hosts: hosts.iter().map(|name| host(name)).collect(),
             options: vec![],
-            columns: vec![],
+            option_columns: vec![],
             host_columns: vec![],
             line: 1,
         }
@@ -194,7 +197,10 @@ mod tests {
     fn a_visitor_may_be_sent_back_although_its_entry_forwards_it() {
         let entry = entry(&["a"]);
         let route = Route::of(&host("us"), Some(&entry), Some(&visit()), &[]).unwrap();
-        assert_eq!(route.only_to(&host("home")).unwrap().hosts, [host("home")]);
-        assert_eq!(route.only_to(&host("other")), None);
+        assert_eq!(
+            route.restricted_to(&host("home")).unwrap().hosts,
+            [host("home")]
+        );
+        assert_eq!(route.restricted_to(&host("other")), None);
     }
 }

@@ -7,27 +7,27 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{self, Intent, LinkEnd, may_connect, unless_refused};
-use crate::core::drbd::{Configured, Connection, DrbdVersion, Peer, Role};
-use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_left_over};
+use crate::core::drbd::connect::{self, ConnectIntent, LinkEnd, guard_connect_advice, may_connect};
+use crate::core::drbd::{Connection, DrbdVersion, Peer, ResourceConfig, Role};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_useless_migration_domain};
 use crate::core::message::Message;
-use crate::core::migration::by_hand::recover;
-use crate::core::migration::{Migration, promoted_early};
+use crate::core::migration::by_hand::recover_afterwards;
+use crate::core::migration::{Migration, is_promoted_early};
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::snapshot::{CopyName, DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::shared::SharedSplit;
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
+use crate::core::storage::shared::SharedSplitBrain;
 use crate::msg;
 
 /// A resource that is StandAlone or may have a split brain, with the advice for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Split {
+pub(crate) struct ResourceProblem {
     pub resource: ResourceName,
     pub what: Message,
-    pub commands: Vec<Advice>,
+    pub advice: Vec<Advice>,
 }
 
 /// Returns the advice to be typed on `host`, which is a name as DRBD has it.
-fn on(host: &str, advice: Advice) -> Advice {
+fn advice_on(host: &str, advice: Advice) -> Advice {
     match host.parse() {
         Ok(host) => advice.on(&host),
         Err(_) => Advice::Do(msg!("On {}: {}", host, advice)),
@@ -35,14 +35,14 @@ fn on(host: &str, advice: Advice) -> Advice {
 }
 
 /// The replica's connections to that host.
-fn towards<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Vec<&'a Peer> {
+fn peers_towards<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Vec<&'a Peer> {
     let links = resource.links_towards(host);
     links.iter().filter_map(|link| link.peer).collect()
 }
 
 /// Whether the resource is StandAlone towards that host.
 pub(crate) fn is_standalone(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    towards(resource, host)
+    peers_towards(resource, host)
         .iter()
         .any(|p| p.connection == Connection::StandAlone)
 }
@@ -62,7 +62,7 @@ pub(crate) fn is_either_standalone(
 
 /// Whether the resource is connected to that host.
 pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    let peers = towards(resource, host);
+    let peers = peers_towards(resource, host);
     !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
 }
 
@@ -71,11 +71,11 @@ pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool
 /// Earlier versions allow two Primaries towards every connected host. A host that is disconnected
 /// before the option is restored keeps it, and DRBD does not connect until `drbdadm adjust` has
 /// restored it there.
-pub(crate) fn disconnected_third(
+pub(crate) fn disconnected_third_problem(
     name: &ResourceName,
     here: &DomuSnapshot,
     there: &DomuSnapshot,
-) -> Option<Split> {
+) -> Option<ResourceProblem> {
     let mut ends = [(here, there), (there, here)].into_iter();
     ends.find_map(|(end, other)| {
         let resource = end.replica(name)?;
@@ -87,7 +87,10 @@ pub(crate) fn disconnected_third(
 
 /// The domU's resources that are StandAlone without an unfinished migration. They were disconnected
 /// by hand, or an earlier migration has left a split brain. Only connecting them tells which.
-pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
+pub(crate) fn standalone_problems(
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> Vec<ResourceProblem> {
     let (mut found, mut destroyed) = (Vec::new(), Vec::new());
     for resource in &here.replicas {
         let name = &resource.replica.resource;
@@ -104,10 +107,10 @@ pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) ->
                     &mut destroyed,
                 ));
             }
-            found.extend(disconnected_third(name, here, there));
+            found.extend(disconnected_third_problem(name, here, there));
         } else if resource.replica.peers.len() > 1 {
             // It is unknown which of them the domU migrates to.
-            found.extend(stray(resource, &here.host));
+            found.extend(standalone_replica_problem(resource, &here.host));
         } else if is_standalone(resource, &here.host) {
             found.push(split_between_two(
                 resource,
@@ -120,8 +123,8 @@ pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) ->
     }
     // Add the shared resources, but none twice: a resource can be the domU's own on a host whose
     // volumes are not active, and shared on the other.
-    for split in of_shared(here, there) {
-        if found.iter().all(|it| it.resource != split.resource) {
+    for split in shared_resource_problems(here, there) {
+        if found.iter().all(|other| other.resource != split.resource) {
             found.push(split);
         }
     }
@@ -129,35 +132,41 @@ pub(crate) fn disconnected(here: &DomuSnapshot, there: Option<&DomuSnapshot>) ->
 }
 
 /// The shared resources that are StandAlone on one of the two hosts.
-pub(crate) fn of_shared(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Split> {
+pub(crate) fn shared_resource_problems(
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> Vec<ResourceProblem> {
     let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
     let replicas = ends.iter().flat_map(|end| &end.shared_replicas);
     unique(replicas.map(|resource| &resource.replica.resource))
         .into_iter()
-        .filter_map(|name| SharedSplit::of(name, &ends))
-        .map(Split::from)
+        .filter_map(|name| SharedSplitBrain::of(name, &ends))
+        .map(ResourceProblem::from)
         .collect()
 }
 
-impl From<SharedSplit> for Split {
-    fn from(split: SharedSplit) -> Split {
+impl From<SharedSplitBrain> for ResourceProblem {
+    fn from(split: SharedSplitBrain) -> ResourceProblem {
         let note = split.note();
-        Split {
+        ResourceProblem {
             resource: split.resource,
             what: note.what,
-            commands: note.advice,
+            advice: note.advice,
         }
     }
 }
 
 /// A replica with several peers that is StandAlone, as seen from its own host. It may still have
 /// the options of a migration between other hosts.
-pub(crate) fn stray(resource: &ResourceSnapshot, host: &HostName) -> Option<Split> {
+pub(crate) fn standalone_replica_problem(
+    resource: &ResourceSnapshot,
+    host: &HostName,
+) -> Option<ResourceProblem> {
     let peers = &resource.replica.peers;
-    let lone = peers
+    let standalone = peers
         .iter()
         .filter(|p| p.connection == Connection::StandAlone);
-    disconnected_from(resource, host, lone.filter(|_| peers.len() > 1))
+    disconnected_from(resource, host, standalone.filter(|_| peers.len() > 1))
 }
 
 /// The advice for a replica that is not connected to these peers. `None` if there are none.
@@ -165,20 +174,20 @@ fn disconnected_from<'a>(
     resource: &ResourceSnapshot,
     host: &HostName,
     peers: impl Iterator<Item = &'a Peer>,
-) -> Option<Split> {
+) -> Option<ResourceProblem> {
     let name = &resource.replica.resource;
     let peers: Vec<&Peer> = peers.collect();
     let state = &peers.first()?.connection;
     let names: Vec<String> = peers
         .iter()
-        .map(|peer| DrbdLink::of(peer, Some(&resource.configured)).called())
+        .map(|peer| DrbdLink::of(peer, Some(&resource.configured)).display_name())
         .collect();
     let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
     let mut commands: Vec<Advice> = names
         .iter()
-        .map(|third| on(third, adjust.clone()))
+        .map(|third| advice_on(third, adjust.clone()))
         .collect();
-    if resource.is_changed() {
+    if resource.has_changed_options() {
         commands.push(adjust.on(host));
     } else {
         for peer in &peers {
@@ -187,19 +196,25 @@ fn disconnected_from<'a>(
     }
     // On a third host, `adjust` connects to every other one, and none of them was inspected. So the
     // advice has to be safe towards any host.
-    let anyone = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
+    let any_host = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
     let refusal = peers.iter().find_map(|peer| {
-        let ours = LinkEnd::from_snapshot(host, resource, Some(peer));
-        let third = LinkEnd::behind(name, &DrbdLink::of(peer, Some(&resource.configured)));
-        may_connect(&anyone, &third, Intent::Join)
-            .and(may_connect(&ours, &third, Intent::Join))
+        let local_end = LinkEnd::from_snapshot(host, resource, Some(peer));
+        let third = LinkEnd::far_end_of(name, &DrbdLink::of(peer, Some(&resource.configured)));
+        may_connect(&any_host, &third, ConnectIntent::KeepBothSides)
+            .and(may_connect(
+                &local_end,
+                &third,
+                ConnectIntent::KeepBothSides,
+            ))
             .err()
     });
-    commands = unless_refused(commands, refusal.as_ref());
-    if may_connect(&anyone, &anyone, Intent::GiveUpChanges).is_ok() {
-        commands.extend(if_standalone_again(resource, host, &peers, &names, &anyone));
+    commands = guard_connect_advice(commands, refusal.as_ref());
+    if may_connect(&any_host, &any_host, ConnectIntent::GiveUpChanges).is_ok() {
+        commands.extend(if_standalone_again(
+            resource, host, &peers, &names, &any_host,
+        ));
     }
-    Some(Split {
+    Some(ResourceProblem {
         resource: name.clone(),
         what: msg!(
             "{} on {} is not connected to {} ({})",
@@ -208,7 +223,7 @@ fn disconnected_from<'a>(
             names.join(" and "),
             state
         ),
-        commands,
+        advice: commands,
     })
 }
 
@@ -219,7 +234,7 @@ fn if_standalone_again(
     host: &HostName,
     peers: &[&Peer],
     names: &[String],
-    anyone: &LinkEnd,
+    any_host: &LinkEnd,
 ) -> Vec<Advice> {
     let name = &resource.replica.resource;
     let is_alone = !resource.links().iter().any(DrbdLink::is_connected);
@@ -230,7 +245,7 @@ fn if_standalone_again(
             msg!("it is StandAlone again"),
             OwnCommand::RecoverAll.to_string(),
         );
-        commands.extend(names.iter().map(|third| on(third, recover.clone())));
+        commands.extend(names.iter().map(|third| advice_on(third, recover.clone())));
     }
     // DRBD compares two disks only when they connect. So this one may have other data than a host
     // that it is connected to, if that has resynced from both sides of a split brain.
@@ -238,32 +253,33 @@ fn if_standalone_again(
         let all = connect::commands(name, Some(&resource.configured), &resource.links());
         let again = format!("drbdadm disconnect {name}; {all}");
         let again = Advice::If(msg!("that does not help"), again);
-        if may_connect(anyone, anyone, Intent::Join).is_ok() {
-            commands.push(on(host.as_str(), again));
+        if may_connect(any_host, any_host, ConnectIntent::KeepBothSides).is_ok() {
+            commands.push(advice_on(host.as_str(), again));
         }
     }
     // Discarding is advised only if this replica is connected to no host, and has changes that
     // these peers lack.
     let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
-    if !is_alone || !volumes.any(|volume| volume.unsent.is_some_and(|kib| kib > 0)) {
+    if !is_alone || !volumes.any(|volume| volume.out_of_sync_kib.is_some_and(|kib| kib > 0)) {
         return commands;
     }
     let discard_on = |host: &str, keeper: &str| {
         let can_go = msg!("the changes of {} can be discarded", host);
-        on(
+        advice_on(
             host,
-            Advice::If(can_go, discarding_on_standby(resource, keeper)),
+            Advice::If(can_go, discard_command_on_standby(resource, keeper)),
         )
     };
-    let connect_on = |host: &str, to: &str| on(host, Advice::Then(connecting(resource, to)));
+    let connect_on =
+        |host: &str, to: &str| advice_on(host, Advice::Then(connect_command(resource, to)));
     commands.push(Advice::Do(msg!(
         "If it is StandAlone again, decide whose changes to discard for good."
     )));
-    commands.push(spare_other_domus(name));
+    commands.push(warning_about_other_domus(name));
     let mut with_disks = resource.links();
     with_disks.retain(|link| !link.is_diskless);
     if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
-        commands.push(discard_on(host.as_str(), &keeper.called()));
+        commands.push(discard_on(host.as_str(), &keeper.display_name()));
         commands.extend(names.iter().map(|other| connect_on(other, host.as_str())));
         // This host cannot see whether one of the others is Primary.
         commands.push(Advice::Do(msg!(
@@ -272,28 +288,28 @@ fn if_standalone_again(
         )));
     }
     for link in with_disks {
-        commands.push(discard_on(&link.called(), host.as_str()));
-        commands.push(connect_on(host.as_str(), &link.called()));
+        commands.push(discard_on(&link.display_name(), host.as_str()));
+        commands.push(connect_on(host.as_str(), &link.display_name()));
     }
     commands
 }
 
 /// A resource that is Primary here although its domU is not here. No other host can start the domU
 /// until it is demoted.
-pub(crate) fn left_primary(
+pub(crate) fn unused_primary_problem(
     name: &ResourceName,
     domu: &DomuName,
-    file: Option<&Configured>,
-) -> Split {
-    let devices = file.map(Configured::devices).unwrap_or_default();
-    Split {
+    file: Option<&ResourceConfig>,
+) -> ResourceProblem {
+    let devices = file.map(ResourceConfig::devices).unwrap_or_default();
+    ResourceProblem {
         resource: name.clone(),
         what: msg!(
             "DRBD {} is Primary here, but domU {} is not here",
             name,
             domu
         ),
-        commands: vec![
+        advice: vec![
             Advice::See(format!("fuser -v {devices}")),
             Advice::If(msg!("nothing uses it"), format!("drbdadm secondary {name}")),
         ],
@@ -309,20 +325,21 @@ pub(crate) fn split_between_two(
     there: Option<&DomuSnapshot>,
     migration: Option<&Migration>,
     destroyed: &mut Vec<HostName>,
-) -> Split {
+) -> ResourceProblem {
     let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
     if let Some(split) = as_shared_split(&resource.replica.resource, &ends) {
         return split;
     }
     let (name, domu) = (&resource.replica.resource, &here.domu);
     // It is certainly a split brain if the cleanup has connected it, and it is StandAlone again.
-    let is_certain = migration.is_some_and(|migration| migration.reconnected.contains(name));
-    let [ours, theirs] = link_ends(resource, here, there);
-    let refusal = may_connect(&ours, &theirs, Intent::Join).err();
+    let is_certain =
+        migration.is_some_and(|migration| migration.reconnected_resources.contains(name));
+    let [local_end, peer_end] = link_ends(resource, here, there);
+    let refusal = may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err();
     let mut what = match there {
         Some(_) if is_certain => msg!("{} is a split brain", name),
         Some(_) => msg!("{} is disconnected, perhaps by a split brain", name),
-        None if here.running().is_none() => {
+        None if here.running_domain().is_none() => {
             msg!("{} is StandAlone, and its peer is unreachable", name)
         }
         None => msg!(
@@ -332,17 +349,20 @@ pub(crate) fn split_between_two(
         ),
     };
     if let Some(refusal) = refusal.as_ref().filter(|_| !is_certain) {
-        what = Message::join([what, refusal.what()], "; ");
+        what = Message::join([what, refusal.message()], "; ");
     }
     let has_domain = |end: &DomuSnapshot| {
-        let copy = end.copy(CopyName::Plain).map(|copy| &copy.domain.state);
-        copy.is_some_and(|state| state.shutdown.is_none() && !state.dying)
+        let state = end
+            .domain_named(DomainNameKind::Plain)
+            .map(|domain| &domain.domain.state);
+        state.is_some_and(|state| state.shutdown.is_none() && !state.dying)
     };
     let (with_domain, without_domain): (Vec<&DomuSnapshot>, Vec<_>) =
         ends.iter().copied().partition(|end| has_domain(end));
     let source_wrote_nothing = is_certain
         && with_domain.len() == 1
-        && migration.is_some_and(|migration| migration.was_suspended && !migration.resumed)
+        && migration
+            .is_some_and(|migration| migration.was_suspended && !migration.has_tried_resume)
         && there.is_some_and(|there| target_had_all_writes(name, here, there));
     // The host that loses nothing when it gets the data of the other, and why.
     let loser = without_domain.iter().copied().find_map(|end| {
@@ -364,7 +384,7 @@ pub(crate) fn split_between_two(
     // Unless the split brain is certain, a plain connect is tried first.
     let mut commands = vec![];
     if !is_certain {
-        commands = unless_refused(connect_both(name, &ends), refusal.as_ref());
+        commands = guard_connect_advice(connect_both(name, &ends), refusal.as_ref());
     }
     if let Some(end) = ends.iter().find(|end| has_failed_disk(end, name)) {
         // The other side must not be discarded: it may be the only one that can be read.
@@ -376,15 +396,15 @@ pub(crate) fn split_between_two(
     } else if let Some((end, why)) = loser {
         // If a plain connect could overwrite the other side, it is left out, and the discard is
         // advised at once.
-        let is_outvoted = refusal
+        let could_overwrite_keeper = refusal
             .as_ref()
             .is_some_and(|refusal| !refusal.is_by_policy());
-        if is_outvoted {
+        if could_overwrite_keeper {
             commands.clear();
         }
         commands.push(Advice::Do(why));
         let discard = |_: &DomuSnapshot, command| {
-            if is_certain || is_outvoted {
+            if is_certain || could_overwrite_keeper {
                 Advice::Fix(command)
             } else {
                 Advice::If(msg!("it is StandAlone again"), command)
@@ -393,13 +413,13 @@ pub(crate) fn split_between_two(
         commands.extend(discard_on(&[end], &ends, name, discard, destroyed));
     } else {
         // Both sides may have changes, so a person has to choose.
-        let copy = msg!("In doubt, first copy the volume below DRBD on both hosts.");
-        commands.insert(0, Advice::Do(copy));
+        let back_up = msg!("In doubt, first copy the volume below DRBD on both hosts.");
+        commands.insert(0, Advice::Do(back_up));
         // Other domUs may lie on such a resource unnoticed, because nothing shows what is on a
         // volume group that is not active.
         let file = &resource.configured;
         if file.options.two_primaries || file.volumes.len() > 1 {
-            commands.insert(0, spare_other_domus(name));
+            commands.insert(0, warning_about_other_domus(name));
         }
         if !is_certain {
             commands.push(Advice::Do(msg!(
@@ -417,15 +437,15 @@ pub(crate) fn split_between_two(
             ([keeper], [end]) => {
                 // A paused guest on the host whose data stays can go on at once. It need not wait
                 // for the resync.
-                let copy = keeper.copy(CopyName::Plain);
-                if copy.is_some_and(|copy| copy.domain.state.paused) {
+                let domain = keeper.domain_named(DomainNameKind::Plain);
+                if domain.is_some_and(|domain| domain.domain.state.paused) {
                     let unpause = format!("{} unpause {domu}", keeper.toolstack);
                     let keep = msg!("{} has the data to keep", keeper.host);
                     commands.push(Advice::If(keep, unpause).on(&keeper.host));
                 }
                 commands.extend(discard_on(&without_domain, &ends, name, discard, destroyed));
                 if !has_never_run(end) {
-                    commands.push(keep_instead(end, keeper));
+                    commands.push(advice_to_keep_other_data(end, keeper));
                 }
             }
             _ => commands.extend(discard_on(&ends, &ends, name, discard, destroyed)),
@@ -444,14 +464,14 @@ pub(crate) fn split_between_two(
     }
     // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how the
     // other can go on.
-    let theirs = there.map(|there| &there.copies).into_iter().flatten();
-    let mut copies = here.copies.iter().chain(theirs);
-    let is_paused = copies.any(|copy| copy.domain.state.paused);
-    commands.extend(is_paused.then(|| recover(domu)));
-    Split {
+    let domains_there = there.map(|there| &there.domains).into_iter().flatten();
+    let mut domains = here.domains.iter().chain(domains_there);
+    let is_paused = domains.any(|domain| domain.domain.state.paused);
+    commands.extend(is_paused.then(|| recover_afterwards(domu)));
+    ResourceProblem {
         resource: name.clone(),
         what,
-        commands,
+        advice: commands,
     }
 }
 
@@ -481,7 +501,7 @@ fn name_of_other(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> S
         None => resource
             .links()
             .first()
-            .map(DrbdLink::called)
+            .map(DrbdLink::display_name)
             .unwrap_or_default(),
     }
 }
@@ -494,17 +514,20 @@ fn connect_both(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
             continue;
         };
         let other = ends.iter().copied().find(|other| other.host != end.host);
-        if resource.is_open() {
+        if resource.is_temporarily_dual_primary() {
             // DRBD does not connect if only one of the hosts still has the options of a migration.
             let mut adjust = Advice::Fix(format!("drbdadm adjust {name}"));
             if other.is_some_and(|other| !resource.standalone_thirds(&other.host).is_empty()) {
-                adjust =
-                    connect::checked(adjust, Some(&resource.configured), Some(&resource.replica));
+                adjust = connect::guard_adjust_advice(
+                    adjust,
+                    Some(&resource.configured),
+                    Some(&resource.replica),
+                );
             }
             adjusts.push(adjust.on(&end.host));
         } else if other.is_none_or(|other| is_standalone(resource, &other.host)) {
             // `drbdadm connect` fails on a host that is already Connecting.
-            let connect = connecting(resource, &name_of_other(resource, other));
+            let connect = connect_command(resource, &name_of_other(resource, other));
             connects.push(Advice::Fix(connect).on(&end.host));
         }
     }
@@ -528,7 +551,7 @@ fn stop_and_connect(host: &HostName) -> Advice {
     ))
 }
 
-fn spare_other_domus(name: &ResourceName) -> Advice {
+fn warning_about_other_domus(name: &ResourceName) -> Advice {
     Advice::Do(msg!(
         "If another domU has a disk on {}, discard neither side. See docs/shared-storage.md.",
         name
@@ -537,10 +560,10 @@ fn spare_other_domus(name: &ResourceName) -> Advice {
 
 /// The split brain of a resource as a shared one, if one of these hosts knows of domUs with volumes
 /// on it.
-fn as_shared_split(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<Split> {
+fn as_shared_split(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<ResourceProblem> {
     ends.iter()
         .find(|end| end.guests_while_disconnected.contains_key(name))?;
-    SharedSplit::of(name, ends).map(Split::from)
+    SharedSplitBrain::of(name, ends).map(ResourceProblem::from)
 }
 
 /// The commands that discard the same changes on third replicas, which may have them too.
@@ -553,18 +576,18 @@ fn discard_on_thirds(
     let to_keeper = resource.links_towards(keeper);
     let mut commands = Vec::new();
     for link in resource.links() {
-        if link.is_named() && !link.is_diskless && !to_keeper.contains(&link) {
+        if link.has_connection_name() && !link.is_diskless && !to_keeper.contains(&link) {
             let loser =
-                LinkEnd::behind(&resource.replica.resource, &link).with_policies_of(resource);
-            if let Err(refusal) = may_connect(&loser, kept, Intent::GiveUpChanges) {
-                return vec![refusal.remove_policies()];
+                LinkEnd::far_end_of(&resource.replica.resource, &link).with_policies_of(resource);
+            if let Err(refusal) = may_connect(&loser, kept, ConnectIntent::GiveUpChanges) {
+                return vec![refusal.advice_to_remove_policies()];
             }
-            let third = link.called();
+            let third = link.display_name();
             let condition = msg!("{} has the discarded changes, too", third);
-            let discard = discarding_on_standby(resource, keeper.as_str());
-            commands.push(on(&third, Advice::If(condition, discard)));
+            let discard = discard_command_on_standby(resource, keeper.as_str());
+            commands.push(advice_on(&third, Advice::If(condition, discard)));
             // The keeper has gone StandAlone when it met the third, so it has to connect again.
-            let connect = Advice::Then(connecting(resource, &third));
+            let connect = Advice::Then(connect_command(resource, &third));
             commands.push(connect.on(keeper));
         }
     }
@@ -574,7 +597,8 @@ fn discard_on_thirds(
 /// Whether `other` has all data that `end` has.
 fn has_written_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let is_whole = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
-    other.replica(name).is_some_and(is_whole) && written_alone(end, name, &other.host) == Some(0)
+    other.replica(name).is_some_and(is_whole)
+        && kib_written_alone(end, name, &other.host) == Some(0)
 }
 
 /// How much each of the two hosts has written without the other, if DRBD on both tells it.
@@ -585,7 +609,7 @@ fn diverged_writes(
 ) -> Option<Advice> {
     let written = |end: &DomuSnapshot, other: &DomuSnapshot| {
         let host = &end.host;
-        Some(match written_alone(end, name, &other.host)? {
+        Some(match kib_written_alone(end, name, &other.host)? {
             kib @ 0..1024 => format!("{host} {kib} KiB"),
             kib => format!("{host} {} MiB", kib / 1024),
         })
@@ -599,31 +623,32 @@ fn diverged_writes(
 }
 
 /// How many KiB a host has written without `peer`.
-fn written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
-    end.replica(name)?.written_without(peer)
+fn kib_written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
+    end.replica(name)?.kib_written_without(peer)
 }
 
 /// Whether the target of a migration had all writes of the source when it took the domU over. That
 /// is not certain with DRBD 8.3, where a migration cannot set the fencing that refuses a promotion
 /// without a connection.
 fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    !promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
+    !is_promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
 }
 
 /// Whether what is left of the domU there has no writes of its own.
 fn has_never_run(end: &DomuSnapshot) -> bool {
     let entry = end.state_entry.as_ref();
-    let mut copies = end.copies.iter();
-    copies.any(|copy| entry.is_some_and(|entry| is_left_over(&copy.domain, entry)))
+    let mut domains = end.domains.iter();
+    domains
+        .any(|domain| entry.is_some_and(|entry| is_useless_migration_domain(&domain.domain, entry)))
 }
 
-/// The other way out if `keeper` has the domU. `end` may have the newer data: a failover may have
-/// started the domU on a disk that had been disconnected for long.
-fn keep_instead(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
+/// The advice for keeping the data of `end`, although `keeper` has the domU. `end` may have the
+/// newer data: a failover may have started the domU on a disk that had been disconnected for long.
+fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
     let (domu, other, host) = (&end.domu, &end.host, &keeper.host);
     let recover = OwnCommand::Recover(domu).to_string();
     // A paused guest cannot shut down.
-    Advice::Do(match keeper.running() {
+    Advice::Do(match keeper.running_domain() {
         Some(_) => msg!(
             "To keep {}'s data instead, shut {} down on {} first, then: {}",
             other,
@@ -667,14 +692,21 @@ fn discard_on(
         }
         let other = both.iter().copied().find(|other| other.host != end.host);
         let [loser, kept] = link_ends(resource, end, other);
-        if let Err(refusal) = may_connect(&loser, &kept, Intent::GiveUpChanges) {
-            return vec![refusal.remove_policies(), recover(&end.domu)];
+        if let Err(refusal) = may_connect(&loser, &kept, ConnectIntent::GiveUpChanges) {
+            return vec![
+                refusal.advice_to_remove_policies(),
+                recover_afterwards(&end.domu),
+            ];
         }
-        let copies = end.copies.iter().filter(|_| !destroyed.contains(&end.host));
-        let destroy = copies.map(|copy| format!("{} destroy {}", end.toolstack, copy.domain.name));
+        let domains = end
+            .domains
+            .iter()
+            .filter(|_| !destroyed.contains(&end.host));
+        let destroy =
+            domains.map(|domain| format!("{} destroy {}", end.toolstack, domain.domain.name));
         let keeper = name_of_other(resource, other);
-        let connect = connecting(resource, end.host.as_str());
-        let mut steps = destroy.chain(discarding(end.major_version, resource, &keeper));
+        let connect = connect_command(resource, end.host.as_str());
+        let mut steps = destroy.chain(discard_commands(end.major_version, resource, &keeper));
         let first = steps.next().map(|command| make_advice(end, command));
         let steps = first.into_iter().chain(steps.map(Advice::Then));
         commands.extend(steps.map(|advice| advice.on(&end.host)));
@@ -698,7 +730,7 @@ fn discard_on(
 ///
 /// With a third disk, only the keeper is connected. The third may have the discarded changes, and
 /// write them back if it connects first, or when it returns.
-pub(super) fn discarding(
+pub(super) fn discard_commands(
     version: Option<DrbdVersion>,
     resource: &ResourceSnapshot,
     keeper: &str,
@@ -708,7 +740,7 @@ pub(super) fn discarding(
         Some(DrbdVersion::V83) => format!("drbdadm -- --discard-my-data connect {name}"),
         _ => format!(
             "drbdadm connect --discard-my-data {}",
-            operand(resource, keeper)
+            drbdadm_operand(resource, keeper)
         ),
     };
     let mut commands = vec![
@@ -717,18 +749,18 @@ pub(super) fn discarding(
         discard,
     ];
     for tiebreaker in resource.links().iter().filter(|link| link.is_diskless) {
-        commands.push(connecting(resource, &tiebreaker.called()));
+        commands.push(connect_command(resource, &tiebreaker.display_name()));
     }
     commands
 }
 
 /// The command that connects any host of this resource to `host`.
-pub(super) fn connecting(resource: &ResourceSnapshot, host: &str) -> String {
-    format!("drbdadm connect {}", operand(resource, host))
+pub(super) fn connect_command(resource: &ResourceSnapshot, host: &str) -> String {
+    format!("drbdadm connect {}", drbdadm_operand(resource, host))
 }
 
 /// What drbdadm calls the connection to `host`, on any other host of this resource.
-fn operand(resource: &ResourceSnapshot, host: &str) -> String {
+fn drbdadm_operand(resource: &ResourceSnapshot, host: &str) -> String {
     let name = &resource.replica.resource;
     if resource.replica.peers.iter().any(Peer::is_named) && !resource.configured.is_floating() {
         format!("{name}:{host}")
@@ -743,8 +775,11 @@ fn has_third_disk(resource: &ResourceSnapshot) -> bool {
 }
 
 /// The command that discards the changes of a Secondary, if there are three replicas.
-fn discarding_on_standby(resource: &ResourceSnapshot, keeper: &str) -> String {
-    let (name, keeper) = (&resource.replica.resource, operand(resource, keeper));
+fn discard_command_on_standby(resource: &ResourceSnapshot, keeper: &str) -> String {
+    let (name, keeper) = (
+        &resource.replica.resource,
+        drbdadm_operand(resource, keeper),
+    );
     format!("drbdadm disconnect {name}; drbdadm connect --discard-my-data {keeper}")
 }
 

@@ -13,19 +13,20 @@ fn two() -> (DomuSnapshot, DomuSnapshot) {
     (here, there)
 }
 
-fn discards_on(host: &str, split: &Split) -> bool {
+fn discards_on(host: &str, split: &ResourceProblem) -> bool {
     let discard = format!("(on {host}): drbdadm disconnect r0");
-    let mut commands = split.commands.iter().map(|c| c.to_message().english());
+    let mut commands = split.advice.iter().map(|c| c.to_message().english());
     commands.any(|command| command.ends_with(&discard))
 }
 
 #[test]
 fn the_host_without_the_domu_discards_its_changes() {
     let (mut here, mut there) = two();
-    let printed =
-        |here: &DomuSnapshot, there: &DomuSnapshot| disconnected(here, Some(there)).pop().unwrap();
+    let printed = |here: &DomuSnapshot, there: &DomuSnapshot| {
+        standalone_problems(here, Some(there)).pop().unwrap()
+    };
     assert!(discards_on("dom0-b", &printed(&here, &there)));
-    std::mem::swap(&mut here.copies, &mut there.copies);
+    std::mem::swap(&mut here.domains, &mut there.domains);
     std::mem::swap(
         &mut here.replicas[0].replica.role,
         &mut there.replicas[0].replica.role,
@@ -40,16 +41,16 @@ fn the_host_without_the_domu_discards_its_changes() {
 #[test]
 fn a_copy_with_two_disks_is_destroyed_once() {
     let (mut here, mut there) = two();
-    there.copies = here.copies.clone();
+    there.domains = here.domains.clone();
     for end in [&mut here, &mut there] {
         let mut second = end.replicas[0].clone();
         second.replica.resource = "r1".parse().unwrap();
         end.replicas.push(second);
     }
-    let text = disconnected(&here, Some(&there));
-    let on_there = |split: &Split| -> Vec<String> {
+    let text = standalone_problems(&here, Some(&there));
+    let on_there = |split: &ResourceProblem| -> Vec<String> {
         let told = split
-            .commands
+            .advice
             .iter()
             .map(|advice| advice.to_message().english());
         told.filter(|line| line.contains("(on dom0-b)")).collect()
@@ -63,9 +64,9 @@ fn a_copy_with_two_disks_is_destroyed_once() {
 }
 
 /// How to keep the data of that host.
-fn keeps(host: &str, split: &Split) -> bool {
+fn keeps(host: &str, split: &ResourceProblem) -> bool {
     let other = if host == "dom0-a" { "dom0-b" } else { "dom0-a" };
-    let mut told = split.commands.iter().map(|c| c.to_message().english());
+    let mut told = split.advice.iter().map(|c| c.to_message().english());
     discards_on(other, split)
         || told.any(|line| line.starts_with(&format!("To keep {host}'s data instead, ")))
 }
@@ -75,9 +76,9 @@ fn the_data_of_either_host_can_be_kept() {
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
     let cases: [Spoil; 7] = [
         |_, _| (),
-        |h, _| h.copies[0] = copy(CopyName::Plain, "--p---"),
-        |h, _| h.copies.clear(),
-        |_, t| t.copies = vec![copy(CopyName::Plain, "-b----")],
+        |h, _| h.domains[0] = copy(DomainNameKind::Plain, "--p---"),
+        |h, _| h.domains.clear(),
+        |_, t| t.domains = vec![copy(DomainNameKind::Plain, "-b----")],
         |h, t| (h.toolstack, t.toolstack) = (Toolstack::Xm, Toolstack::Xm),
         // Another domU uses the disk on the other host.
         |_, t| t.replicas[0].replica.role = Role::Primary,
@@ -87,8 +88,8 @@ fn the_data_of_either_host_can_be_kept() {
         let (mut here, mut there) = two();
         spoil(&mut here, &mut there);
         for text in [
-            disconnected(&here, Some(&there)),
-            disconnected(&there, Some(&here)),
+            standalone_problems(&here, Some(&there)),
+            standalone_problems(&there, Some(&here)),
         ] {
             for host in ["dom0-a", "dom0-b"] {
                 assert!(keeps(host, &text[0]), "{host}: {:#?}", text[0]);
@@ -96,7 +97,7 @@ fn the_data_of_either_host_can_be_kept() {
         }
     }
     let (here, there) = pair();
-    assert_eq!(disconnected(&here, Some(&there)), []);
+    assert_eq!(standalone_problems(&here, Some(&there)), []);
 }
 
 #[test]
@@ -105,29 +106,29 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
     here.replicas[0].configured.peers = vec![ConfiguredPeer {
         name: Some("dom0-b".into()),
         hosts: vec![],
-        connected: true,
+        has_connection: true,
         ..ConfiguredPeer::default()
     }];
-    let split = disconnected(&here, None).pop().unwrap();
+    let split = standalone_problems(&here, None).pop().unwrap();
     assert!(discards_on("dom0-a", &split), "{split:#?}");
     let there = "If dom0-a has the data to keep (on dom0-b): xen-migrate recover web";
-    let last = split.commands.last().unwrap().to_message().english();
+    let last = split.advice.last().unwrap().to_message().english();
     assert_eq!(last, there);
 }
 
 #[test]
 fn what_was_suspended_all_the_time_has_no_changes() {
     let (mut here, mut there) = two();
-    std::mem::swap(&mut here.copies, &mut there.copies);
+    std::mem::swap(&mut here.domains, &mut there.domains);
     let recovered = Migration {
-        reconnected: vec!["r0".parse().unwrap()],
+        reconnected_resources: vec!["r0".parse().unwrap()],
         was_suspended: true,
         ..migration()
     };
     let printed = |here: &DomuSnapshot, migration: &Migration| {
         let observed = &here.replicas[0];
         let split = split_between_two(observed, here, Some(&there), Some(migration), &mut vec![]);
-        let lines = split.commands.iter().map(|c| c.to_message().english());
+        let lines = split.advice.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>()
     };
     let fix = "Fix (on dom0-a): drbdadm disconnect r0".to_string();
@@ -145,11 +146,11 @@ fn what_was_suspended_all_the_time_has_no_changes() {
 fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
     let printed = |written: u64, disk: Disk| {
         let (mut here, mut there) = two();
-        here.replicas[0].replica.peers[0].volumes[0].unsent = Some(200);
-        there.replicas[0].replica.peers[0].volumes[0].unsent = Some(written);
+        here.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(200);
+        there.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(written);
         there.replicas[0].replica.volumes[0].disk = disk;
-        let split = disconnected(&here, Some(&there)).pop().unwrap();
-        let lines = split.commands.iter().map(|c| c.to_message().english());
+        let split = standalone_problems(&here, Some(&there)).pop().unwrap();
+        let lines = split.advice.iter().map(|c| c.to_message().english());
         lines.collect::<Vec<_>>().join("\n")
     };
     let safe = "If it is StandAlone again (on dom0-b): drbdadm disconnect r0";
@@ -164,28 +165,29 @@ fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
 #[test]
 fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
     let (mut here, mut there) = three_replicas();
-    assert_eq!(disconnected(&here, Some(&there)), []);
-    assert_eq!(disconnected(&here, None), []);
+    assert_eq!(standalone_problems(&here, Some(&there)), []);
+    assert_eq!(standalone_problems(&here, None), []);
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
     for far in [Some(&there), None] {
-        let text = disconnected(&here, far);
+        let text = standalone_problems(&here, far);
         assert_eq!(text.len(), 1, "{text:?}");
         assert!(
-            text[0]
-                .commands
-                .contains(&on("dom0-c", Advice::Fix("drbdadm adjust r0".to_string()))),
+            text[0].advice.contains(&advice_on(
+                "dom0-c",
+                Advice::Fix("drbdadm adjust r0".to_string())
+            )),
             "{text:?}"
         );
         assert!(
             text[0]
-                .commands
+                .advice
                 .iter()
                 .all(|c| !c.to_message().english().contains("discard")),
             "{text:?}"
         );
     }
     assert!(
-        disconnected(&there, Some(&here))[0]
+        standalone_problems(&there, Some(&here))[0]
             .what
             .english()
             .contains("dom0-c"),
@@ -196,7 +198,7 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
             && !is_standalone(&here.replicas[0], &there.host)
     );
     there.replicas[0].replica.peers[0].connection = Connection::StandAlone;
-    let text = disconnected(&here, Some(&there));
+    let text = standalone_problems(&here, Some(&there));
     assert!(discards_on("dom0-b", &text[0]), "{text:?}");
     assert_eq!(text.len(), 2);
 }

@@ -31,9 +31,9 @@ const PAGE_NUMBER: u64 = (1 << 52) - 1;
 
 /// A place in the stream at which the relay stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mark {
+pub enum StreamMark {
     /// The format is unknown. There are no more marks after this one.
-    Unknown,
+    UnknownFormat,
     /// The next byte is the last of the stream.
     Complete,
 }
@@ -46,12 +46,12 @@ pub enum CopyRound {
     /// far.
     Pages { number: u32, bytes: u64 },
     /// All pages are sent, so the domU is suspended.
-    Over,
+    AllPagesSent,
 }
 
 /// The position in the stream. Only the header that is being read is kept in memory.
 #[derive(Debug)]
-pub struct Stream {
+pub struct StreamParser {
     part: StreamPart,
     header: Vec<u8>,
     /// Bytes left of the body of a record, which are not inspected.
@@ -78,9 +78,9 @@ enum StreamPart {
     Over,
 }
 
-impl Default for Stream {
+impl Default for StreamParser {
     fn default() -> Self {
-        Stream {
+        StreamParser {
             part: StreamPart::SaveFile,
             header: Vec::new(),
             skip: 0,
@@ -94,7 +94,7 @@ impl Default for Stream {
     }
 }
 
-impl Stream {
+impl StreamParser {
     pub fn round(&self) -> CopyRound {
         self.round
     }
@@ -102,11 +102,11 @@ impl Stream {
     /// How many bytes are missing of the round, if its last batch has begun. A round that ends with
     /// a full batch does not tell.
     pub(crate) fn rest_of_round(&self) -> Option<u64> {
-        (self.ends_round && self.round != CopyRound::Over).then_some(self.skip)
+        (self.ends_round && self.round != CopyRound::AllPagesSent).then_some(self.skip)
     }
 
     /// How many bytes come before the next header. They need not be fed.
-    pub fn body(&self) -> u64 {
+    pub fn bytes_until_header(&self) -> u64 {
         match self.part {
             StreamPart::Over => u64::MAX,
             _ => self.skip,
@@ -120,7 +120,7 @@ impl Stream {
 
     /// Reads the next bytes of the stream, and returns how many of them the relay may pass on. If
     /// there is a mark, the relay handles it first, and then feeds the rest again.
-    pub fn feed(&mut self, bytes: &[u8]) -> (usize, Option<Mark>) {
+    pub fn feed(&mut self, bytes: &[u8]) -> (usize, Option<StreamMark>) {
         let mut at = 0;
         while at < bytes.len() {
             if self.part == StreamPart::Over {
@@ -139,15 +139,15 @@ impl Stream {
             }
             let header = std::mem::take(&mut self.header);
             self.count_rounds(&header);
-            match self.part.follow(&header) {
+            match self.part.next_part(&header) {
                 Some((StreamPart::Over, _)) => {
                     self.part = StreamPart::Over;
-                    return (at - 1, Some(Mark::Complete));
+                    return (at - 1, Some(StreamMark::Complete));
                 }
                 Some((next, skip)) => (self.part, self.skip) = (next, skip),
                 None => {
                     self.part = StreamPart::Over;
-                    return (at - 1, Some(Mark::Unknown));
+                    return (at - 1, Some(StreamMark::UnknownFormat));
                 }
             }
         }
@@ -167,14 +167,16 @@ impl Stream {
             }
             *bytes += length;
             self.page = page;
-            let count = header.first_chunk().map_or(0, |it| u32::from_le_bytes(*it));
+            let count = header
+                .first_chunk()
+                .map_or(0, |word| u32::from_le_bytes(*word));
             let count = u64::from(count);
             // Only the last batch of a round is short. The 8 bytes are the record's count and its
             // padding.
             self.ends_round = count < FULL_BATCH && length <= 8 + count * PAGE_ENTRY;
         } else if *number > 0 && !header.starts_with(&LIBXC_PAGE_DATA.to_le_bytes()) {
             // Any other record after the pages means that all of them are sent.
-            self.round = CopyRound::Over;
+            self.round = CopyRound::AllPagesSent;
         }
     }
 }
@@ -192,7 +194,7 @@ impl StreamPart {
     }
 
     /// The next header, and the length of the body before it. `None`: this is not a known header.
-    fn follow(self, header: &[u8]) -> Option<(StreamPart, u64)> {
+    fn next_part(self, header: &[u8]) -> Option<(StreamPart, u64)> {
         let word = |at: usize| header.get(at..)?.first_chunk().copied();
         let little = |at| word(at).map(u32::from_le_bytes);
         let big = |at| word(at).map(u32::from_be_bytes);
@@ -282,8 +284,8 @@ mod tests {
     }
 
     /// Feeds the stream in pieces, and returns the first mark and its position.
-    fn marked(bytes: &[u8], piece: usize) -> Option<(usize, Mark)> {
-        let mut stream = Stream::default();
+    fn marked(bytes: &[u8], piece: usize) -> Option<(usize, StreamMark)> {
+        let mut stream = StreamParser::default();
         let mut passed = 0;
         for chunk in bytes.chunks(piece) {
             let (count, mark) = stream.feed(chunk);
@@ -305,7 +307,7 @@ mod tests {
         for piece in [1, 2, 3, 7, 8, 4096, 1 << 20] {
             assert_eq!(
                 marked(&bytes, piece),
-                Some((whole - 1, Mark::Complete)),
+                Some((whole - 1, StreamMark::Complete)),
                 "in pieces of {piece}"
             );
         }
@@ -324,7 +326,7 @@ mod tests {
         let page_table = 1 << 60;
         let batch = |first: u64| [[0, 4, 0, 0, 0, 0, 0, 0], first.to_le_bytes(), [9; 8]].concat();
         let bytes = example_of(&[0, 1024 | page_table, 2048, 7, 3000, 3000].map(batch));
-        let mut stream = Stream::default();
+        let mut stream = StreamParser::default();
         let mut rounds = Vec::new();
         for byte in bytes {
             stream.feed(&[byte]);
@@ -333,7 +335,7 @@ mod tests {
         rounds.dedup();
         let pages = [(0, 0), (1, 24), (1, 48), (1, 72), (2, 24), (2, 48), (3, 24)];
         let pages = pages.map(|(number, bytes)| CopyRound::Pages { number, bytes });
-        assert_eq!(rounds, [&pages[..], &[CopyRound::Over]].concat());
+        assert_eq!(rounds, [&pages[..], &[CopyRound::AllPagesSent]].concat());
     }
 
     #[test]
@@ -341,7 +343,7 @@ mod tests {
         let batch = |first: u64| [1, first].map(u64::to_le_bytes).concat();
         let batches = [7, 8, 9].map(|first| [batch(first), vec![0; 4096]].concat());
         let bytes = example_of(&batches);
-        let mut stream = Stream::default();
+        let mut stream = StreamParser::default();
         stream.feed(&bytes[..bytes.len() - 1000]);
         assert!(matches!(stream.round(), CopyRound::Pages { number: 3, .. }));
         assert_eq!(stream.rest_of_round(), Some(1000 - 56));
@@ -364,7 +366,7 @@ mod tests {
             ("another libxc version", libxl + 24 + 15, 9),
             ("a checkpoint", libxl + 16, 4),
         ] {
-            assert_eq!(with(at, byte), Some(Mark::Unknown), "{what}");
+            assert_eq!(with(at, byte), Some(StreamMark::UnknownFormat), "{what}");
         }
     }
 

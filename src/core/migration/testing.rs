@@ -2,7 +2,7 @@
 //! to dom0-b. Each test changes what it is about.
 
 use crate::core::action::{Action, Step};
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::drbd::testing::{configured, healthy};
 use crate::core::drbd::*;
 use crate::core::migration::Migration;
@@ -15,7 +15,7 @@ pub(crate) use crate::core::drbd::testing::volume;
 
 pub(crate) fn migration() -> Migration {
     Migration {
-        opened: vec!["r0".parse().unwrap()],
+        affected_resources: vec!["r0".parse().unwrap()],
         ..Migration::to(&"dom0-b".parse().unwrap(), Moment(0))
     }
 }
@@ -36,9 +36,9 @@ pub(crate) fn state(letters: &str) -> DomainState {
     }
 }
 
-pub(crate) fn copy(called: CopyName, letters: &str) -> DomainSnapshot {
+pub(crate) fn copy(called: DomainNameKind, letters: &str) -> DomainSnapshot {
     let domain = Domain {
-        name: called.of(&"web".parse().unwrap()),
+        name: called.name_for(&"web".parse().unwrap()),
         id: 7,
         memory: 512,
         state: state(letters),
@@ -50,12 +50,12 @@ pub(crate) fn copy(called: CopyName, letters: &str) -> DomainSnapshot {
         state: 4,
     }]);
     DomainSnapshot {
-        called,
+        name_kind: called,
         domain,
-        blocks,
-        kind: Some("pvh".into()),
-        unwatched: false,
-        slowed: false,
+        block_devices: blocks,
+        guest_type: Some("pvh".into()),
+        has_lost_xl_monitor: false,
+        has_migration_cap: false,
     }
 }
 
@@ -66,7 +66,7 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
         resource: resource.map(|r| r.parse().unwrap()),
         stack: None,
         may_be_on: Vec::new(),
-        promoter: Promoter::Script,
+        promoter: Promoter::HotplugScript,
         writable: true,
         cdrom: false,
     }
@@ -75,13 +75,17 @@ pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
 /// An entry that names the other host: for `returning` and `arriving` it is from dom0-b's state
 /// file, else from dom0-a's.
 pub(crate) fn state_entry(state: MigrationState) -> StateEntry {
-    let host = if state.comes() { "dom0-a" } else { "dom0-b" };
+    let host = if state.is_incoming() {
+        "dom0-a"
+    } else {
+        "dom0-b"
+    };
     let (domu, host) = ("web".parse().unwrap(), host.parse().unwrap());
     StateEntry::new(&domu, state, &host, Moment(0))
 }
 
 pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
-    let mut replica = healthy("r0", UNNAMED);
+    let mut replica = healthy("r0", UNNAMED_PEER);
     (replica.role, replica.peers[0].role) = (role, peer_role);
     ResourceSnapshot {
         replica,
@@ -116,12 +120,12 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         fqdn: format!("{host}.example.org"),
         domu: "web".parse().unwrap(),
         toolstack: Toolstack::Xl,
-        xen: "4.17.7".into(),
-        pv_live: Some(false),
+        xen_version: "4.17.7".into(),
+        can_live_migrate_pv: Some(false),
         free_memory: 4096,
-        copies: vec![],
-        nameless: 0,
-        disks: Asked::default(),
+        domains: vec![],
+        nameless_domain_count: 0,
+        disks: IfRequested::default(),
         replicas: vec![],
         shared_replicas: vec![],
         guests_while_disconnected: Default::default(),
@@ -129,36 +133,36 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         has_unread_disks: false,
         differing_replicas: Vec::new(),
         major_version: Some(DrbdVersion::V84),
-        config: Asked::Yes(Some(ConfigSnapshot {
+        config: IfRequested::Known(Some(ConfigSnapshot {
             path: "/etc/xen/web.cfg".into(),
             digest: "d".into(),
-            trouble: None,
+            read_error: None,
             settings: None,
-            boot: None,
+            requirements: None,
         })),
-        shared: Asked::default(),
-        bridges_used: Asked::default(),
+        resources_used_by_others: IfRequested::default(),
+        bridges_used: IfRequested::default(),
         interfaces: vec!["xenbr0".into()],
         no_block_drbd: false,
         shutting_down: false,
         may_go_down: false,
         was_just_emptied: false,
         state_entry: None,
-        listed: None,
-        busy: None,
-        receiving: None,
+        table_hosts: None,
+        locked_by: None,
+        receive_lock_holder: None,
         read_errors: vec![],
         maintenance: None,
         has_no_key: false,
         dead_hosts: vec![],
-        ahead_of: vec![],
-        wire: None,
+        ahead_of_absent_hosts: vec![],
+        wire_abilities: None,
         notes: Some(Default::default()),
         was_shut_down: false,
         old_data: Vec::new(),
         needs: Default::default(),
         offers: None,
-        ignored: vec![],
+        ignored_checks: vec![],
         max_pause: None,
         crash: None,
         is_rebooting: false,
@@ -167,7 +171,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
 
 pub(crate) fn pair() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = (end("dom0-a"), end("dom0-b"));
-    here.copies.push(copy(CopyName::Plain, "-b----"));
+    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.disks.to_mut().push(disk(Some("r0")));
     here.bridges_used.to_mut().push("xenbr0".into());
     here.replicas.push(replica(Role::Primary, Role::Secondary));
@@ -178,21 +182,24 @@ pub(crate) fn pair() -> (DomuSnapshot, DomuSnapshot) {
 /// The steps in the words of the protocol and of the state file: `There: close=r0`.
 pub(crate) fn words(steps: &[Step]) -> Vec<String> {
     let word = |action: &Action| match action {
-        Action::WriteStatus(entry) => {
-            let open = match join(&entry.open, ",") {
+        Action::WriteStateEntry(entry) => {
+            let open = match join(&entry.resources_to_restore, ",") {
                 none if none.is_empty() => none,
                 open => format!(" open={open}"),
             };
             format!("write {} {} {}{open}", entry.domu, entry.state, entry.host)
         }
-        Action::ClearStatus => "clear".to_string(),
-        Action::Send(_) => "send".to_string(),
+        Action::RemoveStateEntry => "clear".to_string(),
+        Action::SendDomu(_) => "send".to_string(),
         Action::Resume { id, .. } => format!("resume={id}"),
-        Action::Destroy { called, id } if *called != CopyName::Incoming => format!("destroy={id}"),
-        other => other.word().unwrap_or_default(),
+        Action::Destroy {
+            name_kind: called,
+            id,
+        } if *called != DomainNameKind::Incoming => format!("destroy={id}"),
+        other => other.to_request_word().unwrap_or_default(),
     };
     steps
         .iter()
-        .map(|step| format!("{:?}: {}", step.place, word(&step.action)))
+        .map(|step| format!("{:?}: {}", step.side, word(&step.action)))
         .collect()
 }

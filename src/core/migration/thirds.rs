@@ -19,29 +19,32 @@ use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
 impl ResourceSnapshot {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads
     /// to `partner`.
-    pub(crate) fn thirds(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
+    pub(crate) fn links_to_thirds(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
         let towards = self.links_towards(partner);
         let mut links = self.links();
-        links.retain(|link| link.is_named() && !towards.contains(link));
+        links.retain(|link| link.has_connection_name() && !towards.contains(link));
         links
     }
 
     /// The third hosts towards which this replica is StandAlone.
     pub(crate) fn standalone_thirds(&self, partner: &HostName) -> Vec<&Peer> {
-        let thirds = self.thirds(partner).into_iter();
+        let thirds = self.links_to_thirds(partner).into_iter();
         let standalone = thirds.filter(DrbdLink::is_standalone);
         standalone.filter_map(|link| link.peer).collect()
     }
 
     /// The third hosts that DRBD tries in vain to reach.
     pub(crate) fn lost_thirds(&self, partner: &HostName) -> Vec<&Peer> {
-        let lost = self.thirds(partner).into_iter().filter(DrbdLink::is_lost);
+        let lost = self
+            .links_to_thirds(partner)
+            .into_iter()
+            .filter(DrbdLink::is_trying_to_connect);
         lost.filter_map(|link| link.peer).collect()
     }
 
     /// The third hosts that have a disk.
     fn thirds_with_disks(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
-        let mut thirds = self.thirds(partner);
+        let mut thirds = self.links_to_thirds(partner);
         thirds.retain(|link| !link.is_diskless);
         thirds
     }
@@ -76,7 +79,9 @@ impl ResourceSnapshot {
     /// Makes the resource look as if it did not have this peer.
     fn remove_peer(&mut self, peer: &Peer) {
         self.replica.peers.retain(|other| other.name != peer.name);
-        self.configured.peers.retain(|other| !other.is(peer));
+        self.configured
+            .peers
+            .retain(|other| !other.matches_kernel_peer(peer));
         self.connections.remove(&peer.name);
     }
 }
@@ -84,41 +89,50 @@ impl ResourceSnapshot {
 /// A resource on the source and on the target, without the third hosts that both have lost. One
 /// that only one of them has lost is not away: a link is broken. `None` if the target lacks the
 /// resource, or its version cannot migrate without them.
-pub(crate) fn without_absent(
-    ours: &ResourceSnapshot,
+pub(crate) fn replicas_without_absent(
+    on_source: &ResourceSnapshot,
     source: &HostName,
     target: &DomuSnapshot,
 ) -> Option<(ResourceSnapshot, ResourceSnapshot)> {
-    let theirs = target.replica(&ours.replica.resource)?;
-    if !target.contact().has(Ability::MigrationWithoutThirds) {
+    let on_target = target.replica(&on_source.replica.resource)?;
+    if !target
+        .capabilities()
+        .supports(Ability::MigrationWithoutThirds)
+    {
         return None;
     }
-    let mut both = (ours.clone(), theirs.clone());
-    for peer in ours.lost_thirds(&target.host) {
-        let link = DrbdLink::of(peer, Some(&ours.configured));
+    let (mut source_without, mut target_without) = (on_source.clone(), on_target.clone());
+    for peer in on_source.lost_thirds(&target.host) {
+        let link = DrbdLink::of(peer, Some(&on_source.configured));
         let is_same =
-            |other: &&Peer| DrbdLink::of(other, Some(&theirs.configured)).hosts == link.hosts;
-        let same = theirs.lost_thirds(source).into_iter().find(is_same);
-        if let Some(same) = same.filter(|it| theirs.can_go_without(it)) {
-            both.0.remove_peer(peer);
-            both.1.remove_peer(same);
+            |other: &&Peer| DrbdLink::of(other, Some(&on_target.configured)).hosts == link.hosts;
+        let same = on_target.lost_thirds(source).into_iter().find(is_same);
+        if let Some(same) = same.filter(|third| on_target.can_go_without(third)) {
+            source_without.remove_peer(peer);
+            target_without.remove_peer(same);
         }
     }
-    Some(both)
+    Some((source_without, target_without))
 }
 
 /// The resources for which a cold move disconnects the third hosts: those of which every third host
 /// with a disk is away. One that is connected could pass the data on to an absent one.
-pub(crate) fn to_disconnect(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<ResourceName> {
-    if !source.contact().has(Ability::MigrationWithoutThirds) {
+pub(crate) fn resources_to_disconnect(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> Vec<ResourceName> {
+    if !source
+        .capabilities()
+        .supports(Ability::MigrationWithoutThirds)
+    {
         return Vec::new();
     }
     let in_use = resources_of(&source.disks);
     source.resources_where(|resource| {
         in_use.contains(&&resource.replica.resource)
             && !resource.thirds_with_disks(&target.host).is_empty()
-            && without_absent(resource, &source.host, target)
-                .is_some_and(|(ours, _)| ours.thirds_with_disks(&target.host).is_empty())
+            && replicas_without_absent(resource, &source.host, target)
+                .is_some_and(|(on_source, _)| on_source.thirds_with_disks(&target.host).is_empty())
     })
 }
 
@@ -133,7 +147,7 @@ pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName
 }
 
 /// The snapshot as if the third hosts that it has lost did not exist.
-pub(crate) fn without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapshot {
+pub(crate) fn snapshot_without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapshot {
     let mut end = end.clone();
     for resource in &mut end.replicas {
         let lost: Vec<Peer> = resource.lost_thirds(partner).into_iter().cloned().collect();
@@ -151,12 +165,13 @@ pub(crate) fn has_lost_needed_peer(
     now: &Replica,
     to: &HostName,
 ) -> bool {
-    let thirds = before.thirds(to);
+    let thirds = before.links_to_thirds(to);
     let is_needed = |peer: &Peer| {
         let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
         let options = before.configured.options_of(&peer.name);
         thirds.iter().find(is_this).is_none_or(|third| {
-            third.is_connected() && options.is_none_or(|options| options.fencing.guards())
+            third.is_connected()
+                && options.is_none_or(|options| options.fencing.prevents_lone_promotion())
         })
     };
     let mut lost = now

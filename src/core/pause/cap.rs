@@ -1,4 +1,6 @@
-//! The cap of Xen's scheduler: how much of one processor a domain may use, in percent. 0 is no cap.
+//! Calculates the caps with which a migration slows a guest, and records them so that the guest's
+//! own cap can be restored. A cap of Xen's scheduler is how much of one processor a domain may use,
+//! in percent. 0 is no cap.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -30,7 +32,7 @@ impl Scheduler {
         let under_credit = CREDIT_STALL_AT_ONE_PERCENT / limit.as_secs_f64();
         let per_vcpu = match self {
             Scheduler::Credit => under_credit,
-            // An only vCPU gets every turn, so it waits for 50 ms at most.
+            // A single vCPU gets every turn, so it waits for 50 ms at most.
             Scheduler::Credit2 if vcpus <= 1 => 1.0,
             Scheduler::Credit2 => under_credit.clamp(CREDIT2_LEAST_PERCENT, CREDIT2_FAIR_PERCENT),
         };
@@ -43,7 +45,7 @@ impl Scheduler {
 pub(crate) struct Slowdown {
     pub cap: u32,
     /// The share of its speed that the guest keeps.
-    pub share: f64,
+    pub speed_share: f64,
     /// The percent of its speed that it keeps at the lowest cap that it may get.
     pub least_percent: u32,
 }
@@ -53,9 +55,11 @@ pub(crate) struct Slowdown {
 pub(crate) struct CapRecord {
     pub scheduler: Scheduler,
     /// The cap that it had before.
-    pub own: u32,
+    #[serde(rename = "own")]
+    pub original_cap: u32,
     /// The last caps that the migration may have set. Any other cap was set by the operator since.
-    pub ours: Vec<u32>,
+    #[serde(rename = "ours")]
+    pub migration_caps: Vec<u32>,
     /// The id of the domain that was slowed.
     #[serde(default)]
     pub id: u32,
@@ -68,21 +72,28 @@ impl CapRecord {
     /// Whether `cap`, which the domain `id` has now, was left behind by the migration. A guest
     /// keeps its cap when it reboots under a new id, so `is_lifted` counts only for the id that was
     /// slowed.
-    pub(crate) fn is_left(&self, id: u32, cap: u32) -> bool {
-        !(self.is_lifted && self.id == id) && cap != self.own && self.ours.contains(&cap)
+    pub(crate) fn is_leftover_cap(&self, id: u32, cap: u32) -> bool {
+        !(self.is_lifted && self.id == id)
+            && cap != self.original_cap
+            && self.migration_caps.contains(&cap)
     }
 
     /// Notes a cap before it is set. The two before it are kept, because a guest that is rebooting
     /// may take one of them along.
-    pub(crate) fn announce(&mut self, cap: u32) {
-        self.ours.drain(..self.ours.len().saturating_sub(2));
-        self.ours.push(cap);
+    pub(crate) fn note_next_cap(&mut self, cap: u32) {
+        self.migration_caps
+            .drain(..self.migration_caps.len().saturating_sub(2));
+        self.migration_caps.push(cap);
     }
 
     /// The cap that leaves the guest this percent of its speed, but not below `lowest_cap`, and
     /// never above its own.
     pub(crate) fn slowdown(&self, percent: u32, lowest_cap: u32) -> Slowdown {
-        let own = if self.own == 0 { u32::MAX } else { self.own };
+        let own = if self.original_cap == 0 {
+            u32::MAX
+        } else {
+            self.original_cap
+        };
         // Full speed counts as one processor at most. A cap of several processors may not hold back
         // the one that writes.
         let full = own.min(100);
@@ -90,7 +101,7 @@ impl CapRecord {
         let cap = (full * percent / 100).max(lowest_cap);
         Slowdown {
             cap,
-            share: f64::from(cap.min(full)) / f64::from(full),
+            speed_share: f64::from(cap.min(full)) / f64::from(full),
             least_percent: lowest_cap.min(full) * 100 / full,
         }
     }
@@ -103,8 +114,8 @@ mod tests {
     fn with_own_cap(own: u32) -> CapRecord {
         CapRecord {
             scheduler: Scheduler::Credit2,
-            own,
-            ours: vec![],
+            original_cap: own,
+            migration_caps: vec![],
             id: 1,
             is_lifted: false,
         }
@@ -121,7 +132,7 @@ mod tests {
     #[test]
     fn a_guest_with_many_vcpus_may_keep_more_than_one_cpu() {
         let slowdown = with_own_cap(0).slowdown(2, 112);
-        assert_eq!((slowdown.cap, slowdown.share), (112, 1.0));
+        assert_eq!((slowdown.cap, slowdown.speed_share), (112, 1.0));
         assert_eq!(slowdown.least_percent, 100);
     }
 

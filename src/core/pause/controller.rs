@@ -1,5 +1,5 @@
-//! Keeps the guest's pause within `--max-pause`, called the limit: decides when the guest is slowed,
-//! when it gets its speed back, and when the migration is cancelled.
+//! Keeps the guest's pause within `--max-pause`, called the limit. It decides when the guest is
+//! slowed, when it gets its speed back, and when the migration is cancelled.
 //!
 //! Xen sends the memory in up to five live rounds, each in batches of 1024 pages. Then it suspends
 //! the guest, and sends what is left in one more round, the last copy. The stream does not announce
@@ -9,23 +9,23 @@
 //! between two rounds, while the stream is held back. Just before the suspend the copy is
 //! cancelled if it cannot keep the limit, and after it as soon as the last copy takes too long.
 
-use super::outlook::Outlook;
+use super::outlook::PauseForecast;
 use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound, Rounds};
-use super::{CopyEvent, CopyNote, Steering, millis};
+use super::{MemoryCopyEvent, StreamControl, TransportNote, millis};
 use std::time::Duration;
 
 /// The part of the limit that a cap aims at. The rest is for what cannot be foreseen.
 const AIM: f64 = 0.8;
 
-/// Like [`AIM`], for a cap that is raised by more than [`STEEP`] times. Few rounds are left by then
-/// in which to correct it.
+/// Like [`AIM`], for a cap that is raised by more than [`STEEP_RAISE_FACTOR`] times. Few rounds are
+/// left by then in which to correct it.
 const AIM_WHEN_RAISED: f64 = 0.65;
 /// The factor above which a raise of the cap counts as steep.
-const STEEP: u32 = 3;
+const STEEP_RAISE_FACTOR: u32 = 3;
 
 /// In the middle of a round, a cap is not lowered as long as the last copy is foreseen to take no
 /// more than this part of the limit.
-const TOLERATED: f64 = 0.9;
+const TOLERATED_PART: f64 = 0.9;
 
 /// A cap is not raised, nor lowered within a round, by less than this factor.
 const LEAST_CHANGE: f64 = 1.3;
@@ -42,10 +42,10 @@ const LONGEST_LAST_SILENCE: Duration = Duration::from_millis(200);
 const VERY_SLOW_LINK: f64 = 512.0 * 1024.0;
 
 /// How many bytes at the end the target confirms only after it has promoted its disks.
-const CONFIRMED_LATE: u64 = 8192;
+const BYTES_CONFIRMED_LATE: u64 = 8192;
 
 /// The shortest last round that is worth a warning, in seconds.
-const NOTICEABLE: f64 = 1.0;
+const NOTICEABLE_PAUSE: f64 = 1.0;
 
 /// The limit of the pause, and what the controller may do to keep it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +72,7 @@ enum CopyPhase {
 
 /// Follows the rounds of one live migration, and decides on the guest's cap.
 #[derive(Debug)]
-pub(crate) struct Controller {
+pub(crate) struct PauseController {
     limit: Option<PauseLimit>,
     rounds: Rounds,
     phase: CopyPhase,
@@ -96,12 +96,12 @@ pub(crate) struct Controller {
     now: Duration,
     /// When the stream last moved.
     last_moved_at: Duration,
-    notes: Vec<CopyNote>,
+    notes: Vec<TransportNote>,
 }
 
-impl Controller {
-    pub(crate) fn new(limit: Option<PauseLimit>, has_bwlimit: bool) -> Controller {
-        Controller {
+impl PauseController {
+    pub(crate) fn new(limit: Option<PauseLimit>, has_bwlimit: bool) -> PauseController {
+        PauseController {
             limit,
             rounds: Rounds::new(has_bwlimit),
             phase: CopyPhase::Live,
@@ -121,34 +121,34 @@ impl Controller {
     }
 
     /// Takes one event of the stream, and returns what the transport does next. The caller gives
-    /// the guest [`Controller::percent`] of its speed before it obeys.
-    pub(crate) fn on_event(&mut self, now: Duration, event: CopyEvent) -> Steering {
+    /// the guest [`PauseController::percent`] of its speed before it obeys.
+    pub(crate) fn on_event(&mut self, now: Duration, event: MemoryCopyEvent) -> StreamControl {
         self.now = now;
-        self.rounds.pass_until(now);
-        if event != CopyEvent::Tick {
+        self.rounds.count_time_until(now);
+        if event != MemoryCopyEvent::Tick {
             self.last_moved_at = now;
         }
         match event {
             _ if matches!(self.phase, CopyPhase::Over | CopyPhase::Cancelled) => {}
-            CopyEvent::Batch {
+            MemoryCopyEvent::Batch {
                 round,
                 bytes,
                 end,
                 is_last,
             } => self.on_batch(round as usize, bytes, end, is_last),
-            CopyEvent::UnknownFormat => self.stop_following(),
-            CopyEvent::RoundEnds { sent } if self.phase == CopyPhase::Live => {
+            MemoryCopyEvent::UnknownFormat => self.stop_following(),
+            MemoryCopyEvent::RoundEnds { sent } if self.phase == CopyPhase::Live => {
                 self.phase = CopyPhase::Held(sent);
             }
-            CopyEvent::RoundEnds { .. } => {}
-            CopyEvent::Confirmed(position) => self.rounds.confirm(now, position),
-            CopyEvent::Complete { sent } => self.on_complete(sent),
-            CopyEvent::Tick => self.on_tick(),
+            MemoryCopyEvent::RoundEnds { .. } => {}
+            MemoryCopyEvent::Confirmed(position) => self.rounds.confirm(now, position),
+            MemoryCopyEvent::Complete { sent } => self.on_complete(sent),
+            MemoryCopyEvent::Tick => self.on_tick(),
         }
         match self.phase {
-            CopyPhase::Held(_) => Steering::Hold,
-            CopyPhase::Cancelled => Steering::Stop,
-            _ => Steering::On,
+            CopyPhase::Held(_) => StreamControl::Hold,
+            CopyPhase::Cancelled => StreamControl::Stop,
+            _ => StreamControl::Continue,
         }
     }
 
@@ -166,8 +166,8 @@ impl Controller {
             self.cap_change_time = took;
         }
         self.last_moved_at = now;
-        self.rounds.pass_until(now);
-        self.rounds.share = share;
+        self.rounds.count_time_until(now);
+        self.rounds.speed_share = share;
     }
 
     /// Sets how far the guest can be slowed. That is known once its scheduler is.
@@ -198,16 +198,17 @@ impl Controller {
         needs_check
     }
 
-    /// Answers [`Controller::take_suspend_check`]: the guest is suspended, so the copy is cancelled. But
-    /// not if the round has ended meanwhile, because the suspend may have come only after it.
-    pub(crate) fn guest_is_suspended(&mut self) {
+    /// Answers [`PauseController::take_suspend_check`]: the guest is suspended, so the copy is
+    /// cancelled. But not if the round has ended meanwhile, because the suspend may have come only
+    /// after it.
+    pub(crate) fn note_guest_suspended(&mut self) {
         if self.seems_live() && self.checked_round == Some(self.rounds.all.len()) {
-            self.cancel(CopyNote::TooLong);
+            self.cancel(TransportNote::TooLong);
         }
     }
 
-    /// Answers [`Controller::take_suspend_check`]: the guest still runs.
-    pub(crate) fn guest_runs(&mut self) {
+    /// Answers [`PauseController::take_suspend_check`]: the guest still runs.
+    pub(crate) fn note_guest_running(&mut self) {
         self.live_round = self.checked_round.unwrap_or(self.live_round);
     }
 
@@ -215,7 +216,7 @@ impl Controller {
         matches!(self.phase, CopyPhase::Live | CopyPhase::Held(_))
     }
 
-    pub(crate) fn take_notes(&mut self) -> Vec<CopyNote> {
+    pub(crate) fn take_notes(&mut self) -> Vec<TransportNote> {
         std::mem::take(&mut self.notes)
     }
 
@@ -244,7 +245,7 @@ impl Controller {
         };
         let wanted = self.wanted_percent(outlook, AIM);
         let must_fall = self
-            .wanted_percent(outlook, TOLERATED)
+            .wanted_percent(outlook, TOLERATED_PART)
             .is_some_and(|most| self.percent.is_none_or(|current| most < current));
         // In the middle of a round the cap is only lowered, by `LEAST_CHANGE` at least. The length
         // of the round is not known well enough to raise it.
@@ -260,7 +261,7 @@ impl Controller {
     fn on_complete(&mut self, sent: u64) {
         if let [_, .., last] = &self.rounds.all[..] {
             let time = Duration::from_secs_f64(last.elapsed);
-            self.notes.push(CopyNote::LastCopy(millis(time)));
+            self.notes.push(TransportNote::LastCopy(millis(time)));
         }
         self.phase = match self.phase {
             CopyPhase::LastCopy(began, _) => CopyPhase::LastCopy(began, Some(sent)),
@@ -270,17 +271,19 @@ impl Controller {
 
     fn on_tick(&mut self) {
         match self.phase {
-            CopyPhase::Held(sent) if self.has_arrived(sent) => self.end_round(),
+            CopyPhase::Held(sent) if self.has_target_received(sent) => self.end_round(),
             CopyPhase::Live if self.has_fallen_silent() => self.percent = None,
             CopyPhase::LastCopy(_, Some(end))
-                if self.rounds.is_confirmed(end.saturating_sub(CONFIRMED_LATE)) =>
+                if self
+                    .rounds
+                    .is_confirmed(end.saturating_sub(BYTES_CONFIRMED_LATE)) =>
             {
                 self.phase = CopyPhase::Over;
             }
             CopyPhase::LastCopy(began, _)
                 if self.must_cancel_after(self.now.saturating_sub(began)) =>
             {
-                self.cancel(CopyNote::TooLong);
+                self.cancel(TransportNote::TooLong);
             }
             _ => {}
         }
@@ -292,19 +295,22 @@ impl Controller {
         } else {
             LONGEST_SILENCE
         };
-        self.rounds.all.last().is_some_and(|round| !round.is_whole)
+        self.rounds
+            .all
+            .last()
+            .is_some_and(|round| !round.is_size_final)
             && self.now.saturating_sub(self.last_moved_at) >= longest
-            && self.has_arrived(self.rounds.announced)
+            && self.has_target_received(self.rounds.newest_batch_end)
     }
 
     /// Whether the target has probably received all of the `sent` bytes. It confirms only in steps,
     /// so the time for the rest is estimated. The end of a round waits for this, because what is
     /// still on its way would lengthen the next.
-    fn has_arrived(&self, sent: u64) -> bool {
+    fn has_target_received(&self, sent: u64) -> bool {
         let receipt = self.rounds.receipt;
         let rest = sent.saturating_sub(receipt.position) as f64;
         let since_receipt = self.now.saturating_sub(receipt.time).as_secs_f64();
-        let speed = self.rounds.speed().unwrap_or(f64::INFINITY);
+        let speed = self.rounds.link_speed().unwrap_or(f64::INFINITY);
         self.rounds.is_confirmed(sent) && since_receipt >= rest / speed
     }
 
@@ -325,7 +331,12 @@ impl Controller {
         }
         let wanted = self.wanted_for_next_round(0);
         self.slow_to(wanted);
-        if wanted.is_none() && self.rounds.speed().is_some_and(|it| it < VERY_SLOW_LINK) {
+        if wanted.is_none()
+            && self
+                .rounds
+                .link_speed()
+                .is_some_and(|speed| speed < VERY_SLOW_LINK)
+        {
             // The next batch may prove that a cap is needed, but on a very slow link that is too
             // late for its round. So cap in advance, and lift the cap if the batch is small.
             let last = self.rounds.all.last().map_or(0, |round| round.bytes);
@@ -342,28 +353,30 @@ impl Controller {
         };
         let least = Duration::try_from_secs_f64(outlook.least_last_copy()).unwrap_or_default();
         if self.must_cancel_after(least) {
-            self.cancel(CopyNote::WouldTake(millis(least)));
+            self.cancel(TransportNote::WouldTake(millis(least)));
         }
     }
 
     /// Like `wanted_percent`, as if the next round had just begun with so many bytes.
     fn wanted_for_next_round(&self, bytes: u64) -> Option<u32> {
-        let rounds = [&self.rounds.all[..], &[MeasuredRound::of(bytes)]].concat();
+        let rounds = [&self.rounds.all[..], &[MeasuredRound::starting_with(bytes)]].concat();
         self.wanted_percent(self.outlook(&rounds)?, AIM)
     }
 
     /// The percent of its speed that the guest can keep, if the last copy is to take this part of
     /// the limit. `None`: it needs no cap.
-    fn wanted_percent(&self, outlook: Outlook<'_>, part_of_limit: f64) -> Option<u32> {
+    fn wanted_percent(&self, outlook: PauseForecast<'_>, part_of_limit: f64) -> Option<u32> {
         let limit = self.limit?.time.as_secs_f64();
-        if !self.needs_cap && outlook.unslowed() <= limit {
+        if !self.needs_cap && outlook.last_copy_without_cap() <= limit {
             return None;
         }
         let percent_for =
             |part| outlook.percent_for(limit, part, self.cap_change_time.as_secs_f64());
         let wanted = percent_for(part_of_limit);
         Some(match self.percent {
-            Some(current) if wanted > STEEP * current => percent_for(AIM_WHEN_RAISED).max(current),
+            Some(current) if wanted > STEEP_RAISE_FACTOR * current => {
+                percent_for(AIM_WHEN_RAISED).max(current)
+            }
             _ => wanted,
         })
     }
@@ -382,11 +395,11 @@ impl Controller {
     fn warn_of_long_pause(&mut self, is_new_round: bool) {
         if !self.has_warned
             && let Some(seconds) = self.foreseen_last_copy(is_new_round)
-            && seconds >= NOTICEABLE
+            && seconds >= NOTICEABLE_PAUSE
         {
             self.has_warned = true;
             let time = (seconds * 1000.0) as u32;
-            self.notes.push(CopyNote::NotShrinking(time));
+            self.notes.push(TransportNote::NotShrinking(time));
         }
     }
 
@@ -398,15 +411,15 @@ impl Controller {
         };
         // A round that has reached nine tenths of the one before shows that they do not shrink.
         if current.bytes >= last.bytes / 10 * 9 {
-            return Some(last.bytes as f64 / self.rounds.speed()?);
+            return Some(last.bytes as f64 / self.rounds.link_speed()?);
         }
         // How fast they shrink shows only after two whole rounds beside the first.
         let outlook = self.outlook(rounds)?;
-        (is_new_round && rounds.len() > 3).then(|| outlook.unslowed())
+        (is_new_round && rounds.len() > 3).then(|| outlook.last_copy_without_cap())
     }
 
-    fn outlook<'a>(&self, rounds: &'a [MeasuredRound]) -> Option<Outlook<'a>> {
-        Outlook::of(rounds, self.rounds.speed()?, self.least_percent)
+    fn outlook<'a>(&self, rounds: &'a [MeasuredRound]) -> Option<PauseForecast<'a>> {
+        PauseForecast::of(rounds, self.rounds.link_speed()?, self.least_percent)
     }
 
     fn must_cancel_after(&self, last_copy: Duration) -> bool {
@@ -414,13 +427,14 @@ impl Controller {
             .is_some_and(|limit| limit.may_cancel && last_copy > limit.time)
     }
 
-    fn cancel(&mut self, note: CopyNote) {
+    fn cancel(&mut self, note: TransportNote) {
         self.notes.push(note);
         (self.phase, self.percent) = (CopyPhase::Cancelled, None);
     }
 
     fn stop_following(&mut self) {
-        self.notes.extend(self.limit.map(|_| CopyNote::NotFollowed));
+        self.notes
+            .extend(self.limit.map(|_| TransportNote::NotFollowed));
         (self.phase, self.percent) = (CopyPhase::Over, None);
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! Xen copies the memory, then up to four times what has changed meanwhile, then suspends the guest
 //! and makes the last copy, however much is left (`xg_sr_save.c`). The transport of `xl migrate`
-//! reports what passes as [`CopyEvent`]s. The `controller` answers with a cap for the guest's
-//! processors and a [`Steering`] for the stream, and `xen-migrate` learns of that by [`CopyNote`]s.
+//! reports what passes as [`MemoryCopyEvent`]s. The `controller` answers with a cap for the guest's
+//! processors and a [`StreamControl`] for the stream, and `xen-migrate` learns of that by
+//! [`TransportNote`]s.
 
 pub(crate) mod cap;
 pub(crate) mod controller;
@@ -66,7 +67,7 @@ impl fmt::Display for MaxPause {
 
 /// What the transport sees of the memory stream. Positions count the bytes that `xl` has written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CopyEvent {
+pub enum MemoryCopyEvent {
     /// A batch of pages begins, which ends at the position `end`. With it, the round has `bytes`.
     Batch {
         round: u32,
@@ -78,7 +79,7 @@ pub enum CopyEvent {
     /// The format of the stream is unknown, so no rounds will be reported.
     UnknownFormat,
     /// All of a round but its very end is sent. The stream, and with it `xl`, waits for
-    /// [`Steering::On`].
+    /// [`StreamControl::Continue`].
     RoundEnds { sent: u64 },
     /// The target has everything up to this position.
     Confirmed(u64),
@@ -91,9 +92,9 @@ pub enum CopyEvent {
 
 /// What the transport does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Steering {
+pub enum StreamControl {
     /// Goes on with the stream.
-    On,
+    Continue,
     /// Keeps holding back the end of the round.
     Hold,
     /// Ends the stream, so the guest goes on at the source.
@@ -103,7 +104,7 @@ pub enum Steering {
 /// A line of the transport in the log of `xl migrate`. Times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum CopyNote {
+pub(crate) enum TransportNote {
     /// The rounds shrink too slowly or not at all, and the last copy will take so long.
     NotShrinking(u32),
     /// The guest has this cap now.
@@ -123,9 +124,9 @@ pub(crate) enum CopyNote {
 
 const NOTE_PREFIX: &str = "xen-migrate: copy: ";
 
-impl CopyNote {
+impl TransportNote {
     /// Parses a line of the log. It may begin with a part of another program's line.
-    pub(crate) fn of_line(line: &str) -> Option<CopyNote> {
+    pub(crate) fn of_line(line: &str) -> Option<TransportNote> {
         serde_json::from_str(line.split_once(NOTE_PREFIX)?.1).ok()
     }
 

@@ -1,4 +1,5 @@
-//! Foresees the last copy, and finds the highest cap that keeps it short.
+//! Predicts how long the last copy of a live migration will take, for which the guest is paused,
+//! and finds the highest cap that keeps it short. The controller of `--max-pause` asks it.
 //!
 //! Each round carries what the guest has changed during the one before. The plan gives the guest
 //! the same share of its speed in all rounds that are left, because that slows it the least.
@@ -24,7 +25,7 @@ const MODEST_GUEST: f64 = 16.0 * MIB;
 const LIKELY_RATE: f64 = 4.0;
 
 /// Rounds that shrink at no more than this rate may owe that to a slow writer beside a fast one.
-const TRICKLE: f64 = 0.35;
+const SLOW_WRITER_RATE: f64 = 0.35;
 
 /// A round with this part of the one before has not shrunk.
 const NOT_SHRUNK: f64 = 0.8;
@@ -44,9 +45,9 @@ const TIME_TO_SUSPEND: f64 = 0.03;
 /// How many bytes a guest changes while it suspends itself.
 const BYTES_TO_SUSPEND: f64 = MIB;
 
-/// The copy as it is in its third round or later.
+/// A forecast from the rounds so far. It is possible from the third round on.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Outlook<'a> {
+pub(super) struct PauseForecast<'a> {
     rounds: &'a [MeasuredRound],
     /// The three newest rounds, oldest first. `current` is under way.
     before: &'a MeasuredRound,
@@ -65,15 +66,15 @@ struct Sample {
     size: f64,
 }
 
-/// A guess about the guest.
+/// A guess about how fast the guest changes its memory, and how much of it.
 #[derive(Debug, Clone, Copy)]
-struct Guest {
+struct GuestModel {
     rate: f64,
     working_set: f64,
     curve: Option<Curve>,
 }
 
-impl Guest {
+impl GuestModel {
     /// The size of what the guest changes in so much work.
     fn changes_in(self, work: f64) -> f64 {
         let size = (self.rate * work).min(self.working_set);
@@ -104,7 +105,7 @@ impl Curve {
 
     /// The size of what the guest changes in so much work. Above the smallest sample it grows in
     /// proportion. Below it, it follows the two samples: on a straight line if that is as flat as
-    /// [`TRICKLE`], else by a power law.
+    /// [`SLOW_WRITER_RATE`], else by a power law.
     fn at(self, work: f64) -> f64 {
         let least = self.least;
         let in_proportion = least.size * work / least.work;
@@ -114,7 +115,7 @@ impl Curve {
         let slope = (next.size - least.size) / (next.work - least.work);
         let size = if work >= least.work {
             in_proportion
-        } else if slope <= TRICKLE {
+        } else if slope <= SLOW_WRITER_RATE {
             least.size - slope * (least.work - work)
         } else {
             let power = (next.size / least.size).ln() / (next.work / least.work).ln();
@@ -124,16 +125,16 @@ impl Curve {
     }
 }
 
-impl<'a> Outlook<'a> {
+impl<'a> PauseForecast<'a> {
     pub(super) fn of(
         rounds: &'a [MeasuredRound],
         speed: f64,
         least_percent: u32,
-    ) -> Option<Outlook<'a>> {
+    ) -> Option<PauseForecast<'a>> {
         let [.., before, last, current] = rounds else {
             return None;
         };
-        Some(Outlook {
+        Some(PauseForecast {
             rounds,
             before,
             last,
@@ -144,13 +145,13 @@ impl<'a> Outlook<'a> {
     }
 
     /// The least time that the last copy takes without a cap.
-    pub(super) fn unslowed(&self) -> f64 {
-        let guest = Guest {
+    pub(super) fn last_copy_without_cap(&self) -> f64 {
+        let guest = GuestModel {
             rate: self.least_rate(),
             working_set: self.seconds_for(self.last.bytes.max(self.current.bytes)),
             curve: None,
         };
-        guest.changes_in(self.last_work(guest, 1.0, 1.0))
+        guest.changes_in(self.work_in_last_live_round(guest, 1.0, 1.0))
     }
 
     /// How many percent of its speed the guest can keep, if the last copy is to take this part of
@@ -163,8 +164,8 @@ impl<'a> Outlook<'a> {
         // The likely guest must meet the aim, and the lowest cap must still save the worst one.
         let keeps_limit = |percent: &u32| {
             let share = f64::from(*percent) / 100.0;
-            let planned = self.last_work(likely, share, share);
-            let rescued = self.last_work_if_mistaken(likely, worst, share);
+            let planned = self.work_in_last_live_round(likely, share, share);
+            let rescued = self.work_in_last_live_round_if_mistaken(likely, worst, share);
             let afterwards = TIME_TO_SUSPEND.max(share * lifting);
             at_the_end.changes_in(planned + afterwards) <= aim
                 && worst.changes_in(rescued + TIME_TO_SUSPEND) <= WORST_CASE_PART * limit
@@ -195,8 +196,8 @@ impl<'a> Outlook<'a> {
         self.seconds_for(self.current.bytes) * ratio(1.0).min(ratio(64.0)).min(1.0)
     }
 
-    fn likely_guest(&self, worst: Guest) -> Guest {
-        let at_rate = |rate| Guest {
+    fn likely_guest(&self, worst: GuestModel) -> GuestModel {
+        let at_rate = |rate| GuestModel {
             rate,
             curve: None,
             ..worst
@@ -211,7 +212,7 @@ impl<'a> Outlook<'a> {
     }
 
     /// The guest for which the last live round is planned: the worst that is possible by then.
-    fn guest_at_the_end(&self, likely: Guest, worst: Guest) -> Guest {
+    fn guest_at_the_end(&self, likely: GuestModel, worst: GuestModel) -> GuestModel {
         if !self.hides_its_rate() {
             // The first sample says nothing of the curve.
             return if self.rounds.len() == 3 {
@@ -220,7 +221,7 @@ impl<'a> Outlook<'a> {
                 worst
             };
         }
-        Guest {
+        GuestModel {
             rate: worst.rate.min(2.0 * likely.rate),
             ..worst
         }
@@ -235,9 +236,11 @@ impl<'a> Outlook<'a> {
         }
     }
 
-    fn worst_guest(&self, limit: f64) -> Guest {
-        let fastest = self.fastest_to_save(limit).max(MODEST_GUEST / self.speed);
-        let mut guest = Guest {
+    fn worst_guest(&self, limit: f64) -> GuestModel {
+        let fastest = self
+            .fastest_rate_to_plan_for(limit)
+            .max(MODEST_GUEST / self.speed);
+        let mut guest = GuestModel {
             rate: self
                 .least_rate()
                 .max(fastest.min(FASTEST_GUEST / self.speed)),
@@ -250,7 +253,7 @@ impl<'a> Outlook<'a> {
         let current = samples.pop();
         guest.curve = Curve::through(&samples);
         if let Some(current) = current
-            && (self.current.is_whole || current.size > guest.changes_in(current.work))
+            && (self.current.is_size_final || current.size > guest.changes_in(current.work))
         {
             samples.push(current);
             guest.curve = Curve::through(&samples);
@@ -261,7 +264,7 @@ impl<'a> Outlook<'a> {
     /// The fastest guest to plan for. Two rounds at the lowest cap just keep the limit at some
     /// rate, but to be ready for that every guest needs the lowest cap. That is only worth it where
     /// the lowest cap is mild; otherwise the plan is for half that rate.
-    fn fastest_to_save(&self, limit: f64) -> f64 {
+    fn fastest_rate_to_plan_for(&self, limit: f64) -> f64 {
         // The positive solution of square * rate^2 + TIME_TO_SUSPEND * rate = limit.
         let square = self.working_set() * self.least_share() * self.least_share();
         let root = (TIME_TO_SUSPEND * TIME_TO_SUSPEND + 4.0 * square * limit).sqrt();
@@ -279,7 +282,7 @@ impl<'a> Outlook<'a> {
         for pair in self.rounds.windows(2) {
             // A complete round that follows one without a cap shows the working set. Any other
             // shows only a lower bound.
-            let is_over = !std::ptr::eq(&pair[1], self.current) || self.current.is_whole;
+            let is_over = !std::ptr::eq(&pair[1], self.current) || self.current.is_size_final;
             bytes = if is_over && !pair[0].was_capped() {
                 pair[1].bytes
             } else {
@@ -313,20 +316,25 @@ impl<'a> Outlook<'a> {
         let seems_faster =
             self.current.rate_during(self.last) > SAME_WITHIN * self.last.rate_during(self.before);
         !has_shrunk(self.current, self.last)
-            || !has_shrunk(self.last, self.before) && !self.current.is_whole
+            || !has_shrunk(self.last, self.before) && !self.current.is_size_final
             || seems_faster && !self.last.was_capped()
     }
 
     /// The guest's work in the last live round, with these shares of its speed for the rest of this
     /// round and in the later ones.
-    fn last_work(&self, guest: Guest, share_now: f64, share_later: f64) -> f64 {
+    fn work_in_last_live_round(&self, guest: GuestModel, share_now: f64, share_later: f64) -> f64 {
         let work = self.current.work() + share_now * self.rest_of_round(guest);
         self.work_after(work, guest, share_later)
     }
 
-    /// Like `last_work`, for the worst guest, which gets the lowest cap once it has outlasted the
-    /// likely one.
-    fn last_work_if_mistaken(&self, likely: Guest, worst: Guest, share: f64) -> f64 {
+    /// Like `work_in_last_live_round`, for the worst guest, which gets the lowest cap once it has
+    /// outlasted the likely one.
+    fn work_in_last_live_round_if_mistaken(
+        &self,
+        likely: GuestModel,
+        worst: GuestModel,
+        share: f64,
+    ) -> f64 {
         let rest = self.rest_of_round(worst);
         let unnoticed = self.rest_of_round(likely).min(rest);
         let work =
@@ -335,7 +343,7 @@ impl<'a> Outlook<'a> {
     }
 
     /// The work in the last live round, from that in this one.
-    fn work_after(&self, mut work: f64, guest: Guest, share: f64) -> f64 {
+    fn work_after(&self, mut work: f64, guest: GuestModel, share: f64) -> f64 {
         for _ in self.rounds.len()..LIVE_ROUNDS {
             work = share * guest.changes_in(work);
         }
@@ -343,9 +351,9 @@ impl<'a> Outlook<'a> {
     }
 
     /// The seconds that the current round will still last with this guest.
-    fn rest_of_round(&self, guest: Guest) -> f64 {
+    fn rest_of_round(&self, guest: GuestModel) -> f64 {
         let mut length = self.seconds_for(self.current.bytes);
-        if !self.current.is_whole {
+        if !self.current.is_size_final {
             length = length.max(guest.changes_in(self.last.work()));
         }
         (length - self.current.elapsed).max(0.0)

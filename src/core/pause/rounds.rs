@@ -1,6 +1,7 @@
-//! What the rounds of a copy have shown so far, and how fast the link is.
+//! Measures the rounds of a live migration and the speed of the link, for the controller of
+//! `--max-pause`.
 
-use crate::core::wire::receipts::PER_RECEIPT;
+use crate::core::wire::receipts::BYTES_PER_RECEIPT;
 use std::time::Duration;
 
 /// The most rounds that Xen copies while the guest runs (`SPP_MAX_ITERATIONS`).
@@ -20,18 +21,18 @@ const SHORTEST_MEASUREMENT: Duration = Duration::from_millis(100);
 pub(super) struct MeasuredRound {
     pub bytes: u64,
     /// The round's last batch has begun, so it gets no larger.
-    pub is_whole: bool,
+    pub is_size_final: bool,
     /// The seconds that it has lasted.
     pub elapsed: f64,
     /// The seconds in which the guest had no cap.
-    free: f64,
+    uncapped_seconds: f64,
     /// What the seconds with a cap amount to at full speed.
-    capped: f64,
+    capped_work: f64,
 }
 
 impl MeasuredRound {
     /// A round that has just begun.
-    pub(super) fn of(bytes: u64) -> MeasuredRound {
+    pub(super) fn starting_with(bytes: u64) -> MeasuredRound {
         MeasuredRound {
             bytes,
             ..MeasuredRound::default()
@@ -39,7 +40,7 @@ impl MeasuredRound {
     }
 
     pub(super) fn was_capped(&self) -> bool {
-        self.capped > 0.0
+        self.capped_work > 0.0
     }
 
     /// The time in which the guest would have changed as much at full speed.
@@ -49,7 +50,7 @@ impl MeasuredRound {
 
     /// Like `work`, for a guest that keeps so many processors busy, since a cap counts only one.
     pub(super) fn work_with(&self, processors: f64) -> f64 {
-        self.capped + self.free * processors
+        self.capped_work + self.uncapped_seconds * processors
     }
 
     /// The bytes of this round for each second of work in the round `before`. The guest changes its
@@ -73,12 +74,12 @@ pub(super) struct Rounds {
     /// The rounds in order. The last one is under way.
     pub all: Vec<MeasuredRound>,
     /// The position in the stream at which the newest batch ends.
-    pub announced: u64,
+    pub newest_batch_end: u64,
     /// The newest receipt.
     pub receipt: Receipt,
     /// The part of its speed that the guest has; `None`: no cap.
-    pub share: Option<f64>,
-    /// The time up to which [`Rounds::pass_until`] has counted.
+    pub speed_share: Option<f64>,
+    /// The time up to which [`Rounds::count_time_until`] has counted.
     counted_until: Duration,
     /// The first round whose speed is like that of the last copy.
     measured_round: usize,
@@ -98,28 +99,28 @@ impl Rounds {
     }
 
     /// Adds the time since the last call to the round that is under way.
-    pub(super) fn pass_until(&mut self, now: Duration) {
+    pub(super) fn count_time_until(&mut self, now: Duration) {
         let seconds = now.saturating_sub(self.counted_until).as_secs_f64();
         self.counted_until = now;
         if let Some(round) = self.all.last_mut() {
             round.elapsed += seconds;
-            match self.share {
-                Some(share) => round.capped += seconds * share,
-                None => round.free += seconds,
+            match self.speed_share {
+                Some(share) => round.capped_work += seconds * share,
+                None => round.uncapped_seconds += seconds,
             }
         }
     }
 
     pub(super) fn add_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
         if number >= self.measured_round {
-            self.measured_from.get_or_insert(self.announced);
+            self.measured_from.get_or_insert(self.newest_batch_end);
         }
         // Rounds of a few pages can pass unseen.
         self.all.resize(number, MeasuredRound::default());
         if let Some(round) = self.all.last_mut() {
-            (round.bytes, round.is_whole) = (bytes, is_last);
+            (round.bytes, round.is_size_final) = (bytes, is_last);
         }
-        self.announced = end;
+        self.newest_batch_end = end;
     }
 
     pub(super) fn confirm(&mut self, time: Duration, position: u64) {
@@ -130,17 +131,17 @@ impl Rounds {
     }
 
     /// The speed of the link, in bytes of memory a second.
-    pub(super) fn speed(&self) -> Option<f64> {
+    pub(super) fn link_speed(&self) -> Option<f64> {
         let first = self.first_receipt?;
         let bytes = self.receipt.position.saturating_sub(first.position);
         let time = self.receipt.time.saturating_sub(first.time);
-        (bytes >= 2 * PER_RECEIPT && time >= SHORTEST_MEASUREMENT)
+        (bytes >= 2 * BYTES_PER_RECEIPT && time >= SHORTEST_MEASUREMENT)
             .then(|| bytes as f64 / time.as_secs_f64())
     }
 
     /// Whether no more receipts are due for the stream up to there.
     pub(super) fn is_confirmed(&self, position: u64) -> bool {
-        position < self.receipt.position + PER_RECEIPT
+        position < self.receipt.position + BYTES_PER_RECEIPT
     }
 
     /// Whether the guest is suspended after this round, which must have ended.

@@ -1,9 +1,9 @@
 //! The controller against a model of Xen's rule for rounds, a guest that obeys its cap, and a link.
 
-use super::controller::{Controller, PauseLimit};
+use super::controller::{PauseController, PauseLimit};
 use super::*;
 use crate::core::property::check;
-use crate::core::wire::receipts::PER_RECEIPT;
+use crate::core::wire::receipts::BYTES_PER_RECEIPT;
 
 const MIB: f64 = 1024.0 * 1024.0;
 const PAGE: u64 = 4096;
@@ -71,12 +71,12 @@ struct Outcome {
     was_suspended: bool,
     was_capped_at_suspend: bool,
     is_cancelled: bool,
-    notes: Vec<CopyNote>,
+    notes: Vec<TransportNote>,
 }
 
 struct Model {
     case: Case,
-    controller: Controller,
+    controller: PauseController,
     cap: Option<u32>,
     /// The guest's work in this round, in seconds at full speed.
     work: f64,
@@ -104,9 +104,9 @@ impl Model {
         let copied = self.copy(number + 1, pages);
         self.outcome.last_copy = self.outcome.time - began;
         copied?;
-        self.emit(CopyEvent::Complete { sent: self.sent })?;
+        self.emit(MemoryCopyEvent::Complete { sent: self.sent })?;
         self.pass(5.0);
-        self.emit(CopyEvent::Tick).map(drop)
+        self.emit(MemoryCopyEvent::Tick).map(drop)
     }
 
     fn take_dirty_pages(&mut self) -> u64 {
@@ -124,7 +124,7 @@ impl Model {
             bytes += batch;
             let end = self.sent + batch;
             let is_last = batch < 1024 * PAGE;
-            self.emit(CopyEvent::Batch {
+            self.emit(MemoryCopyEvent::Batch {
                 round,
                 bytes,
                 end,
@@ -132,8 +132,8 @@ impl Model {
             })?;
             if is_last && self.case.limit.is_some() {
                 self.send(batch.saturating_sub(TAIL))?;
-                self.emit(CopyEvent::RoundEnds { sent: self.sent })?;
-                while self.emit(CopyEvent::Tick)? == Steering::Hold {
+                self.emit(MemoryCopyEvent::RoundEnds { sent: self.sent })?;
+                while self.emit(MemoryCopyEvent::Tick)? == StreamControl::Hold {
                     self.pass(0.01);
                 }
             }
@@ -149,13 +149,15 @@ impl Model {
     fn send(&mut self, bytes: u64) -> Option<()> {
         let end = self.sent + bytes;
         while self.sent < end {
-            let confirmed = self.sent / PER_RECEIPT * PER_RECEIPT;
+            let confirmed = self.sent / BYTES_PER_RECEIPT * BYTES_PER_RECEIPT;
             let step = ((self.case.link * MIB / 100.0) as u64).min(end - self.sent);
             self.pass(step as f64 / MIB / self.case.link);
             self.sent += step;
-            self.emit(CopyEvent::Tick)?;
-            if self.sent >= confirmed + PER_RECEIPT {
-                self.emit(CopyEvent::Confirmed(self.sent / PER_RECEIPT * PER_RECEIPT))?;
+            self.emit(MemoryCopyEvent::Tick)?;
+            if self.sent >= confirmed + BYTES_PER_RECEIPT {
+                self.emit(MemoryCopyEvent::Confirmed(
+                    self.sent / BYTES_PER_RECEIPT * BYTES_PER_RECEIPT,
+                ))?;
             }
         }
         Some(())
@@ -178,13 +180,13 @@ impl Model {
         Duration::from_secs_f64(self.outcome.time)
     }
 
-    fn emit(&mut self, event: CopyEvent) -> Option<Steering> {
-        let position = self.sent / PER_RECEIPT * PER_RECEIPT;
+    fn emit(&mut self, event: MemoryCopyEvent) -> Option<StreamControl> {
+        let position = self.sent / BYTES_PER_RECEIPT * BYTES_PER_RECEIPT;
         if matches!(
             event,
-            CopyEvent::RoundEnds { .. } | CopyEvent::Complete { .. }
+            MemoryCopyEvent::RoundEnds { .. } | MemoryCopyEvent::Complete { .. }
         ) {
-            let receipt = CopyEvent::Confirmed(position);
+            let receipt = MemoryCopyEvent::Confirmed(position);
             self.controller.on_event(self.now(), receipt);
         }
         let steering = self.controller.on_event(self.now(), event);
@@ -202,7 +204,7 @@ impl Model {
             self.outcome.caps.extend(self.cap);
             self.controller.note_cap_change(self.now(), self.share());
         }
-        (steering != Steering::Stop).then_some(steering)
+        (steering != StreamControl::Stop).then_some(steering)
     }
 }
 
@@ -213,7 +215,7 @@ fn migrate(case: Case) -> Outcome {
     });
     let mut model = Model {
         case,
-        controller: Controller::new(limit, false),
+        controller: PauseController::new(limit, false),
         cap: None,
         work: 0.0,
         sent: 0,
@@ -391,7 +393,10 @@ fn without_caps_the_gate_cancels_before_the_suspend() {
         ..DATABASE
     });
     assert!(ours.is_cancelled && !ours.was_suspended, "{ours:?}");
-    assert!(matches!(ours.notes[..], [CopyNote::WouldTake(9000..9600)]));
+    assert!(matches!(
+        ours.notes[..],
+        [TransportNote::WouldTake(9000..9600)]
+    ));
 }
 
 #[test]
@@ -401,13 +406,17 @@ fn what_passes_the_gate_meets_the_deadline() {
         ..DATABASE
     });
     assert!(ours.is_cancelled && ours.last_copy < 1.05, "{ours:?}");
-    assert_eq!(ours.notes, [CopyNote::TooLong]);
+    assert_eq!(ours.notes, [TransportNote::TooLong]);
 }
 
 #[test]
 fn rounds_that_do_not_shrink_are_reported_once_with_the_pause() {
     let ours = without_limit(DATABASE);
-    let [CopyNote::NotShrinking(expected), CopyNote::LastCopy(taken)] = ours.notes[..] else {
+    let [
+        TransportNote::NotShrinking(expected),
+        TransportNote::LastCopy(taken),
+    ] = ours.notes[..]
+    else {
         panic!("{ours:?}");
     };
     assert!(expected.abs_diff(taken) < 200 && taken > 9000, "{ours:?}");
@@ -416,7 +425,7 @@ fn rounds_that_do_not_shrink_are_reported_once_with_the_pause() {
         ..DATABASE
     });
     assert!(
-        matches!(calm.notes[..], [CopyNote::LastCopy(_)]),
+        matches!(calm.notes[..], [TransportNote::LastCopy(_)]),
         "{calm:?}"
     );
 }
@@ -482,39 +491,45 @@ fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
         time: Duration::from_secs(1),
         may_cancel: true,
     };
-    let mut controller = Controller::new(Some(limit), false);
+    let mut controller = PauseController::new(Some(limit), false);
     let at = Duration::from_secs;
-    let batch = |round, bytes, end| CopyEvent::Batch {
+    let batch = |round, bytes, end| MemoryCopyEvent::Batch {
         round,
         bytes,
         end,
         is_last: false,
     };
     controller.on_event(at(0), batch(1, 900 * PAGE, 900 * PAGE));
-    controller.on_event(at(5), CopyEvent::Tick);
+    controller.on_event(at(5), MemoryCopyEvent::Tick);
     assert!(!controller.take_suspend_check());
     controller.on_event(at(5), batch(2, 3000 * PAGE, 3900 * PAGE));
-    controller.on_event(at(6), CopyEvent::Tick);
+    controller.on_event(at(6), MemoryCopyEvent::Tick);
     assert!(!controller.take_suspend_check());
-    controller.on_event(at(7), CopyEvent::Tick);
+    controller.on_event(at(7), MemoryCopyEvent::Tick);
     assert!(controller.take_suspend_check());
     assert!(!controller.take_suspend_check());
     // Nobody has answered.
-    controller.on_event(at(9), CopyEvent::Tick);
+    controller.on_event(at(9), MemoryCopyEvent::Tick);
     assert!(controller.take_suspend_check());
-    controller.guest_runs();
-    controller.on_event(at(12), CopyEvent::Tick);
+    controller.note_guest_running();
+    controller.on_event(at(12), MemoryCopyEvent::Tick);
     assert!(!controller.take_suspend_check());
     controller.on_event(at(12), batch(3, 3000 * PAGE, 6900 * PAGE));
-    controller.on_event(at(14), CopyEvent::Tick);
+    controller.on_event(at(14), MemoryCopyEvent::Tick);
     assert!(controller.take_suspend_check());
     // An answer that comes late tells nothing of the next round.
     controller.on_event(at(14), batch(4, 3000 * PAGE, 9900 * PAGE));
-    controller.guest_is_suspended();
-    assert_eq!(controller.on_event(at(16), CopyEvent::Tick), Steering::On);
+    controller.note_guest_suspended();
+    assert_eq!(
+        controller.on_event(at(16), MemoryCopyEvent::Tick),
+        StreamControl::Continue
+    );
     assert!(controller.take_suspend_check());
-    controller.guest_is_suspended();
-    assert_eq!(controller.on_event(at(16), CopyEvent::Tick), Steering::Stop);
+    controller.note_guest_suspended();
+    assert_eq!(
+        controller.on_event(at(16), MemoryCopyEvent::Tick),
+        StreamControl::Stop
+    );
 }
 
 #[test]
@@ -523,9 +538,12 @@ fn a_limit_that_cannot_hold_for_an_unknown_stream_is_reported() {
         time: Duration::from_secs(1),
         may_cancel: true,
     };
-    for (limit, notes) in [(Some(limit), vec![CopyNote::NotFollowed]), (None, vec![])] {
-        let mut controller = Controller::new(limit, false);
-        controller.on_event(Duration::ZERO, CopyEvent::UnknownFormat);
+    for (limit, notes) in [
+        (Some(limit), vec![TransportNote::NotFollowed]),
+        (None, vec![]),
+    ] {
+        let mut controller = PauseController::new(limit, false);
+        controller.on_event(Duration::ZERO, MemoryCopyEvent::UnknownFormat);
         assert_eq!(controller.take_notes(), notes);
     }
 }

@@ -1,6 +1,6 @@
 //! What an event changes in the files behind a domU's placement, on each host.
 
-use super::{Wanted, takeover};
+use super::{DesiredState, takeover};
 use crate::core::contact::Ability;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::lifecycle::notes::{self, StopMark, Takeover};
@@ -11,21 +11,22 @@ use crate::core::status_file::{MigrationState, Moment, StateEntry};
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PlacementEvent<'a> {
     /// An operator stops the domU. It still runs.
-    Stopped(&'a Order),
+    Stopped(&'a OperatorCommand),
     /// A domU that was stopped has ended.
     Ended,
     /// An operator is about to start the domU here.
     Starting,
     /// An operator has started the domU by its name, with `start` or `failover`.
-    Started(&'a Order),
+    Started(&'a OperatorCommand),
     /// Another host has told this one of a `stop` or `start`.
-    Notified(&'a StopMark),
+    MarkReceived(&'a StopMark),
     /// The hosts were asked, and some may have missed a `stop` or `start`.
-    Compared,
-    /// The domU has come to run on a host that has answered. `lost`: the hosts that cannot run it.
+    MarksCompared,
+    /// The domU has come to run on a host that has answered. `lost_hosts`: the hosts that cannot
+    /// run it.
     RunsOn {
         host: &'a HostName,
-        lost: &'a [HostName],
+        lost_hosts: &'a [HostName],
     },
     /// The domU runs on a host that was not asked. `has_entry`: that host's list has an entry for
     /// it.
@@ -36,8 +37,8 @@ pub(crate) enum PlacementEvent<'a> {
 
 /// Who has typed a command, when and why.
 #[derive(Debug, Clone)]
-pub(crate) struct Order {
-    pub by: String,
+pub(crate) struct OperatorCommand {
+    pub operator: String,
     pub now: Moment,
     pub reason: Option<String>,
 }
@@ -77,16 +78,21 @@ pub(crate) struct PlacementChange {
 pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementChange {
     let here = domu.here();
     let writes = match event {
-        PlacementEvent::Stopped(order) => stopped(domu, order),
-        PlacementEvent::Ended => ended(domu),
-        PlacementEvent::Starting => starting(domu),
-        PlacementEvent::Started(order) => started(domu, order),
-        PlacementEvent::Notified(mark) => notified(domu, mark),
-        PlacementEvent::Compared => compared(domu),
-        PlacementEvent::RunsOn { host, lost } => runs_on(domu, host, lost),
-        PlacementEvent::RunsOnUnasked { host, has_entry } => runs_on_unasked(domu, host, has_entry),
+        PlacementEvent::Stopped(command) => writes_for_stop(domu, command),
+        PlacementEvent::Ended => writes_after_end(domu),
+        PlacementEvent::Starting => writes_before_start(domu),
+        PlacementEvent::Started(command) => writes_after_start(domu, command),
+        PlacementEvent::MarkReceived(mark) => writes_for_received_mark(domu, mark),
+        PlacementEvent::MarksCompared => writes_for_missed_mark(domu),
+        PlacementEvent::RunsOn {
+            host,
+            lost_hosts: lost,
+        } => writes_for_new_host(domu, host, lost),
+        PlacementEvent::RunsOnUnasked { host, has_entry } => {
+            writes_for_unasked_host(domu, host, has_entry)
+        }
         PlacementEvent::RunsOnLocalDisks => {
-            vec![optional(domu, here, PlacementWrite::AcceptLocalDisks)]
+            vec![optional_write(domu, here, PlacementWrite::AcceptLocalDisks)]
         }
     };
     PlacementChange {
@@ -98,30 +104,37 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
 
 /// The writes for a `stop`. The host that runs the domU is told first, so that nothing has been
 /// changed if it refuses.
-fn stopped(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
+fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
     // A second `stop` keeps the mark of the first, unless it gives a reason.
-    let mark = match &domu.placement.wanted {
-        Wanted::Stopped(mark) if order.reason.is_none() => mark.clone(),
-        _ => new_mark(domu, order, true),
+    let mark = match &domu.placement.desired_state {
+        DesiredState::Stopped(mark) if command.reason.is_none() => mark.clone(),
+        _ => new_mark(domu, command, true),
     };
     let mut writes = mark_everywhere(domu, &mark);
-    if let Some(runner) = domu.runner().filter(|on| on.host != domu.here().host) {
+    if let Some(runner) = domu
+        .current_host()
+        .filter(|on_host| on_host.host != domu.here().host)
+    {
         writes.retain(|write| write.host != *runner.host);
-        writes.insert(0, required(domu, runner, PlacementWrite::Mark(mark)));
+        writes.insert(0, required_write(domu, runner, PlacementWrite::Mark(mark)));
     }
     writes
 }
 
 /// The writes when a stopped domU has ended. A domU that was away is at home from now on. Another
 /// host ends the visit when it gets the mark again, and sees that the domU runs nowhere.
-fn ended(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let Wanted::Stopped(mark) = &domu.placement.wanted else {
+fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
+    let DesiredState::Stopped(mark) = &domu.placement.desired_state else {
         return Vec::new();
     };
     let mut writes = Vec::from_iter(end_of_visit_here(domu));
-    for on in &domu.hosts[1..] {
-        if on.state_entry.is_some() && on.release.has(Ability::Lifecycle) {
-            writes.push(optional(domu, on, PlacementWrite::Mark(mark.clone())));
+    for on_host in &domu.hosts[1..] {
+        if on_host.state_entry.is_some() && on_host.release.supports(Ability::Lifecycle) {
+            writes.push(optional_write(
+                domu,
+                on_host,
+                PlacementWrite::Mark(mark.clone()),
+            ));
         }
     }
     writes
@@ -129,31 +142,37 @@ fn ended(domu: &Domu<'_>) -> Vec<HostWrite> {
 
 /// The writes before a start. A domU that has ended while it was away is taken out of the state
 /// files. The start would otherwise leave it to its last host.
-fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
+fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
-    let is_down = domu.location == Location::Stopped && here.shows_no_trace();
+    let is_down = domu.location == Location::Stopped && here.seems_stopped_everywhere();
     // After a takeover, this host stands in for the home if it has forwarded the domU.
-    let mut other_entries = domu.hosts[1..].iter().filter_map(|on| on.state_entry);
+    let mut other_entries = domu.hosts[1..]
+        .iter()
+        .filter_map(|on_host| on_host.state_entry);
     let was_forwarded = domu.is_taken_over()
         && here.has_state(MigrationState::Passed)
-        && other_entries.all(|entry| entry.visits_from(here.host));
+        && other_entries.all(|entry| entry.is_visiting_from(here.host));
     // Only the home or its stand-in ends a visit, and only if the domU is down and nothing works on
     // it.
     if !(here.is_home() || was_forwarded)
         || !(is_down || domu.has_ended_on_last_host())
         || domu.is_busy()
-        || domu.hosts.iter().any(DomuOnHost::in_flight)
+        || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight)
     {
         return Vec::new();
     }
     let mut writes = Vec::new();
-    for on in domu.hosts[1..].iter().filter(|on| !on.is_home()) {
-        if let Some(entry) = on.state_entry {
-            writes.push(optional(domu, on, PlacementWrite::EndVisit(entry.clone())));
+    for on_host in domu.hosts[1..].iter().filter(|on_host| !on_host.is_home()) {
+        if let Some(entry) = on_host.state_entry {
+            writes.push(optional_write(
+                domu,
+                on_host,
+                PlacementWrite::EndVisit(entry.clone()),
+            ));
         }
     }
     if let Some(entry) = here.state_entry.filter(|_| here.sent_to().is_some()) {
-        writes.push(required(
+        writes.push(required_write(
             domu,
             here,
             PlacementWrite::EndVisit(entry.clone()),
@@ -165,16 +184,16 @@ fn starting(domu: &Domu<'_>) -> Vec<HostWrite> {
 /// The writes after a start by name. A new mark is written unless it is certain that no host knows
 /// of a `stop`. A host that could not be asked, or cannot read its mark, may know of one, which
 /// would turn the domU off when that host is back.
-fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
+fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
     let mut links = domu.here().links();
     let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
-    let is_certain = domu.placement.wanted == Wanted::Running
+    let is_certain = domu.placement.desired_state == DesiredState::Running
         && domu.missing_hosts().is_empty()
         && !misses_unnamed_host;
     if !is_certain {
-        return mark_everywhere(domu, &new_mark(domu, order, false));
+        return mark_everywhere(domu, &new_mark(domu, command, false));
     }
-    match domu.mark() {
+    match domu.stop_mark() {
         Some(mark) => mark_everywhere(domu, mark),
         None => Vec::new(),
     }
@@ -182,10 +201,14 @@ fn started(domu: &Domu<'_>, order: &Order) -> Vec<HostWrite> {
 
 /// The writes for a mark that another host has sent. If the newest mark is a `stop`, a visit that
 /// is over ends, too.
-fn notified(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
+fn writes_for_received_mark(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let here = domu.here();
-    let mut writes = vec![required(domu, here, PlacementWrite::Mark(mark.clone()))];
-    let newest = notes::newest(here.mark.into_iter().chain([mark]));
+    let mut writes = vec![required_write(
+        domu,
+        here,
+        PlacementWrite::Mark(mark.clone()),
+    )];
+    let newest = notes::newest(here.stop_mark.into_iter().chain([mark]));
     if newest.is_some_and(|mark| mark.off) {
         writes.extend(end_of_visit_here(domu));
     }
@@ -194,14 +217,18 @@ fn notified(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
 
 /// The writes that bring the newest mark to the hosts that have missed it. Only a host that has
 /// this mark itself passes it on.
-fn compared(domu: &Domu<'_>) -> Vec<HostWrite> {
+fn writes_for_missed_mark(domu: &Domu<'_>) -> Vec<HostWrite> {
     let mut writes = Vec::new();
-    if let Some(mark) = domu.mark()
-        && domu.here().mark == Some(mark)
+    if let Some(mark) = domu.stop_mark()
+        && domu.here().stop_mark == Some(mark)
         && !domu.is_busy()
     {
-        for on in domu.misinformed() {
-            writes.push(optional(domu, on, PlacementWrite::Mark(mark.clone())));
+        for on_host in domu.hosts_with_stale_stop_mark() {
+            writes.push(optional_write(
+                domu,
+                on_host,
+                PlacementWrite::Mark(mark.clone()),
+            ));
         }
     }
     writes
@@ -210,23 +237,23 @@ fn compared(domu: &Domu<'_>) -> Vec<HostWrite> {
 /// The writes when the domU has come to run on `host`. A takeover passes to the host that runs the
 /// domU, and ends if that is the home. The new takeover is saved first, and the old one stays
 /// if that fails.
-fn runs_on(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite> {
+fn writes_for_new_host(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite> {
     let Some(runner) = domu.on(host) else {
         return Vec::new();
     };
-    let wanted = takeover::by(domu, runner, lost);
+    let wanted = takeover::needed_takeover(domu, runner, lost);
     let mut writes = Vec::new();
     if let Some(new) = wanted.as_ref().filter(|new| runner.takeover != Some(new)) {
-        writes.push(required(
+        writes.push(required_write(
             domu,
             runner,
             PlacementWrite::TakeOver(new.clone()),
         ));
     }
-    for on in &domu.hosts {
-        let is_keeper = wanted.is_some() && on.host == runner.host;
-        if on.takeover.is_some() && !is_keeper {
-            writes.push(optional(domu, on, PlacementWrite::EndTakeover));
+    for on_host in &domu.hosts {
+        let is_keeper = wanted.is_some() && on_host.host == runner.host;
+        if on_host.takeover.is_some() && !is_keeper {
+            writes.push(optional_write(domu, on_host, PlacementWrite::EndTakeover));
         }
     }
     writes
@@ -235,7 +262,7 @@ fn runs_on(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite
 /// The writes when the domU runs on a host that was not asked. A takeover cannot pass to a host
 /// that was not asked, but it ends if that is the home. Without its list, the name of the home has
 /// to do.
-fn runs_on_unasked(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
+fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
     let here = domu.here();
     let Some(takeover) = here.takeover else {
         return Vec::new();
@@ -245,28 +272,34 @@ fn runs_on_unasked(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<Hos
         .as_ref()
         .is_some_and(|home| home.same_host(host));
     if has_entry || has_its_name {
-        vec![optional(domu, here, PlacementWrite::EndTakeover)]
+        vec![optional_write(domu, here, PlacementWrite::EndTakeover)]
     } else {
         Vec::new()
     }
 }
 
 /// A mark that replaces those of all hosts.
-fn new_mark(domu: &Domu<'_>, order: &Order, off: bool) -> StopMark {
-    let reason = order.reason.as_deref();
-    StopMark::after(domu.mark(), off, order.now, &order.by, reason)
+fn new_mark(domu: &Domu<'_>, command: &OperatorCommand, off: bool) -> StopMark {
+    let reason = command.reason.as_deref();
+    StopMark::superseding(
+        domu.stop_mark(),
+        off,
+        command.now,
+        &command.operator,
+        reason,
+    )
 }
 
 /// The writes that save a mark here, and on every host that knows marks and needs this one.
 fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let write = PlacementWrite::Mark(mark.clone());
-    let mut writes = vec![required(domu, domu.here(), write.clone())];
-    for on in &domu.hosts[1..] {
-        if on.release.has(Ability::Lifecycle)
-            && (on.has_any_part() || on.mark.is_some())
-            && mark.replaces(on.mark)
+    let mut writes = vec![required_write(domu, domu.here(), write.clone())];
+    for on_host in &domu.hosts[1..] {
+        if on_host.release.supports(Ability::Lifecycle)
+            && (on_host.has_more_than_table_entry() || on_host.stop_mark.is_some())
+            && mark.replaces(on_host.stop_mark)
         {
-            writes.push(optional(domu, on, write.clone()));
+            writes.push(optional_write(domu, on_host, write.clone()));
         }
     }
     writes
@@ -276,25 +309,25 @@ fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
 fn end_of_visit_here(domu: &Domu<'_>) -> Option<HostWrite> {
     let here = domu.here();
     let entry = here.entry_of_ended_visit()?;
-    Some(required(
+    Some(required_write(
         domu,
         here,
         PlacementWrite::EndVisit(entry.clone()),
     ))
 }
 
-fn optional(domu: &Domu<'_>, on: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {
+fn optional_write(domu: &Domu<'_>, on_host: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {
     HostWrite {
-        host: on.host.clone(),
-        address: domu.address_of(on.host).clone(),
+        host: on_host.host.clone(),
+        address: domu.address_of(on_host.host).clone(),
         write,
         is_required: false,
     }
 }
 
-fn required(domu: &Domu<'_>, on: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {
+fn required_write(domu: &Domu<'_>, on_host: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {
     HostWrite {
         is_required: true,
-        ..optional(domu, on, write)
+        ..optional_write(domu, on_host, write)
     }
 }

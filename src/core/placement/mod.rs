@@ -21,10 +21,10 @@ use crate::core::status_file::MigrationState;
 pub struct Placement {
     pub home: Home,
     pub keeper: Keeper,
-    pub wanted: Wanted,
+    pub desired_state: DesiredState,
     /// The last `stop` or `start` that a host knows of.
     pub mark: Option<StopMark>,
-    pub stay: Stay,
+    pub whereabouts: Whereabouts,
     pub at_boot: AtBoot,
     /// A failover has started the domU on the disks that this host has outside DRBD.
     pub has_accepted_local_disks: bool,
@@ -35,7 +35,7 @@ pub struct Placement {
     /// over.
     pub is_known_elsewhere: bool,
     /// The name of its config file at its home.
-    pub file: Option<String>,
+    pub config_file_name: Option<String>,
 }
 
 /// Which host is a domU's home: by a state file, else the only one whose table has it as its own.
@@ -53,14 +53,14 @@ pub enum Home {
 pub enum Keeper {
     Home,
     /// Migrations have taken the domU to this host.
-    Visited(HostName),
+    VisitedHost(HostName),
     /// This host keeps the domU in place of its home, since a failover.
-    TookOver(HostName),
+    TakeoverHost(HostName),
 }
 
 /// Whether the operator wants a domU to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wanted {
+pub enum DesiredState {
     Running,
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
     Stopped(StopMark),
@@ -83,7 +83,7 @@ pub enum AtBoot {
 
 /// Where migrations have taken a domU, seen from this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stay {
+pub enum Whereabouts {
     /// The state file does not have it.
     Unmoved,
     /// The domU has left its home, which is this host, or is on its way back.
@@ -105,14 +105,14 @@ impl Placement {
         Placement {
             home,
             keeper: Keeper::Home,
-            wanted: Wanted::Running,
+            desired_state: DesiredState::Running,
             mark: None,
-            stay: Stay::Unmoved,
+            whereabouts: Whereabouts::Unmoved,
             at_boot: AtBoot::No,
             has_accepted_local_disks: false,
             ignores_disks: false,
             is_known_elsewhere: false,
-            file: None,
+            config_file_name: None,
         }
     }
 
@@ -121,47 +121,49 @@ impl Placement {
         let Some(here) = hosts.first() else {
             return Placement::UNKNOWN;
         };
-        let mark = notes::newest(hosts.iter().filter_map(|records| records.mark));
-        let stay = stay_of(here);
+        let mark = notes::newest(hosts.iter().filter_map(|records| records.stop_mark));
+        let stay = whereabouts_of(here);
         let listed = match stay {
-            Stay::Visitor => listed_by_home(here),
+            Whereabouts::Visitor => listed_by_home(here),
             _ => listed_by_former_home(here),
         };
         let file = match listed {
-            Some(listed) => Some(listed.file.as_str()),
+            Some(listed) => Some(listed.config_file_name.as_str()),
             None => here.config_path.and_then(|path| path.rsplit('/').next()),
         };
         let is_past_visit = |listed: &&ListedDomu| listed.is_visitor && listed.is_removed;
         Placement {
             home: home_of(here, hosts),
             keeper: keeper_of(hosts),
-            wanted: wanted(mark, hosts),
+            desired_state: desired_state_of(mark, hosts),
             mark: mark.cloned(),
-            stay,
+            whereabouts: stay,
             at_boot: at_boot(here, stay, listed),
             has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
             ignores_disks: here.ignores_disks,
             is_known_elsewhere: !here.in_received_lists.iter().all(is_past_visit),
-            file: file.map(str::to_string),
+            config_file_name: file.map(str::to_string),
         }
     }
 
     pub(crate) fn is_taken_over(&self) -> bool {
-        matches!(self.keeper, Keeper::TookOver(_))
+        matches!(self.keeper, Keeper::TakeoverHost(_))
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        matches!(self.wanted, Wanted::Stopped(_))
+        matches!(self.desired_state, DesiredState::Stopped(_))
     }
 
     /// Whether this host is the domU's home, or the domU has migrated here.
     pub(crate) fn is_own_or_visitor(&self) -> bool {
-        self.home == Home::Here || self.stay == Stay::Visitor
+        self.home == Home::Here || self.whereabouts == Whereabouts::Visitor
     }
 
     /// Whether no other host has a reason to run the domU, or to have given it other disks.
     pub(crate) fn is_only_here(&self) -> bool {
-        self.home == Home::Here && self.stay == Stay::Unmoved && !self.is_known_elsewhere
+        self.home == Home::Here
+            && self.whereabouts == Whereabouts::Unmoved
+            && !self.is_known_elsewhere
     }
 
     /// Whether the disks that this host has outside DRBD hold the domU's data.
@@ -177,7 +179,10 @@ impl Placement {
 
 fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     // The first host with an entry in its state file decides. Without one, the tables do.
-    let mut sources: Vec<_> = hosts.iter().filter(|host| host.has_own_entry()).collect();
+    let mut sources: Vec<_> = hosts
+        .iter()
+        .filter(|host| host.has_own_table_entry())
+        .collect();
     if let Some(with_entry) = hosts.iter().find(|records| records.state_entry.is_some()) {
         sources = vec![with_entry];
     }
@@ -188,14 +193,14 @@ fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     match homes[..] {
         [home] if home.same_host(here.host) => Home::Here,
         [home] => Home::On(home.clone()),
-        [] if here.entry.is_some() || here.has_received_config() => Home::Unnamed,
+        [] if here.table_hosts.is_some() || here.has_received_config() => Home::Unnamed,
         _ => Home::Unknown,
     }
 }
 
 fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
     if let Some(records) = hosts.iter().find(|records| records.takeover.is_some()) {
-        return Keeper::TookOver(records.host.clone());
+        return Keeper::TakeoverHost(records.host.clone());
     }
     let mut keeper = Keeper::Home;
     for records in hosts {
@@ -205,47 +210,47 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
         match entry.state {
             // The domU may have been forwarded since, which a later host shows.
             MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
-                keeper = Keeper::Visited(entry.host.clone());
+                keeper = Keeper::VisitedHost(entry.host.clone());
             }
             _ if records.is_home() => {}
-            _ => return Keeper::Visited(records.host.clone()),
+            _ => return Keeper::VisitedHost(records.host.clone()),
         }
     }
     keeper
 }
 
-fn wanted(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> Wanted {
+fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> DesiredState {
     if let Some(mark) = newest.filter(|mark| mark.off) {
-        return Wanted::Stopped(mark.clone());
+        return DesiredState::Stopped(mark.clone());
     }
     for records in hosts {
-        if let Some(why) = records.damage {
-            return Wanted::Unreadable {
+        if let Some(why) = records.notes_read_error {
+            return DesiredState::Unreadable {
                 host: records.host.clone(),
                 why: why.to_string(),
             };
         }
     }
-    Wanted::Running
+    DesiredState::Running
 }
 
-fn stay_of(here: &HostRecords<'_>) -> Stay {
+fn whereabouts_of(here: &HostRecords<'_>) -> Whereabouts {
     match here.state_entry {
-        None => Stay::Unmoved,
-        Some(entry) if entry.state == MigrationState::Visiting => Stay::Visitor,
-        Some(_) if here.is_home() => Stay::Away,
-        Some(_) => Stay::PassedOn,
+        None => Whereabouts::Unmoved,
+        Some(entry) if entry.state == MigrationState::Visiting => Whereabouts::Visitor,
+        Some(_) if here.is_home() => Whereabouts::Away,
+        Some(_) => Whereabouts::PassedOn,
     }
 }
 
 /// Whether this host starts the domU at boot. `listed` is what the host whose config this is has
 /// said of it.
-fn at_boot(here: &HostRecords<'_>, stay: Stay, listed: Option<&ListedDomu>) -> AtBoot {
+fn at_boot(here: &HostRecords<'_>, stay: Whereabouts, listed: Option<&ListedDomu>) -> AtBoot {
     if here.takeover.is_some() || here.has_config_in_boot_folder() {
         AtBoot::Yes
     } else if !listed.is_some_and(|listed| listed.starts_at_boot) {
         AtBoot::No
-    } else if stay == Stay::Visitor {
+    } else if stay == Whereabouts::Visitor {
         AtBoot::IfStillVisiting
     } else {
         AtBoot::Yes
@@ -262,11 +267,14 @@ fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
 /// because it may only forward a visitor: the domU must have run here, and no other host may have
 /// an entry.
 fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    if !here.has_own_entry() || here.has_config_in_boot_folder() || listed_by_home(here).is_some() {
+    if !here.has_own_table_entry()
+        || here.has_config_in_boot_folder()
+        || listed_by_home(here).is_some()
+    {
         return None;
     }
     let own = here.in_own_list.filter(|own| own.entry.is_some())?;
-    let has_run_here = own.starts_at_boot || !own.in_use.is_empty();
+    let has_run_here = own.starts_at_boot || !own.resources_in_use.is_empty();
     if !has_run_here {
         return None;
     }
@@ -285,6 +293,6 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     // all of them say so.
     let most_cautious = listed
         .filter(is_former_home)
-        .min_by_key(|it| it.starts_at_boot);
+        .min_by_key(|listed| listed.starts_at_boot);
     most_cautious.filter(|listed| listed.starts_at_boot && !own.was_in_boot_folder)
 }

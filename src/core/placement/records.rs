@@ -1,6 +1,7 @@
-//! What the files of one host say about where a domU belongs.
+//! What the files of one host say about where a domU belongs. A domU's placement is resolved from
+//! the records of one host, or of all that have answered.
 
-use crate::core::domu_config::{BOOT_FOLDER, COPIES};
+use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::names::{HostName, has_host};
 use crate::core::standby::list::ListedDomu;
@@ -11,7 +12,7 @@ use crate::core::status_file::StateEntry;
 pub(crate) struct HostRecords<'a> {
     pub host: &'a HostName,
     /// The hosts of the domU's entry in the table.
-    pub entry: Option<&'a [HostName]>,
+    pub table_hosts: Option<&'a [HostName]>,
     /// The domU's entry in the state file.
     pub state_entry: Option<&'a StateEntry>,
     /// The config that would boot on the host.
@@ -20,9 +21,9 @@ pub(crate) struct HostRecords<'a> {
     pub has_accepted_local_disks: bool,
     /// An entry in the table, or in a list that another host has sent, has `--ignore disks`.
     pub ignores_disks: bool,
-    pub mark: Option<&'a StopMark>,
+    pub stop_mark: Option<&'a StopMark>,
     /// Why the file with the mark and the takeover cannot be read.
-    pub damage: Option<&'a str>,
+    pub notes_read_error: Option<&'a str>,
     /// The domU in the host's own list. Lists are only read on the host that has them.
     pub in_own_list: Option<&'a ListedDomu>,
     /// The domU in the lists that other hosts have sent.
@@ -34,14 +35,14 @@ impl<'a> HostRecords<'a> {
     pub(crate) fn empty(host: &'a HostName) -> HostRecords<'a> {
         HostRecords {
             host,
-            entry: None,
+            table_hosts: None,
             state_entry: None,
             config_path: None,
             takeover: None,
             has_accepted_local_disks: false,
             ignores_disks: false,
-            mark: None,
-            damage: None,
+            stop_mark: None,
+            notes_read_error: None,
             in_own_list: None,
             in_received_lists: &[],
         }
@@ -49,15 +50,16 @@ impl<'a> HostRecords<'a> {
 
     /// Whether the table sends the domU to other hosts. An entry that names the host itself was
     /// copied from the table of the home.
-    pub(crate) fn has_own_entry(&self) -> bool {
-        self.entry.is_some_and(|hosts| !has_host(hosts, self.host))
+    pub(crate) fn has_own_table_entry(&self) -> bool {
+        self.table_hosts
+            .is_some_and(|hosts| !has_host(hosts, self.host))
     }
 
     /// The domU's home as far as this host knows: by the state file, else by the table.
     pub(crate) fn home(&self) -> Option<&'a HostName> {
         match self.state_entry {
             Some(entry) => Some(entry.home_for(self.host)),
-            None => self.has_own_entry().then_some(self.host),
+            None => self.has_own_table_entry().then_some(self.host),
         }
     }
 
@@ -73,6 +75,6 @@ impl<'a> HostRecords<'a> {
     /// Whether the config is one that another host has sent.
     pub(super) fn has_received_config(&self) -> bool {
         self.config_path
-            .is_some_and(|path| path.starts_with(COPIES))
+            .is_some_and(|path| path.starts_with(CONFIG_COPIES_FOLDER))
     }
 }

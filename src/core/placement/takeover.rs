@@ -4,30 +4,37 @@
 //! This outlasts the declaration that the home is dead: a home that is back, or its replacement,
 //! may not be able to run the domU yet.
 
-use crate::core::fleet::{Domu, DomuOnHost, Reach};
+use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost};
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::{HostName, add_host, has_host};
 use crate::core::status_file::MigrationState;
 
 /// The takeover that `runner`, the host that runs the domU, should have; `None` if it needs none.
-/// One begins if the home is among the `lost` hosts, or may be. One that exists passes to `runner`,
-/// unless that is the home.
-pub(super) fn by(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
+/// A takeover begins if the home is among the `lost` hosts, or may be. An existing one passes to
+/// `runner`, unless that is the home.
+pub(super) fn needed_takeover(
+    domu: &Domu<'_>,
+    runner: &DomuOnHost<'_>,
+    lost: &[HostName],
+) -> Option<Takeover> {
     if shows_that_it_is_home(domu, runner) {
         return None;
     }
-    let is_other = |home: &&HostName| !home.same_host(runner.host);
-    let claimants = domu.hosts.iter().filter(|on| on.is_home_by_table());
-    let mut homes = claimants.map(|on| on.host);
+    let is_not_runner = |home: &&HostName| !home.same_host(runner.host);
+    let homes_by_table = domu.hosts.iter().filter(|on| on.is_home_by_table());
+    let mut homes = homes_by_table.map(|on| on.host);
     let home = if domu.is_taken_over() {
-        homes.chain(noted_homes(domu)).find(is_other).cloned()
+        homes
+            .chain(homes_named_by_takeovers(domu))
+            .find(is_not_runner)
+            .cloned()
     } else if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
         // By the state file, the domU had left from here.
         return None;
     } else {
-        match domu.home().filter(is_other).or_else(|| homes.next()) {
+        match domu.home().filter(is_not_runner).or_else(|| homes.next()) {
             Some(home) if has_host(lost, home) => Some(home.clone()),
-            None if !lost.is_empty() => only_unasked_host(domu, runner),
+            None if !lost.is_empty() => only_host_without_answer(domu, runner),
             _ => return None,
         }
     };
@@ -42,27 +49,27 @@ fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
     if on.takeover.is_some() {
         return on.is_home_by_table() && on.has_config_for_boot;
     }
-    let is_named = noted_homes(domu).any(|home| home.same_host(on.host));
+    let is_named = homes_named_by_takeovers(domu).any(|home| home.same_host(on.host));
     on.is_home_by_table() || is_named && on.has_config_for_boot
 }
 
 /// The homes that the takeovers of all hosts name.
-fn noted_homes<'a>(domu: &Domu<'a>) -> impl Iterator<Item = &'a HostName> {
+fn homes_named_by_takeovers<'a>(domu: &Domu<'a>) -> impl Iterator<Item = &'a HostName> {
     let takeovers = domu.hosts.iter().filter_map(|on| on.takeover);
     takeovers.filter_map(|takeover| takeover.home.as_ref())
 }
 
 /// The only host with all disks that has not answered, if there is exactly one. It must be the
 /// home, because none of the others is.
-fn only_unasked_host(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Option<HostName> {
+fn only_host_without_answer(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Option<HostName> {
     let mut hosts = Vec::new();
     for link in on.links().filter(|link| !link.is_diskless) {
         for host in &link.hosts {
             let has_all_disks = on.disks.iter().all(|disk| disk.may_be_on(host));
-            if has_all_disks && domu.reach(host) != Reach::Answered {
+            if has_all_disks && domu.reach(host) != AnswerStatus::Answered {
                 add_host(&mut hosts, host);
             }
         }
     }
-    hosts.pop().filter(|_| hosts.is_empty())
+    if hosts.len() == 1 { hosts.pop() } else { None }
 }

@@ -1,4 +1,4 @@
-use super::events::{Order, PlacementEvent, PlacementWrite, changes};
+use super::events::{OperatorCommand, PlacementEvent, PlacementWrite, changes};
 use super::*;
 use crate::core::fleet::Fleet;
 use crate::core::fleet::testing::{TestHosts, host, web};
@@ -13,16 +13,16 @@ fn trio() -> TestHosts {
     hosts
 }
 
-fn order() -> Order {
-    Order {
-        by: "root".to_string(),
+fn order() -> OperatorCommand {
+    OperatorCommand {
+        operator: "root".to_string(),
         now: Moment(100),
         reason: None,
     }
 }
 
 fn stop_mark() -> StopMark {
-    StopMark::after(None, true, Moment(500), "root", None)
+    StopMark::superseding(None, true, Moment(500), "root", None)
 }
 
 fn taken_over_by(mut hosts: TestHosts, keeper: &str) -> TestHosts {
@@ -63,7 +63,7 @@ fn all_hosts_agree_on_the_home_and_the_keeper_of_a_forwarded_domu() {
         assert_eq!(domu.home(), Some(&host("alpha")), "{here}");
         assert_eq!(
             domu.placement.keeper,
-            Keeper::Visited(host("gamma")),
+            Keeper::VisitedHost(host("gamma")),
             "{here}"
         );
     }
@@ -74,7 +74,7 @@ fn a_takeover_counts_before_a_visit_and_starts_at_boot_only_on_its_host() {
     let hosts = taken_over_by(trio().away_on("gamma"), "beta");
     for (here, at_boot) in [("beta", AtBoot::Yes), ("gamma", AtBoot::No)] {
         let placement = hosts.asked(here, &[]).domu(&web()).placement;
-        assert_eq!(placement.keeper, Keeper::TookOver(host("beta")));
+        assert_eq!(placement.keeper, Keeper::TakeoverHost(host("beta")));
         assert_eq!(placement.at_boot, at_boot);
     }
 }
@@ -86,8 +86,12 @@ fn a_stop_that_can_be_read_counts_before_a_mark_that_cannot() {
         .on("beta")
         .damaged_marks
         .insert(web(), "damaged".into());
-    let wanted = hosts.asked("alpha", &[]).domu(&web()).placement.wanted;
-    assert!(matches!(wanted, Wanted::Unreadable { host, .. } if host == *"beta"));
+    let wanted = hosts
+        .asked("alpha", &[])
+        .domu(&web())
+        .placement
+        .desired_state;
+    assert!(matches!(wanted, DesiredState::Unreadable { host, .. } if host == *"beta"));
     hosts.on("gamma").marks.insert(web(), stop_mark());
     assert!(
         hosts
@@ -134,7 +138,7 @@ fn a_takeover_ends_on_the_old_host_only_after_the_new_one_has_it() {
     let hosts = taken_over_by(trio().isolate("alpha"), "beta");
     let event = PlacementEvent::RunsOn {
         host: &host("gamma"),
-        lost: &[],
+        lost_hosts: &[],
     };
     let expected = ["gamma take over!", "beta end takeover"];
     assert_eq!(writes(&hosts.asked("beta", &["alpha"]), event), expected);
@@ -146,7 +150,7 @@ fn a_takeover_ends_when_the_domu_runs_at_its_home() {
     let (alpha, gamma) = (host("alpha"), host("gamma"));
     let at_home = PlacementEvent::RunsOn {
         host: &alpha,
-        lost: &[],
+        lost_hosts: &[],
     };
     assert_eq!(
         writes(&hosts.asked("beta", &[]), at_home),

@@ -5,7 +5,7 @@
 
 use crate::core::absence::PeerAbsence;
 use crate::core::action::{Action, ReceiveChecks};
-use crate::core::inventory::Scope;
+use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::needs::Inquiry;
@@ -20,13 +20,13 @@ pub struct Request {
     /// The host that asks, as it says itself; `migrate2` checks it against the key or the address.
     /// `None`: a plain `xl migrate`.
     pub from: Option<HostName>,
-    /// The caller wants to be told what each line is that the answering host prints.
+    /// The caller wants each line that the answering host prints to be tagged with its kind.
     pub wants_tags: bool,
     pub kind: RequestKind,
 }
 
 /// The word before the verb with which a caller asks for tagged lines.
-const TAGS: &str = "lines=tagged";
+const TAGGED_LINES_OPTION: &str = "lines=tagged";
 
 /// What a peer asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum RequestKind {
     /// Like `Snapshot`, but before a `Send`, which inspects everything again. For a domU that runs
     /// here and came from the peer, the reply leaves out DRBD, config and memory. Older versions
     /// refuse this verb, and are sent `Snapshot`.
-    Glance {
+    ShortSnapshot {
         domu: DomuName,
     },
     /// `Snapshot` for several domUs, so that a plan for all of them costs one request for each
@@ -54,13 +54,12 @@ pub enum RequestKind {
     /// this verb.
     Details(Inquiry),
     /// Reply with the inventory of this host.
-    Survey(Scope),
+    Inventory(InventoryScope),
     /// Reply whether this host can reach these hosts, which do not answer the peer.
     Probe {
         hosts: Vec<HostName>,
     },
-    /// This host no longer counts as dead: it has responded to the peer, or an operator there says
-    /// so.
+    /// Stop counting `host` as dead: it has responded to the peer, or an operator there says so.
     NotDead {
         host: HostName,
     },
@@ -71,14 +70,14 @@ pub enum RequestKind {
         resource: ResourceName,
     },
     /// Do these steps of a migration that the peer controls.
-    Do {
+    RunActions {
         domu: DomuName,
         /// The actions, which are done in this order, up to the first that fails.
         actions: Vec<Action>,
     },
     /// The toolstack of the peer says that it has migrated the domU here. Clean up if that is so,
     /// and reply with a snapshot. Older versions refuse this verb, and are sent `Snapshot`.
-    Finish {
+    FinishMigration {
         domu: DomuName,
         resources: Vec<ResourceName>,
     },
@@ -89,15 +88,15 @@ pub enum RequestKind {
         options: Vec<String>,
     },
     /// Recover an interrupted migration that was begun here.
-    Settle {
+    RecoverMigration {
         domu: DomuName,
     },
     /// Keep a copy of the domU's config. Releases before 0.4.0 send this.
-    Keep {
+    KeepConfig {
         domu: DomuName,
         text: Vec<u8>,
     },
-    /// Keep a copy of the config on standard input, which has so many bytes.
+    /// Keep a copy of the config on standard input, which has `length` bytes.
     TakeConfig {
         domu: DomuName,
         length: usize,
@@ -122,15 +121,15 @@ pub enum RequestKind {
     /// Run the receiving side of `xl migrate`.
     Receive {
         /// The domU that is sent. `None`: a plain `xl migrate`, which does not say.
-        what: Option<Coming>,
+        incoming: Option<IncomingDomu>,
         /// The arguments of `xl`: `-t migrate-receive -e`.
-        words: Vec<String>,
+        xl_arguments: Vec<String>,
     },
 }
 
 /// A domU that is about to be received.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Coming {
+pub struct IncomingDomu {
     pub domu: DomuName,
     /// The host for which it is meant.
     pub host: HostName,
@@ -139,14 +138,14 @@ pub struct Coming {
     pub checks: ReceiveChecks,
 }
 
-const FRAMES: &str = "stream=frames";
+const FRAMED_STREAM_OPTION: &str = "stream=frames";
 
 /// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. Released
 /// versions look for it.
-pub(crate) const REFUSAL: &str = "xen-migrate migrate2: refused: ";
+pub(crate) const REFUSAL_PREFIX: &str = "xen-migrate migrate2: refused: ";
 
 /// The reason of a receiver that was told to end, as by a cancelled `reverse`.
-pub(crate) const STOPPED: &str = "stopped as asked";
+pub(crate) const STOPPED_AS_ASKED: &str = "stopped as asked";
 
 /// A message of ssh without the place in its source code, which `LogVerbose` puts in front.
 pub(crate) fn without_source_location(line: &str) -> &str {
@@ -192,8 +191,8 @@ impl fmt::Display for Request {
             RequestKind::Snapshot { domu, resources } => {
                 format!("look {domu}{}", with_spaces(resources))
             }
-            RequestKind::Glance { domu } => format!("glance {domu}"),
-            RequestKind::Finish { domu, resources } => {
+            RequestKind::ShortSnapshot { domu } => format!("glance {domu}"),
+            RequestKind::FinishMigration { domu, resources } => {
                 format!("finish {domu}{}", with_spaces(resources))
             }
             RequestKind::Snapshots { domus } => {
@@ -202,7 +201,7 @@ impl fmt::Display for Request {
                 };
                 format!("looks{}", domus.iter().map(word).collect::<String>())
             }
-            RequestKind::Survey(Scope { domus, health }) => {
+            RequestKind::Inventory(InventoryScope { domus, health }) => {
                 let health = if *health { " @health" } else { "" };
                 let words = domus.iter().map(|(domu, names)| scope_word(domu, names));
                 format!("survey{health}{}", with_spaces(&words.collect::<Vec<_>>()))
@@ -213,28 +212,33 @@ impl fmt::Display for Request {
             RequestKind::Probe { hosts } => format!("hear{}", with_spaces(hosts)),
             RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
-                let words: Vec<String> = absences.iter().map(PeerAbsence::word).collect();
+                let words: Vec<String> =
+                    absences.iter().map(PeerAbsence::to_request_word).collect();
                 format!("absences{}", with_spaces(&words))
             }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
-            RequestKind::Do { domu, actions } => {
-                let words: Vec<String> = actions.iter().filter_map(Action::word).collect();
+            RequestKind::RunActions { domu, actions } => {
+                let words: Vec<String> =
+                    actions.iter().filter_map(Action::to_request_word).collect();
                 format!("do {domu}{}", with_spaces(&words))
             }
             RequestKind::Send { domu, options } => format!("send {domu}{}", with_spaces(options)),
             RequestKind::Lifecycle { domu, request } => {
                 format!("lifecycle {domu} {}", request.words())
             }
-            RequestKind::Settle { domu } => format!("settle {domu}"),
+            RequestKind::RecoverMigration { domu } => format!("settle {domu}"),
             RequestKind::Reverse { domu } => format!("reverse {domu}"),
             RequestKind::Recover { domu } => format!("recover {domu}"),
-            RequestKind::Keep { domu, text } => format!("keep {domu} {}", hex(text)),
+            RequestKind::KeepConfig { domu, text } => format!("keep {domu} {}", hex(text)),
             RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
             RequestKind::TakeList => "take-list".to_string(),
             RequestKind::ReturnList => "return-list".to_string(),
-            RequestKind::Receive { what, words } => match what {
+            RequestKind::Receive {
+                incoming: what,
+                xl_arguments: words,
+            } => match what {
                 None => return write!(f, "xl{}", with_spaces(words)),
-                Some(Coming {
+                Some(IncomingDomu {
                     domu,
                     host,
                     has_frames,
@@ -249,7 +253,7 @@ impl fmt::Display for Request {
             },
         };
         let request = if self.wants_tags {
-            format!("{TAGS} {request}")
+            format!("{TAGGED_LINES_OPTION} {request}")
         } else {
             request
         };
@@ -281,14 +285,14 @@ fn receive_options(has_frames: bool, checks: &ReceiveChecks) -> String {
         _ => format!(" {name}={}", join(resources, ",")),
     };
     let frames = if has_frames {
-        format!(" {FRAMES}")
+        format!(" {FRAMED_STREAM_OPTION}")
     } else {
         String::new()
     };
     frames
-        + &word("promote", &checks.promote)
-        + &word("primary", &checks.primary)
-        + &word("shared", &checks.shared)
+        + &word("promote", &checks.to_promote)
+        + &word("primary", &checks.must_be_primary)
+        + &word("shared", &checks.shared_resources)
 }
 
 /// Encodes a domU with its resources as `web=r0,r1`, or as `web` if they are not known.
@@ -312,9 +316,9 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         ))
     };
     let longest = if text.contains(" keep ") {
-        LONGEST_WITH_CONFIG
+        MAX_REQUEST_BYTES_WITH_CONFIG
     } else {
-        LONGEST
+        MAX_REQUEST_BYTES
     };
     if text.len() > longest {
         return Err(BadRequest::TooLong(longest));
@@ -326,11 +330,14 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
 
     // A plain `xl migrate` sends only its command line, without a version.
     if words[0] == "xl" {
-        let words = receive_words(&words[1..]).ok_or_else(not_understood)?;
+        let words = checked_xl_arguments(&words[1..]).ok_or_else(not_understood)?;
         return Ok(Request {
             from: None,
             wants_tags: false,
-            kind: RequestKind::Receive { what: None, words },
+            kind: RequestKind::Receive {
+                incoming: None,
+                xl_arguments: words,
+            },
         });
     }
     let version = words[0]
@@ -348,10 +355,10 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
         from = Some(name.parse::<HostName>().map_err(|_| not_understood())?);
         rest = &rest[1..];
     }
-    let wants_tags = rest.first() == Some(&TAGS);
+    let wants_tags = rest.first() == Some(&TAGGED_LINES_OPTION);
     let rest = &rest[usize::from(wants_tags)..];
     let (verb, rest) = rest.split_first().ok_or_else(not_understood)?;
-    let kind = kind(verb, rest).ok_or_else(not_understood)?;
+    let kind = parse_kind(verb, rest).ok_or_else(not_understood)?;
     Ok(Request {
         from,
         wants_tags,
@@ -360,10 +367,10 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
 }
 
 /// Parses the verb of a request and its arguments.
-fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
+fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
     let scope = |words, health| {
         let domus = domus_with_resources(words)?;
-        Some(RequestKind::Survey(Scope { domus, health }))
+        Some(RequestKind::Inventory(InventoryScope { domus, health }))
     };
     match (verb, words) {
         ("ping", []) => Some(RequestKind::Ping),
@@ -375,38 +382,40 @@ fn kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         // No domU can be called `@health`, so the word is not mistaken for one.
         ("survey", ["@health", words @ ..]) => scope(words, true),
         ("survey", _) => scope(words, false),
-        ("details", [_, ..]) => inquiry(words).map(RequestKind::Details),
+        ("details", [_, ..]) => parse_inquiry(words).map(RequestKind::Details),
         ("hear", [_, ..]) if words.len() <= 16 => {
-            parsed(words).map(|hosts| RequestKind::Probe { hosts })
+            parse_each(words).map(|hosts| RequestKind::Probe { hosts })
         }
         ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
         ("absences", [_, ..]) => {
-            let absences = words.iter().map(|word| PeerAbsence::from_word(word));
+            let absences = words
+                .iter()
+                .map(|word| PeerAbsence::from_request_word(word));
             absences.collect::<Option<_>>().map(RequestKind::Absences)
         }
         ("outdate", [resource]) => {
             let resource = resource.parse().ok()?;
             Some(RequestKind::Outdate { resource })
         }
-        (_, [domu, words @ ..]) => of_domu(verb, domu.parse().ok()?, words),
+        (_, [domu, words @ ..]) => parse_domu_request(verb, domu.parse().ok()?, words),
         _ => None,
     }
 }
 
 /// Parses a request about one domU.
-fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
+fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     Some(match (verb, words) {
         ("look" | "finish", _) => {
-            let resources = parsed(words)?;
+            let resources = parse_each(words)?;
             match verb {
                 "look" => RequestKind::Snapshot { domu, resources },
-                _ => RequestKind::Finish { domu, resources },
+                _ => RequestKind::FinishMigration { domu, resources },
             }
         }
         ("do", _) if (1..=100).contains(&words.len()) => {
-            let actions = words.iter().map(|word| Action::from_word(word));
+            let actions = words.iter().map(|word| Action::from_request_word(word));
             let actions = actions.collect::<Option<_>>()?;
-            RequestKind::Do { domu, actions }
+            RequestKind::RunActions { domu, actions }
         }
         ("send", _) => {
             let options = words.iter().map(|option| option.to_string()).collect();
@@ -416,30 +425,30 @@ fn of_domu(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
             let request = LifecycleRequest::from_words(words)?;
             RequestKind::Lifecycle { domu, request }
         }
-        ("glance", []) => RequestKind::Glance { domu },
-        ("settle", []) => RequestKind::Settle { domu },
+        ("glance", []) => RequestKind::ShortSnapshot { domu },
+        ("settle", []) => RequestKind::RecoverMigration { domu },
         ("reverse", []) => RequestKind::Reverse { domu },
         ("recover", []) => RequestKind::Recover { domu },
         ("keep", [text]) => {
-            let text = bytes(text)?;
-            RequestKind::Keep { domu, text }
+            let text = decode_hex(text)?;
+            RequestKind::KeepConfig { domu, text }
         }
         ("take-config", [length]) => {
             let length = length.parse().ok()?;
             RequestKind::TakeConfig { domu, length }
         }
-        ("receive", _) => receive(domu, words)?,
+        ("receive", _) => parse_receive(domu, words)?,
         _ => return None,
     })
 }
 
-fn parsed<T: FromStr>(words: &[&str]) -> Option<Vec<T>> {
+fn parse_each<T: FromStr>(words: &[&str]) -> Option<Vec<T>> {
     words.iter().map(|word| word.parse().ok()).collect()
 }
 
 /// Parses a list such as `r0,r1`.
-fn resources(list: &str) -> Option<Vec<ResourceName>> {
-    parsed(&list.split(',').collect::<Vec<_>>())
+fn parse_resources(list: &str) -> Option<Vec<ResourceName>> {
+    parse_each(&list.split(',').collect::<Vec<_>>())
 }
 
 /// Parses domUs with their resources. Each is `web=r0,r1`; `web` or `web=` if its resources are not
@@ -449,7 +458,7 @@ fn domus_with_resources(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceNam
         let (domu, list) = word.split_once('=').unwrap_or((word, ""));
         let resources = match list {
             "" => vec![],
-            _ => resources(list)?,
+            _ => parse_resources(list)?,
         };
         Some((domu.parse().ok()?, resources))
     };
@@ -457,35 +466,35 @@ fn domus_with_resources(words: &[&str]) -> Option<Vec<(DomuName, Vec<ResourceNam
 }
 
 /// Parses the arguments of `receive` after the domU.
-fn receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
-    let has_frames = words.first() == Some(&FRAMES);
+fn parse_receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
+    let has_frames = words.first() == Some(&FRAMED_STREAM_OPTION);
     let mut words = &words[usize::from(has_frames)..];
     // Takes the next word if it is this option, and returns its resources. An absent option has
     // none.
     let mut take_option = |name: &str| match words.split_first() {
         Some((word, rest)) if word.starts_with(name) => {
             words = rest;
-            resources(&word[name.len()..])
+            parse_resources(&word[name.len()..])
         }
         _ => Some(vec![]),
     };
     let checks = ReceiveChecks {
-        promote: take_option("promote=")?,
-        primary: take_option("primary=")?,
-        shared: take_option("shared=")?,
+        to_promote: take_option("promote=")?,
+        must_be_primary: take_option("primary=")?,
+        shared_resources: take_option("shared=")?,
     };
     let [host, "xl", words @ ..] = words else {
         return None;
     };
     let host = host.parse().ok()?;
     Some(RequestKind::Receive {
-        what: Some(Coming {
+        incoming: Some(IncomingDomu {
             domu,
             host,
             has_frames,
             checks,
         }),
-        words: receive_words(words)?,
+        xl_arguments: checked_xl_arguments(words)?,
     })
 }
 
@@ -512,7 +521,7 @@ fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
 }
 
 /// Parses the arguments of `details`.
-fn inquiry(words: &[&str]) -> Option<Inquiry> {
+fn parse_inquiry(words: &[&str]) -> Option<Inquiry> {
     let mut inquiry = Inquiry::default();
     for word in words {
         match word.split_once('=').unwrap_or((word, "")) {
@@ -521,11 +530,11 @@ fn inquiry(words: &[&str]) -> Option<Inquiry> {
             ("root-ssh", "") => inquiry.root_ssh = true,
             ("domu", name) => inquiry.domus.extend([name.parse().ok()?]),
             ("file", digits) => {
-                let path = String::from_utf8(bytes(digits)?).ok()?;
+                let path = String::from_utf8(decode_hex(digits)?).ok()?;
                 inquiry.files.extend([path]);
             }
             ("disk", digits) => {
-                let path = String::from_utf8(bytes(digits)?).ok()?;
+                let path = String::from_utf8(decode_hex(digits)?).ok()?;
                 inquiry.disks.extend([path]);
             }
             _ => return None,
@@ -537,7 +546,7 @@ fn inquiry(words: &[&str]) -> Option<Inquiry> {
 /// Splits an inquiry into parts, each of which fits into a request.
 pub(crate) fn split_inquiry(whole: &Inquiry) -> Vec<Inquiry> {
     // The rest is for the version, the host's name and the verb.
-    const ROOM: usize = LONGEST - 512;
+    const ROOM: usize = MAX_REQUEST_BYTES - 512;
     let words = inquiry_words(whole);
     let mut parts: Vec<Vec<&str>> = Vec::new();
     // The length of the last part. A word that is too long for any request is left out.
@@ -552,7 +561,10 @@ pub(crate) fn split_inquiry(whole: &Inquiry) -> Vec<Inquiry> {
             }
         }
     }
-    parts.iter().filter_map(|part| inquiry(part)).collect()
+    parts
+        .iter()
+        .filter_map(|part| parse_inquiry(part))
+        .collect()
 }
 
 /// A request, or a message that quotes one, without the config in it, which may have passwords.
@@ -572,7 +584,7 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 }
 
 /// Decodes two hexadecimal digits for each byte.
-pub(crate) fn bytes(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
     let byte = |two: &[u8]| match two {
         [_, _] => u8::from_str_radix(str::from_utf8(two).ok()?, 16).ok(),
@@ -582,25 +594,26 @@ pub(crate) fn bytes(text: &str) -> Option<Vec<u8>> {
 }
 
 /// The longest request with a config in it. Linux limits an argument of a program to 128 KiB.
-const LONGEST_WITH_CONFIG: usize = 100_000;
+const MAX_REQUEST_BYTES_WITH_CONFIG: usize = 100_000;
 
 /// The longest request without a config.
-pub(crate) const LONGEST: usize = 4096;
+pub(crate) const MAX_REQUEST_BYTES: usize = 4096;
 
 /// Accepts the arguments `[-t] [-T] [-v…] migrate-receive [-e] [-d] [-p]`, as `xl_migrate.c`
 /// composes them, and nothing else.
-fn receive_words(words: &[&str]) -> Option<Vec<String>> {
+fn checked_xl_arguments(words: &[&str]) -> Option<Vec<String>> {
     let at = words.iter().position(|w| *w == "migrate-receive")?;
-    let verbose = |w: &str| {
+    let is_verbose_flag = |w: &str| {
         w.len() > 1 && w.len() <= 16 && w.starts_with('-') && w[1..].chars().all(|c| c == 'v')
     };
-    let before = words[..at]
+    let are_global_flags_valid = words[..at]
         .iter()
-        .all(|w| matches!(*w, "-t" | "-T") || verbose(w));
-    let after = words[at + 1..]
+        .all(|w| matches!(*w, "-t" | "-T") || is_verbose_flag(w));
+    let are_receive_flags_valid = words[at + 1..]
         .iter()
         .all(|w| matches!(*w, "-e" | "-d" | "-p" | "--debug"));
-    (before && after).then(|| words.iter().map(|w| w.to_string()).collect())
+    (are_global_flags_valid && are_receive_flags_valid)
+        .then(|| words.iter().map(|w| w.to_string()).collect())
 }
 
 #[cfg(test)]

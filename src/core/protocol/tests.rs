@@ -87,9 +87,9 @@ fn a_long_inquiry_is_sent_in_parts() {
 #[test]
 fn what_xl_appends_to_its_transport_makes_a_request() {
     let checks = ReceiveChecks {
-        promote: vec!["r0".parse().unwrap()],
-        primary: vec!["r0".parse().unwrap(), "r1".parse().unwrap()],
-        shared: vec!["big".parse().unwrap()],
+        to_promote: vec!["r0".parse().unwrap()],
+        must_be_primary: vec!["r0".parse().unwrap(), "r1".parse().unwrap()],
+        shared_resources: vec!["big".parse().unwrap()],
     };
     let mut words = receive_words_before_the_host(
         &"dom0-alpha".parse().unwrap(),
@@ -99,7 +99,7 @@ fn what_xl_appends_to_its_transport_makes_a_request() {
     );
     words.extend(["dom0-beta", "xl", "migrate-receive"].map(String::from));
     let request = ok(&words.join(" "));
-    let what = Some(Coming {
+    let incoming = Some(IncomingDomu {
         domu: "web".parse().unwrap(),
         host: "dom0-beta".parse().unwrap(),
         has_frames: true,
@@ -108,8 +108,8 @@ fn what_xl_appends_to_its_transport_makes_a_request() {
     assert_eq!(
         request.kind,
         RequestKind::Receive {
-            what,
-            words: vec!["migrate-receive".into()]
+            incoming,
+            xl_arguments: vec!["migrate-receive".into()]
         }
     );
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After so many seconds the timer sends an unchanged list again: the standby may have lost it.
-const RESEND_AFTER: u64 = 15 * 60;
+const RESEND_AFTER_SECONDS: u64 = 15 * 60;
 
 /// Why the lists are sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,8 @@ pub(crate) struct OwnList {
     pub list: DomuList,
     pub deliveries: BTreeMap<HostName, Delivery>,
     /// The hosts that have ever taken the list.
-    pub takers: BTreeSet<HostName>,
+    #[serde(rename = "takers")]
+    pub past_recipients: BTreeSet<HostName>,
 }
 
 /// The last attempt to send the list to one host.
@@ -77,7 +78,7 @@ pub(crate) fn is_due(
     match cause {
         SyncCause::Operator { .. } => true,
         SyncCause::Command => !is_complete,
-        SyncCause::Timer => !is_complete || now.0.abs_diff(last.at.0) >= RESEND_AFTER,
+        SyncCause::Timer => !is_complete || now.0.abs_diff(last.at.0) >= RESEND_AFTER_SECONDS,
     }
 }
 
@@ -87,7 +88,7 @@ impl OwnList {
         let mut domus = BTreeSet::new();
         for delivery in self.deliveries.values() {
             if let DeliveryResult::Received(receipt) = &delivery.result {
-                domus.extend(&receipt.started_at_boot);
+                domus.extend(&receipt.lost_starts_at_boot);
             }
         }
         lost_starts_at_boot(&domus)
@@ -103,7 +104,7 @@ impl OwnList {
                     let what = msg!("cannot send the list of domUs to {}: {}", host, why);
                     problems.push(HostProblem {
                         condition: Some(msg!("{} is reachable again", host)),
-                        ..problem(what, Some(OwnCommand::Sync))
+                        ..problem(what, Some(OwnCommand::CheckSync))
                     });
                 }
                 DeliveryResult::TakesNoList | DeliveryResult::NoStandby => {}
@@ -114,9 +115,12 @@ impl OwnList {
 
     /// Whether an entry names the host, or it has taken the list before.
     pub(crate) fn is_standby(&self, host: &HostName) -> bool {
-        let entries = self.list.all_kept().flat_map(|(_, listed)| &listed.entry);
+        let entries = self
+            .list
+            .current_records()
+            .flat_map(|(_, listed)| &listed.entry);
         let mut hosts = entries.flat_map(|entry| &entry.hosts);
-        self.takers.contains(host) || hosts.any(|listed| listed.same_host(host))
+        self.past_recipients.contains(host) || hosts.any(|other| other.same_host(host))
     }
 }
 
@@ -126,7 +130,7 @@ pub(crate) fn lost_starts_at_boot(domus: &BTreeSet<&DomuName>) -> Option<HostPro
         "these domUs no longer start at boot, because their configs were lost: {}",
         join(domus, ", ")
     );
-    (!domus.is_empty()).then(|| problem(what, Some(OwnCommand::Init)))
+    (!domus.is_empty()).then(|| problem(what, Some(OwnCommand::InitWrite)))
 }
 
 /// The problem of a timer that cannot even derive or save the list.
@@ -134,29 +138,29 @@ pub(crate) fn timer_problem(why: &str) -> HostProblem {
     let what = msg!("cannot send the list of domUs: {}", why);
     HostProblem {
         condition: Some(msg!("that is resolved")),
-        ..problem(what, Some(OwnCommand::Sync))
+        ..problem(what, Some(OwnCommand::CheckSync))
     }
 }
 
 /// Adds the problems in a standby's receipt: domUs that the list lacks, newer configs there, and
 /// refusals.
 fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &ListReceipt) {
-    if !receipt.unmentioned.is_empty() {
-        let domus = join(&receipt.unmentioned, ", ");
+    if !receipt.unmentioned_domus.is_empty() {
+        let domus = join(&receipt.unmentioned_domus, ", ");
         let what = msg!(
             "{} has domUs of this host that are missing here: {}",
             host,
             domus
         );
-        problems.push(problem(what, Some(OwnCommand::Init)));
+        problems.push(problem(what, Some(OwnCommand::InitWrite)));
     }
-    for domu in &receipt.newer {
+    for domu in &receipt.domus_with_newer_config {
         let what = msg!(
             "{} has a newer config of {}, as after a restore of this host",
             host,
             domu
         );
-        problems.push(problem(what, Some(OwnCommand::Init)));
+        problems.push(problem(what, Some(OwnCommand::InitWrite)));
     }
     for (domu, why) in &receipt.refused {
         let what = msg!("{} cannot take over {}: {}", host, domu, why);

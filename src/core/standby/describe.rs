@@ -4,14 +4,14 @@
 use super::list::{ConfigVersion, ListedDomu, ListedEntry, ReceivedLists};
 use super::volumes::SharedVolume;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::placement::{AtBoot, Placement, Stay};
+use crate::core::placement::{AtBoot, Placement, Whereabouts};
 
 /// What this host shows of a domU.
 #[derive(Debug, Clone)]
 pub(crate) struct ListFacts {
     pub placement: Placement,
     pub entry: FileLookup<ListedEntry>,
-    pub config: FileLookup<FoundFile>,
+    pub config: FileLookup<FoundConfigFile>,
     pub presence: Presence,
     /// The shared volumes of its domain here, if it has one whose disks could be read.
     pub volumes: Option<Vec<SharedVolume>>,
@@ -32,7 +32,10 @@ impl InOtherLists {
     pub(crate) fn of(lists: &ReceivedLists, domu: &DomuName) -> InOtherLists {
         if lists.values().any(|list| list.has_entry(domu)) {
             InOtherLists::AtOtherHome
-        } else if lists.values().any(|list| list.kept(domu).is_some()) {
+        } else if lists
+            .values()
+            .any(|list| list.current_record(domu).is_some())
+        {
             InOtherLists::Kept
         } else {
             InOtherLists::Absent
@@ -50,7 +53,7 @@ pub(crate) enum FileLookup<T> {
 
 /// The config from which a domU would start here.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FoundFile {
+pub(crate) struct FoundConfigFile {
     pub digest: String,
     pub resources: Vec<ResourceName>,
     /// A peer has sent it.
@@ -62,141 +65,146 @@ pub(crate) struct FoundFile {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Presence {
     /// The domU has a domain here with these DRBD resources. `None`: its disks could not be read.
-    Here(Option<Vec<ResourceName>>),
+    DomainHere(Option<Vec<ResourceName>>),
     /// Another host is Primary for it.
     UsedElsewhere,
     NotSeen,
 }
 
 /// The new record of a domU; `None` if the list has nothing to say about it.
-pub(crate) fn describe(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
-    if facts.placement.stay == Stay::Visitor && !facts.placement.is_taken_over() {
-        return visitor(previous, facts).or_else(|| previous.map(removed));
+pub(crate) fn derive_record(
+    previous: Option<&ListedDomu>,
+    facts: &ListFacts,
+) -> Option<ListedDomu> {
+    if facts.placement.whereabouts == Whereabouts::Visitor && !facts.placement.is_taken_over() {
+        return visitor_record(previous, facts).or_else(|| previous.map(marked_as_removed));
     }
-    let kept = previous.filter(|listed| !listed.is_removed && !listed.is_visitor);
+    let previous_record = previous.filter(|record| !record.is_removed && !record.is_visitor);
     let entry = match &facts.entry {
         FileLookup::Found(entry) => Some(entry.clone()),
         FileLookup::Missing => None,
         // With an unreadable table the entry stays as it was, unless another host is the home.
         FileLookup::Unreadable if facts.other_lists == InOtherLists::AtOtherHome => None,
-        FileLookup::Unreadable => kept.and_then(|listed| listed.entry.clone()),
+        FileLookup::Unreadable => previous_record.and_then(|record| record.entry.clone()),
     };
-    let entry = entry.filter(|_| facts.placement.stay != Stay::Visitor);
+    let entry = entry.filter(|_| facts.placement.whereabouts != Whereabouts::Visitor);
     let is_in_boot_folder =
         matches!(&facts.config, FileLookup::Found(file) if file.is_in_boot_folder);
-    let mut listed = ListedDomu {
+    let mut record = ListedDomu {
         entry,
-        in_use: disks_in_use(kept, facts),
+        resources_in_use: disks_in_use(previous_record, facts),
         mark: facts.placement.mark.clone(),
         is_taken_over: facts.placement.is_taken_over(),
         was_in_boot_folder: is_in_boot_folder
-            || kept.is_some_and(|listed| listed.was_in_boot_folder),
+            || previous_record.is_some_and(|record| record.was_in_boot_folder),
         is_visitor: false,
         is_removed: false,
         ..previous.cloned().unwrap_or_default()
     };
     if let Some(volumes) = &facts.volumes {
-        listed.volumes_in_use.clone_from(volumes);
-    } else if listed.in_use.is_empty() {
-        listed.volumes_in_use.clear();
+        record.volumes_in_use.clone_from(volumes);
+    } else if record.resources_in_use.is_empty() {
+        record.volumes_in_use.clear();
     }
-    update_config(&mut listed, facts);
-    if listed.resources.is_empty() || !is_kept_here(kept.is_some(), &listed, facts) {
-        return previous.map(removed);
+    update_config(&mut record, facts);
+    if record.resources.is_empty() || !is_kept_here(previous_record.is_some(), &record, facts) {
+        return previous.map(marked_as_removed);
     }
-    listed.should_run = listed.starts_at_boot
-        || matches!(facts.presence, Presence::Here(_))
-        || facts.placement.stay == Stay::Away
-        || facts.presence == Presence::UsedElsewhere && listed.entry.is_some();
-    Some(listed)
+    record.should_run = record.starts_at_boot
+        || matches!(facts.presence, Presence::DomainHere(_))
+        || facts.placement.whereabouts == Whereabouts::Away
+        || facts.presence == Presence::UsedElsewhere && record.entry.is_some();
+    Some(record)
 }
 
-fn removed(listed: &ListedDomu) -> ListedDomu {
+fn marked_as_removed(record: &ListedDomu) -> ListedDomu {
     ListedDomu {
         is_removed: true,
-        ..listed.clone()
+        ..record.clone()
     }
 }
 
 /// The record of a visitor that runs here. It has only the disks in use, because its home lists the
 /// rest.
-fn visitor(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
-    let Presence::Here(resources) = &facts.presence else {
+fn visitor_record(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedDomu> {
+    let Presence::DomainHere(resources) = &facts.presence else {
         return None;
     };
-    let known = previous.filter(|listed| listed.is_visitor && !listed.is_removed);
-    let in_use = resources.as_ref().or(known.map(|listed| &listed.in_use))?;
+    let known = previous.filter(|record| record.is_visitor && !record.is_removed);
+    let in_use = resources
+        .as_ref()
+        .or(known.map(|record| &record.resources_in_use))?;
     (!in_use.is_empty()).then(|| ListedDomu {
         should_run: true,
         resources: in_use.clone(),
-        in_use: in_use.clone(),
+        resources_in_use: in_use.clone(),
         volumes_in_use: facts.volumes.clone().unwrap_or_default(),
         is_visitor: true,
         ..ListedDomu::default()
     })
 }
 
-fn disks_in_use(kept: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceName> {
+fn disks_in_use(previous_record: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceName> {
     match &facts.presence {
-        Presence::Here(Some(resources)) => resources.clone(),
+        Presence::DomainHere(Some(resources)) => resources.clone(),
         // The domU is on another host, where it may get other disks.
         Presence::UsedElsewhere => Vec::new(),
-        Presence::NotSeen if facts.placement.stay == Stay::Away => Vec::new(),
-        Presence::Here(None) | Presence::NotSeen => {
-            kept.map(|listed| listed.in_use.clone()).unwrap_or_default()
-        }
+        Presence::NotSeen if facts.placement.whereabouts == Whereabouts::Away => Vec::new(),
+        Presence::DomainHere(None) | Presence::NotSeen => previous_record
+            .map(|record| record.resources_in_use.clone())
+            .unwrap_or_default(),
     }
 }
 
-/// Updates the record from the config file. `listed` has the previous config, and the disks that
+/// Updates the record from the config file. `record` has the previous config, and the disks that
 /// are in use now.
-fn update_config(listed: &mut ListedDomu, facts: &ListFacts) {
+fn update_config(record: &mut ListedDomu, facts: &ListFacts) {
     let FileLookup::Found(config) = &facts.config else {
-        if listed.resources.is_empty() {
-            listed.resources.clone_from(&listed.in_use);
+        if record.resources.is_empty() {
+            record.resources.clone_from(&record.resources_in_use);
         }
         // A domU whose config is gone still counts as starting at boot while it runs here, so that
         // `init` can put the file back where it was. So does one whose config is only unreadable.
-        listed.starts_at_boot &=
-            facts.config == FileLookup::Unreadable || matches!(facts.presence, Presence::Here(_));
+        record.starts_at_boot &= facts.config == FileLookup::Unreadable
+            || matches!(facts.presence, Presence::DomainHere(_));
         return;
     };
-    if let Some(file) = &facts.placement.file {
-        listed.file.clone_from(file);
+    if let Some(file) = &facts.placement.config_file_name {
+        record.config_file_name.clone_from(file);
     }
-    listed.starts_at_boot = facts.placement.at_boot == AtBoot::Yes;
-    if may_be_cut_short(config, listed, &facts.presence) {
+    record.starts_at_boot = facts.placement.at_boot == AtBoot::Yes;
+    if may_be_truncated(config, record, &facts.presence) {
         return;
     }
-    listed.resources.clone_from(&config.resources);
+    record.resources.clone_from(&config.resources);
     // Whether the config is sent to the standbys. The home sends its own file. A host that runs the
     // domU for its home must not spread a config of its own.
-    let is_passed_on = match (listed.entry.is_some(), config.is_copy) {
+    let is_passed_on = match (record.entry.is_some(), config.is_copy) {
         (true, false) => true,
         (true, true) | (false, false) => facts.other_lists != InOtherLists::AtOtherHome,
         (false, true) => false,
     };
-    let version = ConfigVersion::after(listed.config.as_ref(), &config.digest);
-    listed.config = is_passed_on.then_some(version);
+    let version = ConfigVersion::successor_of(record.config.as_ref(), &config.digest);
+    record.config = is_passed_on.then_some(version);
 }
 
 /// Whether the config may be truncated: it has only some of the disks that it had, or none, and no
 /// start has confirmed that.
-fn may_be_cut_short(config: &FoundFile, listed: &ListedDomu, presence: &Presence) -> bool {
+fn may_be_truncated(config: &FoundConfigFile, record: &ListedDomu, presence: &Presence) -> bool {
     if config.resources.is_empty() {
-        return *presence != Presence::Here(Some(Vec::new()));
+        return *presence != Presence::DomainHere(Some(Vec::new()));
     }
     let has_no_new_disk = config
         .resources
         .iter()
-        .all(|resource| listed.in_use.contains(resource));
+        .all(|resource| record.resources_in_use.contains(resource));
     let is_dropped =
-        |name: &ResourceName| listed.resources.contains(name) && !config.resources.contains(name);
-    has_no_new_disk && listed.in_use.iter().any(is_dropped)
+        |name: &ResourceName| record.resources.contains(name) && !config.resources.contains(name);
+    has_no_new_disk && record.resources_in_use.iter().any(is_dropped)
 }
 
 /// Whether this host keeps the domU, so that its list has it.
-fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool {
+fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool {
     let (has_config, has_own_file) = match &facts.config {
         FileLookup::Found(config) => (true, !config.is_copy),
         FileLookup::Unreadable => (true, true),
@@ -205,19 +213,19 @@ fn is_kept_here(was_kept: bool, listed: &ListedDomu, facts: &ListFacts) -> bool 
     if facts.placement.is_taken_over() && has_config {
         return true;
     }
-    match (facts.placement.stay, &facts.presence) {
-        (Stay::Visitor | Stay::PassedOn, _) => false,
-        (Stay::Away, _) | (_, Presence::Here(_)) => true,
+    match (facts.placement.whereabouts, &facts.presence) {
+        (Whereabouts::Visitor | Whereabouts::PassedOn, _) => false,
+        (Whereabouts::Away, _) | (_, Presence::DomainHere(_)) => true,
         _ if !has_config => false,
         _ if was_kept => {
-            listed.entry.is_some() || has_own_file && facts.other_lists != InOtherLists::AtOtherHome
+            record.entry.is_some() || has_own_file && facts.other_lists != InOtherLists::AtOtherHome
         }
         // An entry alone does not make this host keep a domU that another one uses. The table of a
         // standby can have one, too, to forward a visitor.
         (_, Presence::UsedElsewhere) => false,
-        _ if listed.entry.is_some() => {
+        _ if record.entry.is_some() => {
             has_own_file && facts.other_lists != InOtherLists::AtOtherHome
         }
-        _ => listed.starts_at_boot && facts.other_lists == InOtherLists::Absent,
+        _ => record.starts_at_boot && facts.other_lists == InOtherLists::Absent,
     }
 }

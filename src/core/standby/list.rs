@@ -1,5 +1,5 @@
-//! The contents of a list of domUs. The names of the fields are those of the protocol and the
-//! files.
+//! The contents of the list of domUs that a host sends to its standbys. The serialised names of the
+//! fields are part of the protocol and of the stored files.
 
 use super::volumes::SharedVolume;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The longest list that a standby reads, with its configs, in bytes.
-pub(crate) const LONGEST_LIST: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_LIST_BYTES: usize = 8 * 1024 * 1024;
 
 /// The domUs that one host keeps: those whose home it is, and those that it runs for another.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,8 @@ pub struct ListedDomu {
     /// The domU's entry in the table. A host that has one is its home.
     pub entry: Option<ListedEntry>,
     /// The name of its config file, which gives the start order.
-    pub file: String,
+    #[serde(rename = "file")]
+    pub config_file_name: String,
     pub starts_at_boot: bool,
     /// The host keeps the domU in place of its home, and starts it at boot only for that reason.
     pub is_taken_over: bool,
@@ -42,8 +43,9 @@ pub struct ListedDomu {
     /// The DRBD resources in its config, shared ones included.
     pub resources: Vec<ResourceName>,
     /// The DRBD resources that it used when it last ran there; none if it has run elsewhere since.
-    pub in_use: Vec<ResourceName>,
-    /// The domU's volumes on the shared resources among `in_use`.
+    #[serde(rename = "in_use")]
+    pub resources_in_use: Vec<ResourceName>,
+    /// The domU's volumes on the shared resources among `resources_in_use`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes_in_use: Vec<SharedVolume>,
     pub mark: Option<StopMark>,
@@ -55,8 +57,8 @@ pub struct ListedDomu {
     /// The host no longer keeps it. Only such a record removes a domU from a standby, so a host
     /// that has lost its files removes nothing.
     pub is_removed: bool,
-    /// The domU was running on the standby when that learned that the host no longer keeps it. Only
-    /// a standby sets this, in its copy of the list.
+    /// The domU was running on the standby when the standby learned that the host no longer keeps
+    /// it. Only a standby sets this, in its copy of the list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_handed_over: bool,
 }
@@ -89,9 +91,11 @@ pub struct ListTransfer {
     pub list: DomuList,
     pub configs: ConfigTexts,
     /// The domUs that were removed, or that are no longer shared with this standby.
-    pub gone: Vec<DomuName>,
+    #[serde(rename = "gone")]
+    pub removed_domus: Vec<DomuName>,
     /// The domUs for which an operator has said that the sender's config is the right one.
-    pub confirmed: Vec<DomuName>,
+    #[serde(rename = "confirmed")]
+    pub confirmed_domus: Vec<DomuName>,
 }
 
 /// What a standby has not taken from a list.
@@ -99,12 +103,15 @@ pub struct ListTransfer {
 #[serde(default)]
 pub struct ListReceipt {
     /// The domUs of which it has a config that the sender does not know.
-    pub newer: Vec<DomuName>,
+    #[serde(rename = "newer")]
+    pub domus_with_newer_config: Vec<DomuName>,
     /// The domUs of earlier lists that this one does not mention.
-    pub unmentioned: Vec<DomuName>,
+    #[serde(rename = "unmentioned")]
+    pub unmentioned_domus: Vec<DomuName>,
     /// The domUs that started at boot by earlier lists, which the sender no longer knows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub started_at_boot: Vec<DomuName>,
+    #[serde(rename = "started_at_boot")]
+    pub lost_starts_at_boot: Vec<DomuName>,
     /// The domUs that it has refused, each with the reason.
     pub refused: Vec<(DomuName, String)>,
 }
@@ -116,16 +123,16 @@ pub type ReceivedLists = BTreeMap<HostName, DomuList>;
 const REMEMBERED_CONFIGS: usize = 50;
 
 /// Enough digits of a digest to tell the configs of one domU apart.
-const SHORT_DIGEST: usize = 16;
+const SHORT_DIGEST_LENGTH: usize = 16;
 
 impl ConfigVersion {
     /// The version with this digest that follows `previous`.
-    pub(crate) fn after(previous: Option<&ConfigVersion>, digest: &str) -> ConfigVersion {
+    pub(crate) fn successor_of(previous: Option<&ConfigVersion>, digest: &str) -> ConfigVersion {
         let mut replaces = Vec::new();
         if let Some(previous) = previous {
             replaces.clone_from(&previous.replaces);
             if previous.digest != digest {
-                replaces.push(previous.digest.chars().take(SHORT_DIGEST).collect());
+                replaces.push(previous.digest.chars().take(SHORT_DIGEST_LENGTH).collect());
             }
         }
         replaces.drain(..replaces.len().saturating_sub(REMEMBERED_CONFIGS));
@@ -136,19 +143,20 @@ impl ConfigVersion {
     }
 
     /// Whether this is the same version as `other`, or a later one.
-    pub(crate) fn follows(&self, other: &ConfigVersion) -> bool {
-        let is_other = |short: &String| other.digest.get(..SHORT_DIGEST) == Some(short);
+    pub(crate) fn is_same_or_newer_than(&self, other: &ConfigVersion) -> bool {
+        let is_other = |short: &String| other.digest.get(..SHORT_DIGEST_LENGTH) == Some(short);
         self.digest == other.digest || self.replaces.iter().any(is_other)
     }
 }
 
 impl DomuList {
-    /// The domU, unless it was removed.
-    pub(crate) fn kept(&self, domu: &DomuName) -> Option<&ListedDomu> {
+    /// The domU's record, unless it is marked as removed.
+    pub(crate) fn current_record(&self, domu: &DomuName) -> Option<&ListedDomu> {
         self.domus.get(domu).filter(|listed| !listed.is_removed)
     }
 
-    pub(crate) fn all_kept(&self) -> impl Iterator<Item = (&DomuName, &ListedDomu)> {
+    /// All records that are not marked as removed.
+    pub(crate) fn current_records(&self) -> impl Iterator<Item = (&DomuName, &ListedDomu)> {
         self.domus.iter().filter(|(_, listed)| !listed.is_removed)
     }
 
@@ -165,7 +173,7 @@ impl DomuList {
         if old.resources.is_empty() || has_unknown_volumes {
             return None;
         }
-        let mut matches = self.all_kept().filter(|(_, new)| {
+        let mut matches = self.current_records().filter(|(_, new)| {
             new.resources == old.resources && new.volumes_in_use == old.volumes_in_use
         });
         let (name, _) = matches.next()?;
@@ -174,7 +182,8 @@ impl DomuList {
 
     /// Whether the host of this list is the domU's home.
     pub(crate) fn has_entry(&self, domu: &DomuName) -> bool {
-        self.kept(domu).is_some_and(|listed| listed.entry.is_some())
+        self.current_record(domu)
+            .is_some_and(|listed| listed.entry.is_some())
     }
 }
 
@@ -196,11 +205,13 @@ impl ListedDomu {
 
     /// Where its config belongs at its home. The file's name comes from a peer, so it is used only
     /// in the boot folder. In `/etc/xen` it could be that of another file.
-    pub(crate) fn home_path(&self, domu: &DomuName) -> String {
+    pub(crate) fn config_path_at_home(&self, domu: &DomuName) -> String {
         if !self.starts_at_boot {
             format!("/etc/xen/{domu}.cfg")
-        } else if is_config_file_name(&self.file) && !self.file.contains('=') {
-            format!("{BOOT_FOLDER}/{}", self.file)
+        } else if is_config_file_name(&self.config_file_name)
+            && !self.config_file_name.contains('=')
+        {
+            format!("{BOOT_FOLDER}/{}", self.config_file_name)
         } else {
             format!("{BOOT_FOLDER}/{domu}.cfg")
         }

@@ -11,8 +11,8 @@ use crate::msg;
 pub(crate) enum Selection {
     /// A dead host would have started it.
     Start,
-    /// No list tells, so the config here has to do.
-    Guess,
+    /// The lists do not tell whether it should run, so the config here decides.
+    DecideByLocalConfig,
     Skip(SkipReason),
 }
 
@@ -43,47 +43,53 @@ pub(crate) struct SelectionFacts<'a> {
     pub own_resources: &'a [ResourceName],
     pub lists: &'a ReceivedLists,
     /// The hosts with its disks that have not answered.
-    pub absent: &'a [HostName],
+    pub absent_hosts: &'a [HostName],
 }
 
 /// Decides from the lists of the absent hosts whether `failover ALL` starts the domU.
 pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     let mut lists: Vec<_> = facts.lists.iter().collect();
-    lists.retain(|(host, _)| has_host(facts.absent, host));
-    let mut kept = Vec::new();
+    lists.retain(|(host, _)| has_host(facts.absent_hosts, host));
+    let mut records = Vec::new();
     for (host, list) in &lists {
-        kept.extend(list.kept(facts.domu).map(|listed| (*host, *list, listed)));
+        records.extend(
+            list.current_record(facts.domu)
+                .map(|record| (*host, *list, record)),
+        );
     }
     // The record that counts comes first: one by which the domU should run, and among those that of
     // a host that has run it for its home, which knows more than the home.
-    kept.sort_by_key(|(_, _, listed)| (!listed.should_run, listed.entry.is_some()));
-    if let Some((host, list, listed)) = kept.first() {
+    records.sort_by_key(|(_, _, record)| (!record.should_run, record.entry.is_some()));
+    if let Some((host, list, record)) = records.first() {
         let mut missing = Vec::new();
         // While a domU is away, only its host knows the disks in use.
-        if let Some((_, _, last)) = kept.iter().find(|(_, _, listed)| !listed.in_use.is_empty()) {
+        if let Some((_, _, last)) = records
+            .iter()
+            .find(|(_, _, record)| !record.resources_in_use.is_empty())
+        {
             missing = missing_disks(last, facts.resources);
         }
-        return if !listed.should_run && list.is_kept_current {
+        return if !record.should_run && list.is_kept_current {
             Selection::Skip(SkipReason::NotRunning((*host).clone()))
         } else if !missing.is_empty() {
             Selection::Skip(SkipReason::OtherDisks(missing))
-        } else if listed.should_run {
+        } else if record.should_run {
             Selection::Start
         } else {
-            Selection::Guess
+            Selection::DecideByLocalConfig
         };
     }
     // No absent host keeps it under this name. Its disks may belong to another domU of theirs.
-    for (other, listed) in lists.iter().flat_map(|(_, list)| list.all_kept()) {
-        let uses = |name| listed.resources.contains(name) || listed.in_use.contains(name);
-        if listed.should_run && facts.own_resources.iter().any(uses) {
+    for (other, record) in lists.iter().flat_map(|(_, list)| list.current_records()) {
+        let uses = |name| record.resources.contains(name) || record.resources_in_use.contains(name);
+        if record.should_run && facts.own_resources.iter().any(uses) {
             return Selection::Skip(SkipReason::DisksOf(other.clone()));
         }
     }
     // A host without a list may have run it.
     let has_list = |absent: &HostName| lists.iter().any(|(host, _)| host.same_host(absent));
-    if !facts.absent.iter().all(has_list) {
-        return Selection::Guess;
+    if !facts.absent_hosts.iter().all(has_list) {
+        return Selection::DecideByLocalConfig;
     }
     // A list that has the domU without keeping it has removed it.
     if let Some((host, _)) = lists
@@ -96,18 +102,20 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
         Some((host, _)) if lists.iter().all(|(_, list)| list.is_kept_current) => {
             Selection::Skip(SkipReason::Unlisted((*host).clone()))
         }
-        _ => Selection::Guess,
+        _ => Selection::DecideByLocalConfig,
     }
 }
 
 /// The disks last in use that a config with these resources lacks. One that was only attached by
 /// hand does not count: its home would boot without it, too. But if the config has a disk that was
 /// not in use, every missing one counts, because it may have been replaced.
-pub(crate) fn missing_disks(listed: &ListedDomu, resources: &[ResourceName]) -> Vec<ResourceName> {
-    let has_unused_disk = resources.iter().any(|name| !listed.in_use.contains(name));
-    let mut missing = listed.in_use.clone();
+pub(crate) fn missing_disks(record: &ListedDomu, resources: &[ResourceName]) -> Vec<ResourceName> {
+    let has_unused_disk = resources
+        .iter()
+        .any(|name| !record.resources_in_use.contains(name));
+    let mut missing = record.resources_in_use.clone();
     missing.retain(|name| {
-        let is_configured = !listed.is_visitor && listed.resources.contains(name);
+        let is_configured = !record.is_visitor && record.resources.contains(name);
         !resources.contains(name) && (has_unused_disk || is_configured)
     });
     missing
@@ -120,16 +128,16 @@ pub(crate) fn start_order<'a>(
     domu: &DomuName,
     local_file: &'a str,
 ) -> (bool, &'a str) {
-    let kept = lists.values().filter_map(|list| list.kept(domu));
-    match kept.max_by_key(|listed| listed.entry.is_some()) {
-        Some(listed) => (!listed.starts_at_boot, &listed.file),
+    let records = lists.values().filter_map(|list| list.current_record(domu));
+    match records.max_by_key(|record| record.entry.is_some()) {
+        Some(record) => (!record.starts_at_boot, &record.config_file_name),
         None => (false, local_file),
     }
 }
 
 impl SkipReason {
     /// Whether the domU may have been running when its host died.
-    pub(crate) fn may_be_missed(&self) -> bool {
+    pub(crate) fn may_have_been_running(&self) -> bool {
         matches!(
             self,
             SkipReason::Unlisted(_) | SkipReason::OtherDisks(_) | SkipReason::Refused(_)

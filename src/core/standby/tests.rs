@@ -1,10 +1,12 @@
 use super::accept::accept;
 use super::delivery::{Delivery, DeliveryResult, SyncCause, is_due};
-use super::describe::{FileLookup, FoundFile, InOtherLists, ListFacts, Presence, describe};
+use super::describe::{
+    FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
+};
 use super::list::{ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry};
 use super::selection::missing_disks;
 use crate::core::names::{DomuName, ResourceName};
-use crate::core::placement::{Placement, Stay};
+use crate::core::placement::{Placement, Whereabouts};
 use crate::core::status_file::Moment;
 
 fn web() -> DomuName {
@@ -15,8 +17,8 @@ fn resources(names: &[&str]) -> Vec<ResourceName> {
     names.iter().map(|name| name.parse().unwrap()).collect()
 }
 
-fn config(digit: char, disks: &[&str]) -> FileLookup<FoundFile> {
-    FileLookup::Found(FoundFile {
+fn config(digit: char, disks: &[&str]) -> FileLookup<FoundConfigFile> {
+    FileLookup::Found(FoundConfigFile {
         digest: digit.to_string().repeat(64),
         resources: resources(disks),
         is_copy: false,
@@ -33,7 +35,7 @@ fn running() -> ListFacts {
             options: vec![],
         }),
         config: config('1', &["r0", "r1"]),
-        presence: Presence::Here(Some(resources(&["r0", "r1"]))),
+        presence: Presence::DomainHere(Some(resources(&["r0", "r1"]))),
         volumes: None,
         other_lists: InOtherLists::Absent,
     }
@@ -42,7 +44,7 @@ fn running() -> ListFacts {
 fn after(previous: &ListedDomu, change: impl FnOnce(&mut ListFacts)) -> ListedDomu {
     let mut facts = running();
     change(&mut facts);
-    describe(Some(previous), &facts).unwrap()
+    derive_record(Some(previous), &facts).unwrap()
 }
 
 fn list_of(listed: &ListedDomu) -> DomuList {
@@ -61,37 +63,37 @@ fn transfer_of(listed: &ListedDomu) -> ListTransfer {
 
 #[test]
 fn what_cannot_be_read_stays_as_it_was() {
-    let first = describe(None, &running()).unwrap();
+    let first = derive_record(None, &running()).unwrap();
     assert_eq!(
         after(&first, |it| it.config = FileLookup::Unreadable),
         first
     );
     assert_eq!(after(&first, |it| it.entry = FileLookup::Unreadable), first);
     assert_eq!(
-        after(&first, |it| it.presence = Presence::Here(None)),
+        after(&first, |it| it.presence = Presence::DomainHere(None)),
         first
     );
 }
 
 #[test]
 fn a_config_that_is_cut_short_does_not_replace_the_whole_one() {
-    let first = describe(None, &running()).unwrap();
+    let first = derive_record(None, &running()).unwrap();
     assert_eq!(after(&first, |it| it.config = config('2', &[])), first);
     assert_eq!(after(&first, |it| it.config = config('2', &["r0"])), first);
     assert_eq!(after(&first, |it| it.config = FileLookup::Missing), first);
     let restarted = after(&first, |it| {
         it.config = config('2', &["r0"]);
-        it.presence = Presence::Here(Some(resources(&["r0"])));
+        it.presence = Presence::DomainHere(Some(resources(&["r0"])));
     });
     assert_eq!(restarted.resources, resources(&["r0"]));
 }
 
 #[test]
 fn a_domu_is_removed_when_it_has_neither_a_config_nor_a_domain() {
-    let first = describe(None, &running()).unwrap();
+    let first = derive_record(None, &running()).unwrap();
     let stopped = after(&first, |it| it.presence = Presence::NotSeen);
     assert!(!stopped.is_removed && !stopped.should_run);
-    assert_eq!(stopped.in_use, first.in_use);
+    assert_eq!(stopped.resources_in_use, first.resources_in_use);
     let removed = after(&stopped, |it| {
         it.presence = Presence::NotSeen;
         it.config = FileLookup::Missing;
@@ -102,16 +104,16 @@ fn a_domu_is_removed_when_it_has_neither_a_config_nor_a_domain() {
 
 #[test]
 fn a_domu_that_is_away_has_its_config_from_its_home_and_its_disks_from_its_host() {
-    let first = describe(None, &running()).unwrap();
+    let first = derive_record(None, &running()).unwrap();
     let away = after(&first, |it| {
-        it.placement.stay = Stay::Away;
+        it.placement.whereabouts = Whereabouts::Away;
         it.presence = Presence::UsedElsewhere;
     });
-    assert!(away.should_run && away.in_use.is_empty());
+    assert!(away.should_run && away.resources_in_use.is_empty());
     let mut visitor = running();
-    visitor.placement.stay = Stay::Visitor;
-    let visiting = describe(None, &visitor).unwrap();
-    assert_eq!(visiting.in_use, first.in_use);
+    visitor.placement.whereabouts = Whereabouts::Visitor;
+    let visiting = derive_record(None, &visitor).unwrap();
+    assert_eq!(visiting.resources_in_use, first.resources_in_use);
     assert_eq!((&visiting.entry, &visiting.config), (&None, &None));
     let gone_home = after(&visiting, |it| it.presence = Presence::UsedElsewhere);
     assert!(gone_home.is_removed);
@@ -121,15 +123,15 @@ fn a_domu_that_is_away_has_its_config_from_its_home_and_its_disks_from_its_host(
 fn an_entry_that_forwards_a_visitor_lists_nothing() {
     let mut facts = running();
     facts.presence = Presence::UsedElsewhere;
-    assert_eq!(describe(None, &facts), None);
+    assert_eq!(derive_record(None, &facts), None);
     facts.presence = Presence::NotSeen;
     facts.other_lists = InOtherLists::AtOtherHome;
-    assert_eq!(describe(None, &facts), None);
+    assert_eq!(derive_record(None, &facts), None);
 }
 
 #[test]
 fn an_edit_replaces_a_config_and_a_restore_does_not() {
-    let first = describe(None, &running()).unwrap();
+    let first = derive_record(None, &running()).unwrap();
     let second = after(&first, |it| it.config = config('2', &["r0", "r1"]));
     let undone = after(&second, |_| ());
     let take = |stored, sent| accept(&list_of(stored), &transfer_of(sent), &[], vec![], |_| false);
@@ -138,9 +140,9 @@ fn an_edit_replaces_a_config_and_a_restore_does_not() {
 
     let restored = take(&second, &first);
     assert_eq!(restored.list, list_of(&second));
-    assert_eq!(restored.receipt.newer, [web()]);
+    assert_eq!(restored.receipt.domus_with_newer_config, [web()]);
     let confirmed = ListTransfer {
-        confirmed: vec![web()],
+        confirmed_domus: vec![web()],
         ..transfer_of(&first)
     };
     assert_eq!(
@@ -151,35 +153,35 @@ fn an_edit_replaces_a_config_and_a_restore_does_not() {
 
 #[test]
 fn only_a_domu_that_is_named_as_gone_is_removed() {
-    let stored = list_of(&describe(None, &running()).unwrap());
+    let stored = list_of(&derive_record(None, &running()).unwrap());
     let blank = accept(&stored, &ListTransfer::default(), &[], vec![], |_| false);
     assert_eq!(blank.list.domus, stored.domus);
-    assert_eq!(blank.receipt.unmentioned, [web()]);
+    assert_eq!(blank.receipt.unmentioned_domus, [web()]);
     let gone = ListTransfer {
-        gone: vec![web()],
+        removed_domus: vec![web()],
         ..ListTransfer::default()
     };
     let accepted = accept(&stored, &gone, &[], vec![], |_| false);
-    assert_eq!(accepted.list.kept(&web()), None);
+    assert_eq!(accepted.list.current_record(&web()), None);
     assert_eq!(accepted.receipt, ListReceipt::default());
 }
 
 #[test]
 fn the_replaced_configs_do_not_grow_without_end() {
     let digest = |number: u32| format!("{number:016x}").repeat(4);
-    let mut version = ConfigVersion::after(None, &digest(0));
+    let mut version = ConfigVersion::successor_of(None, &digest(0));
     for number in 1..=200 {
-        version = ConfigVersion::after(Some(&version), &digest(number));
+        version = ConfigVersion::successor_of(Some(&version), &digest(number));
     }
-    assert!(version.follows(&ConfigVersion::after(None, &digest(150))));
-    assert!(!version.follows(&ConfigVersion::after(None, &digest(149))));
+    assert!(version.is_same_or_newer_than(&ConfigVersion::successor_of(None, &digest(150))));
+    assert!(!version.is_same_or_newer_than(&ConfigVersion::successor_of(None, &digest(149))));
 }
 
 #[test]
 fn a_disk_that_was_only_attached_by_hand_is_not_missed() {
     let listed = ListedDomu {
         resources: resources(&["r0", "r1"]),
-        in_use: resources(&["r0", "r1", "by-hand"]),
+        resources_in_use: resources(&["r0", "r1", "by-hand"]),
         ..ListedDomu::default()
     };
     assert_eq!(
@@ -211,11 +213,11 @@ fn an_unchanged_list_is_sent_again_only_by_the_timer_and_whichever_way_the_clock
 fn the_file_name_of_a_peer_cannot_leave_the_boot_folder() {
     let path = |file: &str, starts_at_boot| {
         let listed = ListedDomu {
-            file: file.to_string(),
+            config_file_name: file.to_string(),
             starts_at_boot,
             ..ListedDomu::default()
         };
-        listed.home_path(&web())
+        listed.config_path_at_home(&web())
     };
     assert_eq!(path("10-web.cfg", true), "/etc/xen/drbd-auto/10-web.cfg");
     assert_eq!(path("../../cron.d/x", true), "/etc/xen/drbd-auto/web.cfg");
@@ -225,10 +227,10 @@ fn the_file_name_of_a_peer_cannot_leave_the_boot_folder() {
 #[test]
 fn a_replaced_host_no_longer_runs_a_domu_that_is_back_at_its_home() {
     let mut visit = running();
-    visit.placement.stay = Stay::Visitor;
-    let stored = list_of(&describe(None, &visit).unwrap());
+    visit.placement.whereabouts = Whereabouts::Visitor;
+    let stored = list_of(&derive_record(None, &visit).unwrap());
     for is_back in [false, true] {
         let blank = accept(&stored, &ListTransfer::default(), &[], vec![], |_| is_back);
-        assert_eq!(blank.list.all_kept().count(), usize::from(!is_back));
+        assert_eq!(blank.list.current_records().count(), usize::from(!is_back));
     }
 }

@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedVolume {
     pub path: String,
-    /// See [`crate::core::storage::Stack::identity`].
+    /// See [`crate::core::storage::DiskStack::identity`].
     pub identity: String,
 }
 
-pub(crate) fn of_disks(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
+pub(crate) fn written_shared_volumes(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
     let mut volumes = Vec::new();
-    for disk in disks.iter().filter(|disk| disk.is_written()) {
+    for disk in disks.iter().filter(|disk| disk.is_writable_disk()) {
         if let DiskKind::Shared(stack) = disk.kind() {
             volumes.push(SharedVolume {
                 path: disk.target.clone(),
@@ -42,16 +42,19 @@ pub(crate) fn first_not_in<'a>(
 
 /// A volume on which the domU last ran elsewhere, and which a config with these volumes lacks.
 /// A list that agrees with the config may be the newer one, so it clears the doubt.
-pub(crate) fn missing<'a>(
+pub(crate) fn volume_missing_from_config<'a>(
     lists: &'a ReceivedLists,
     domu: &DomuName,
     configured: &[SharedVolume],
 ) -> Option<&'a SharedVolume> {
     let mut found = None;
-    for listed in lists.values().filter_map(|list| list.kept(domu)) {
+    for listed in lists.values().filter_map(|list| list.current_record(domu)) {
         if !listed.volumes_in_use.is_empty() {
-            // The `?` returns `None` for a list that agrees with the config.
-            found = Some(first_not_in(&listed.volumes_in_use, configured)?);
+            found = first_not_in(&listed.volumes_in_use, configured);
+            if found.is_none() {
+                // This list agrees with the config.
+                break;
+            }
         }
     }
     found

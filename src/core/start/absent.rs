@@ -1,6 +1,7 @@
-//! What lets a domU start although a peer is not connected.
+//! Finds the proof that lets a domU start although a peer is not connected: the peer was declared
+//! dead, has no current data, or was disconnected for a cold move.
 
-use crate::core::drbd::{Configured, Connection, Disk, Replica};
+use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
 use crate::core::migration::thirds;
@@ -11,7 +12,11 @@ use crate::core::start::claim::Proof;
 
 /// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one
 /// of them may be using the resource.
-pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> Option<Proof> {
+pub(super) fn proof(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &ResourceConfig,
+) -> Option<Proof> {
     if is_disconnected_for_move(facts, replica, file) {
         return Some(Proof::DisconnectedForMove);
     }
@@ -21,7 +26,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
         all_links.iter().cloned().partition(DrbdLink::is_connected);
     if facts.cause.is_for_cluster()
         || absent.is_empty()
-        || !absent.iter().all(is_awaited)
+        || !absent.iter().all(is_waiting_for_peer)
         || !connected.iter().all(DrbdLink::is_secondary)
     {
         return None;
@@ -29,8 +34,8 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
     // Absent hosts without a disk need no proof. They cannot write while they are cut off from all
     // disks.
     absent.retain(|link| !link.is_diskless);
-    if are_called_dead(facts, name, &all_links) {
-        return Some(Proof::CalledDead);
+    if are_declared_dead(facts, name, &all_links) {
+        return Some(Proof::DeclaredDeadEarlier);
     }
     // Otherwise every absent disk must be Outdated, as seen from here and from each connected host
     // with a disk. There must be at least one such host.
@@ -44,25 +49,26 @@ pub(super) fn proof(facts: &StartFacts<'_>, replica: &Replica, file: &Configured
                 .iter()
                 .all(|witness| is_outdated_there(facts, name, witness, link))
     };
-    absent
-        .iter()
-        .all(is_outdated_everywhere)
-        .then_some(Proof::PeersWithoutData)
+    if absent.iter().all(is_outdated_everywhere) {
+        Some(Proof::PeersWithoutData)
+    } else {
+        None
+    }
 }
 
 /// Whether hosts with a disk are absent, and each of them is validly declared dead.
-pub(super) fn are_called_dead(
+pub(super) fn are_declared_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     links: &[DrbdLink<'_>],
 ) -> bool {
     let with_disks = links.iter().filter(|link| !link.is_diskless);
     let (connected, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
-    // Each connected host with a disk must confirm that it has gone on without the absent one. That
-    // may have caught up through another host without this one knowing.
+    // Each connected host with a disk must confirm that it is ahead of the absent one. The absent
+    // host may have caught up through another host without this one knowing.
     let is_dead_everywhere = |link: &&DrbdLink<'_>| {
-        is_awaited(link)
-            && is_called_dead(facts, name, link)
+        is_waiting_for_peer(link)
+            && is_declared_dead(facts, name, link)
             && connected
                 .iter()
                 .all(|witness| is_ahead_there(facts, name, witness, link))
@@ -72,7 +78,11 @@ pub(super) fn are_called_dead(
 
 /// Whether both ends of a cold move have disconnected the absent hosts. [`thirds`] explains why the
 /// absent hosts cannot have started the domU. DRBD decides between the two ends of the move.
-fn is_disconnected_for_move(facts: &StartFacts<'_>, replica: &Replica, file: &Configured) -> bool {
+fn is_disconnected_for_move(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &ResourceConfig,
+) -> bool {
     let Some(entry) = facts.state_entry.filter(|_| facts.cause.is_cold_move()) else {
         return false;
     };
@@ -89,7 +99,7 @@ fn is_disconnected_for_move(facts: &StartFacts<'_>, replica: &Replica, file: &Co
 }
 
 /// Why the declaration that a peer is dead no longer counts, if there is one.
-pub(super) fn lapsed_declaration(
+pub(super) fn why_declaration_has_lapsed(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     link: &DrbdLink<'_>,
@@ -98,7 +108,7 @@ pub(super) fn lapsed_declaration(
     let dead = declarations.find(|declaration| {
         declaration.resource == *name && link.leads_only_to(&declaration.host)
     })?;
-    dead.check().err()
+    dead.check_still_counts().err()
 }
 
 /// The replica with its Consistent volumes as UpToDate: it is ahead of the hosts that were declared
@@ -114,7 +124,7 @@ pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
 
 /// Whether DRBD tries in vain to reach the peer. In the other states the two have met, or somebody
 /// has disconnected them.
-fn is_awaited(link: &DrbdLink<'_>) -> bool {
+fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
     let state = link.connection();
     matches!(
         state,
@@ -122,13 +132,15 @@ fn is_awaited(link: &DrbdLink<'_>) -> bool {
     ) && !link.is_primary()
 }
 
-pub(super) fn is_called_dead(
+pub(super) fn is_declared_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     link: &DrbdLink<'_>,
 ) -> bool {
     facts.dead_peers.iter().any(|dead| {
-        dead.resource == *name && link.leads_only_to(&dead.host) && dead.check().is_ok()
+        dead.resource == *name
+            && link.leads_only_to(&dead.host)
+            && dead.check_still_counts().is_ok()
     })
 }
 
@@ -147,10 +159,10 @@ fn is_outdated_there(
     ) else {
         return false;
     };
-    let theirs = links(&resource.replica, Some(&resource.configured));
-    theirs
+    let links_of_witness = links(&resource.replica, Some(&resource.configured));
+    links_of_witness
         .iter()
-        .any(|link| link.leads_only_to(host) && is_awaited(link) && link.is_outdated())
+        .any(|link| link.leads_only_to(host) && is_waiting_for_peer(link) && link.is_outdated())
 }
 
 /// Whether the connected host `witness` has answered that its disk has gone on without the absent
@@ -163,7 +175,7 @@ fn is_ahead_there(
 ) -> bool {
     let mut ahead_of = answer_of(facts, witness)
         .into_iter()
-        .flat_map(|snapshot| &snapshot.ahead_of);
+        .flat_map(|snapshot| &snapshot.ahead_of_absent_hosts);
     ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))
 }
 

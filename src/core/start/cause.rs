@@ -6,7 +6,7 @@ pub enum StartCause {
     /// The boot, or `xen-drbd-auto start` or `reload`.
     Boot,
     /// The daemon has waited to start the domU, and nobody has asked since.
-    Waited,
+    DaemonRetry,
     /// `xen-migrate start`.
     Operator,
     /// Pacemaker has chosen this host.
@@ -46,15 +46,15 @@ impl StartCause {
         matches!(self, Self::ColdArrival | Self::ColdRollback)
     }
 
-    /// Whether an earlier `stop` forbids this start. It does for the automatic starts, where nobody
-    /// has asked to take it back. `failover ALL` leaves out such domUs when it selects.
-    pub(crate) fn heeds_stop(self) -> bool {
-        matches!(self, Self::Boot | Self::Waited)
+    /// Whether an earlier `stop` forbids this start. It forbids the automatic starts, because
+    /// nobody has asked to undo the `stop`. `failover ALL` leaves out such domUs when it selects.
+    pub(crate) fn is_blocked_by_stop_mark(self) -> bool {
+        matches!(self, Self::Boot | Self::DaemonRetry)
     }
 
     /// Whether a maintenance forbids the start. It does not for a domU that was running until a
     /// moment ago.
-    pub(crate) fn heeds_maintenance(self) -> bool {
+    pub(crate) fn is_blocked_by_maintenance(self) -> bool {
         !self.is_failover() && !self.is_cold_move()
     }
 

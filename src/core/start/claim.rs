@@ -20,7 +20,8 @@
 //! a proof for the missing peers lifts it towards them, and only towards them.
 
 use crate::core::drbd::{
-    Configured, Connection, Disk, DrbdVersion, Fencing, OptionChange, Options, Peer, Replica, Role,
+    Connection, Disk, DrbdVersion, Fencing, OptionChange, Options, Peer, Replica, ResourceConfig,
+    Role,
 };
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
@@ -34,7 +35,7 @@ use crate::msg;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
     /// Every peer is connected and Secondary.
-    EveryPeer,
+    AllPeersSecondary,
     /// This host has a quorum. The missing peers cannot write.
     Quorum,
     /// The missing peers have outdated data, which DRBD does not promote. DRBD noted that here when
@@ -45,7 +46,7 @@ pub enum Proof {
     DeadPeers,
     /// A person has declared the missing peers dead earlier, and the metadata shows that they have
     /// not been connected since.
-    CalledDead,
+    DeclaredDeadEarlier,
     /// The missing peers have no disk, or every host with a disk shows them as Outdated.
     PeersWithoutData,
     /// Both ends of a cold move have disconnected the missing peers while the guest still ran.
@@ -56,11 +57,11 @@ impl Proof {
     /// Whether this proof overrules DRBD's refusal to promote without the missing peers. Only an
     /// operator's declaration does.
     pub(crate) fn allows_force(self) -> bool {
-        matches!(self, Proof::DeadPeers | Proof::CalledDead)
+        matches!(self, Proof::DeadPeers | Proof::DeclaredDeadEarlier)
     }
 
     /// Whether the proof covers only the peers that were missing when it was made, so that no
-    /// further one may be lost: see [`lost_no_peer`].
+    /// further one may be lost: see [`check_no_peer_lost`].
     pub(crate) fn covers_only_known_peers(self) -> bool {
         self.allows_force() || matches!(self, Proof::PeersWithoutData | Proof::DisconnectedForMove)
     }
@@ -69,22 +70,24 @@ impl Proof {
 /// What DRBD proves about a resource; `None` if another host may use it. `file` is needed because
 /// DRBD reports `quorum:yes` if no quorum is configured, and because the kernel may not know every
 /// peer of drbd.conf.
-pub(crate) fn proof(replica: &Replica, file: &Configured) -> Option<Proof> {
+pub(crate) fn proof(replica: &Replica, file: &ResourceConfig) -> Option<Proof> {
     // The kernel shows every volume and peer of drbd.conf, and nothing that this program does not
     // understand. A quorum does not count a host that the kernel does not know.
-    let is_whole = replica.strange.is_none()
+    let is_fully_shown = replica.unrecognized_line.is_none()
         && !replica.volumes.is_empty()
-        && file.unshown_volumes(replica).is_empty()
-        && file.unshown_peers(replica).is_empty();
+        && file.volumes_missing_in_kernel(replica).is_empty()
+        && file.peers_missing_in_kernel(replica).is_empty();
     let peers = replica.peers.iter();
     let (connected, missing): (Vec<&Peer>, Vec<&Peer>) =
         peers.partition(|p| p.connection == Connection::Connected);
-    if replica.peers.is_empty() || !is_whole || connected.iter().any(|p| p.role != Role::Secondary)
+    if replica.peers.is_empty()
+        || !is_fully_shown
+        || connected.iter().any(|p| p.role != Role::Secondary)
     {
         return None;
     }
     if missing.is_empty() {
-        return Some(Proof::EveryPeer);
+        return Some(Proof::AllPeersSecondary);
     }
     // StandAlone is not a missing peer: DRBD or an admin has disconnected the two hosts, and an
     // admin must decide whose data is right.
@@ -99,15 +102,16 @@ pub(crate) fn proof(replica: &Replica, file: &Configured) -> Option<Proof> {
         let mut disks = peer.volumes.iter().map(|volume| &volume.disk);
         !peer.volumes.is_empty() && disks.all(|d| matches!(d, Disk::Outdated | Disk::Inconsistent))
     };
-    missing
-        .iter()
-        .all(is_outdated)
-        .then_some(Proof::OutdatedPeers)
+    if missing.iter().all(is_outdated) {
+        Some(Proof::OutdatedPeers)
+    } else {
+        None
+    }
 }
 
-/// The replica as a start for this cause may use it. A domU that has just run here although a disk
-/// had failed may do so again.
-pub(crate) fn as_used(replica: &Replica, cause: StartCause) -> Replica {
+/// The replica as the checks of a start see it. After a failed cold move, a failed disk counts as
+/// UpToDate if a peer's is: the domU has just run here like that, and may do so again.
+pub(crate) fn replica_for_start(replica: &Replica, cause: StartCause) -> Replica {
     if cause == StartCause::ColdRollback {
         with_data_of_peers(replica)
     } else {
@@ -132,13 +136,13 @@ pub(crate) fn with_data_of_peers(replica: &Replica) -> Replica {
 pub enum ClaimStep {
     /// Writes the resources to the boot state, so that their options are restored after a crash.
     SaveBootState,
-    /// Sets the options of [`fenced`] on this host.
+    /// Sets the options of [`options_during_claim`] on this host.
     SetFencing,
     Promote,
-    /// Checks DRBD after the promotion, with [`holds`].
+    /// Checks DRBD after the promotion, with [`check_after_promotion`].
     CheckDrbd,
     Create,
-    /// Checks the new domU, with [`stands`].
+    /// Checks the new domU, with [`new_domu_state`].
     CheckDomu,
     /// Destroys the domU that this claim has created, and no other.
     Destroy,
@@ -170,8 +174,8 @@ impl ClaimStep {
 
 /// The DRBD options during a claim: no second Primary, and no promotion while a peer is missing. A
 /// stricter fencing policy is kept. So is any policy if the proof is a quorum.
-pub fn fenced(current: &Options, proof: Proof) -> Options {
-    let fencing = if proof == Proof::Quorum || current.fencing.guards() {
+pub fn options_during_claim(current: &Options, proof: Proof) -> Options {
+    let fencing = if proof == Proof::Quorum || current.fencing.prevents_lone_promotion() {
         current.fencing.clone()
     } else {
         Fencing::ResourceOnly
@@ -194,15 +198,18 @@ pub(crate) fn option_changes(
     // is lifted. All other connections are fenced.
     let covers_missing = matches!(
         proof,
-        Proof::Quorum | Proof::CalledDead | Proof::PeersWithoutData | Proof::DisconnectedForMove
+        Proof::Quorum
+            | Proof::DeclaredDeadEarlier
+            | Proof::PeersWithoutData
+            | Proof::DisconnectedForMove
     );
-    resource.changes(|connection, now| {
+    resource.option_changes(|connection, now| {
         let link = missing.iter().find(|link| {
             connection.is_none_or(|name| link.peer.is_some_and(|peer| peer.name == name))
         });
         match link {
-            Some(link) if covers_missing => towards_missing(now, replica, link),
-            _ => fenced(now, proof),
+            Some(link) if covers_missing => options_towards_missing_peer(now, replica, link),
+            _ => options_during_claim(now, proof),
         }
     })
 }
@@ -210,10 +217,14 @@ pub(crate) fn option_changes(
 /// The options towards a missing peer: `resource-only` is lifted where it would refuse the
 /// promotion. `--force` is no substitute: on a Consistent disk DRBD 8.4 then overwrites the bitmap
 /// UUID, and the peer cannot resync when it is back.
-fn towards_missing(current: &Options, replica: &Replica, link: &DrbdLink<'_>) -> Options {
-    let refuses = !link.is_outdated() || !replica.is_up_to_date();
+fn options_towards_missing_peer(
+    current: &Options,
+    replica: &Replica,
+    link: &DrbdLink<'_>,
+) -> Options {
+    let would_refuse_promotion = !link.is_outdated() || !replica.is_up_to_date();
     let mut options = current.clone();
-    if refuses && current.fencing == Fencing::ResourceOnly {
+    if would_refuse_promotion && current.fencing == Fencing::ResourceOnly {
         options.fencing = Fencing::DontCare;
     }
     options
@@ -226,7 +237,11 @@ pub fn has_runtime_options(version: DrbdVersion) -> bool {
 
 /// Checks after the promotion whether the domU may be created. The error is the reason for a
 /// rollback.
-pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<(), Message> {
+pub fn check_after_promotion(
+    replica: &Replica,
+    file: &ResourceConfig,
+    original_proof: Proof,
+) -> Result<(), Message> {
     let name = &replica.resource;
     if replica.role != Role::Primary {
         return Err(msg!("{} was promoted and is {}", name, replica.role));
@@ -234,16 +249,16 @@ pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<
     if let Some(peer) = replica.peers.iter().find(|p| p.role == Role::Primary) {
         return Err(msg!("{} is Primary on {} as well", name, peer.name));
     }
-    if claimed_on == Proof::DeadPeers {
+    if original_proof == Proof::DeadPeers {
         return Ok(());
     }
-    if let Some((unshown, _)) = file.unshown(replica) {
+    if let Some((unshown, _)) = file.describe_missing_in_kernel(replica) {
         return Err(unshown);
     }
-    if !is_still_proved(replica, file, claimed_on) {
+    if !is_still_proved(replica, file, original_proof) {
         let peers = replica.peers.iter();
         let peers = peers.map(|p| format!("{} {} {}", p.name, p.connection, p.role));
-        let lost = match claimed_on {
+        let lost = match original_proof {
             Proof::Quorum => msg!("its quorum"),
             _ => msg!("its peer"),
         };
@@ -261,24 +276,24 @@ pub fn holds(replica: &Replica, file: &Configured, claimed_on: Proof) -> Result<
 }
 
 /// Whether the proof on which the claim began still holds after the promotion.
-fn is_still_proved(replica: &Replica, file: &Configured, claimed_on: Proof) -> bool {
+fn is_still_proved(replica: &Replica, file: &ResourceConfig, original_proof: Proof) -> bool {
     let links = links(replica, Some(file));
     let mut others = links.iter().filter(|link| !link.is_secondary());
-    match claimed_on {
-        Proof::CalledDead => others.all(DrbdLink::is_lost),
-        Proof::PeersWithoutData => {
-            others.all(|link| link.is_lost() && (link.is_diskless || link.is_outdated()))
-        }
-        Proof::DisconnectedForMove => {
-            others.all(|link| link.is_standalone() || link.is_lost() && link.is_diskless)
-        }
-        _ => proof(replica, file).is_some_and(|by| by == Proof::EveryPeer || by == claimed_on),
+    match original_proof {
+        Proof::DeclaredDeadEarlier => others.all(DrbdLink::is_trying_to_connect),
+        Proof::PeersWithoutData => others
+            .all(|link| link.is_trying_to_connect() && (link.is_diskless || link.is_outdated())),
+        Proof::DisconnectedForMove => others
+            .all(|link| link.is_standalone() || link.is_trying_to_connect() && link.is_diskless),
+        _ => proof(replica, file).is_some_and(|current_proof| {
+            current_proof == Proof::AllPeersSecondary || current_proof == original_proof
+        }),
     }
 }
 
 /// Checks after a promotion without some peers that no further peer is missing. Such a peer was not
 /// confirmed to be dead: it may only be cut off, and be starting the domU as well.
-pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
+pub fn check_no_peer_lost(before: &Replica, after: &Replica) -> Result<(), Message> {
     let is_connected = |peer: &&Peer| peer.connection == Connection::Connected;
     for peer in before.peers.iter().filter(is_connected) {
         if !after
@@ -299,26 +314,26 @@ pub fn lost_no_peer(before: &Replica, after: &Replica) -> Result<(), Message> {
 
 /// The state of a domU that was just created.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Stands {
+pub enum NewDomuState {
     /// The domU runs, and its disks are connected.
-    Well,
+    Running,
     /// The domU's disks are not connected yet. The guest connects them when its kernel has booted.
-    NotYet(Message),
+    Booting(Message),
     /// The domU has crashed or ended, or its disks failed. The claim is rolled back.
     Dead(Message),
 }
 
 /// Checks a domU that was just created. `disks` are its block devices as the toolstack lists them.
-pub fn stands(domain: Option<&Domain>, disks: &[BlockDevice]) -> Stands {
+pub fn new_domu_state(domain: Option<&Domain>, disks: &[BlockDevice]) -> NewDomuState {
     let Some(domain) = domain else {
-        return Stands::Dead(msg!("ended at once"));
+        return NewDomuState::Dead(msg!("ended at once"));
     };
     // A guest may reboot early (first boot, new kernel). The toolstack then starts it again.
     if domain.state.shutdown == Some(ShutdownReason::Reboot) {
-        return Stands::NotYet(msg!("rebooting"));
+        return NewDomuState::Booting(msg!("rebooting"));
     }
     if domain.state.shutdown.is_some() || domain.state.dying {
-        return Stands::Dead(msg!("{} at once", domain.state.to_message()));
+        return NewDomuState::Dead(msg!("{} at once", domain.state.to_message()));
     }
     let dead: Vec<Message> = disks
         .iter()
@@ -327,31 +342,31 @@ pub fn stands(domain: Option<&Domain>, disks: &[BlockDevice]) -> Stands {
         .collect();
     if !dead.is_empty() {
         let dead = Message::join(dead, ", ");
-        Stands::Dead(msg!("disks do not respond: {}", dead))
+        NewDomuState::Dead(msg!("disks do not respond: {}", dead))
     } else if disks.iter().any(|disk| disk.state != 4) {
         // 4 is Xenbus's state Connected.
-        Stands::NotYet(msg!("still booting, disks are not connected yet"))
+        NewDomuState::Booting(msg!("still booting, disks are not connected yet"))
     } else {
-        Stands::Well
+        NewDomuState::Running
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::UNNAMED;
+    use crate::core::drbd::UNNAMED_PEER;
     use crate::core::drbd::testing::{configured, healthy};
     use crate::core::xen::DomainState;
 
     fn promoted() -> Replica {
         Replica {
             role: Role::Primary,
-            ..healthy("r0", UNNAMED)
+            ..healthy("r0", UNNAMED_PEER)
         }
     }
 
-    fn file(peers: &[&str], quorum: bool) -> Configured {
-        Configured {
+    fn file(peers: &[&str], quorum: bool) -> ResourceConfig {
+        ResourceConfig {
             quorum,
             ..configured("r0", peers)
         }
@@ -414,8 +429,8 @@ mod tests {
         let file = file(&["peer"], false);
         let outdated = missing(Connection::Connecting, Disk::Outdated);
         assert_eq!(proof(&outdated, &file), Some(Proof::OutdatedPeers));
-        assert!(holds(&outdated, &file, Proof::OutdatedPeers).is_ok());
-        assert!(holds(&outdated, &file, Proof::EveryPeer).is_err());
+        assert!(check_after_promotion(&outdated, &file, Proof::OutdatedPeers).is_ok());
+        assert!(check_after_promotion(&outdated, &file, Proof::AllPeersSecondary).is_err());
         let unknown = missing(Connection::Connecting, Disk::Unknown);
         assert_eq!(proof(&unknown, &file), None);
         let standalone = missing(Connection::StandAlone, Disk::Outdated);
@@ -427,9 +442,9 @@ mod tests {
         let connected = promoted();
         let mut cut_off = promoted();
         cut_off.peers[0].connection = Connection::Connecting;
-        assert!(lost_no_peer(&connected, &cut_off).is_err());
-        assert!(lost_no_peer(&connected, &connected).is_ok());
-        assert!(lost_no_peer(&cut_off, &cut_off).is_ok());
+        assert!(check_no_peer_lost(&connected, &cut_off).is_err());
+        assert!(check_no_peer_lost(&connected, &connected).is_ok());
+        assert!(check_no_peer_lost(&cut_off, &cut_off).is_ok());
     }
 
     #[test]
@@ -439,7 +454,7 @@ mod tests {
             fencing: Fencing::DontCare,
         };
         assert_eq!(
-            fenced(&now, Proof::EveryPeer),
+            options_during_claim(&now, Proof::AllPeersSecondary),
             Options {
                 two_primaries: false,
                 fencing: Fencing::ResourceOnly
@@ -448,7 +463,7 @@ mod tests {
         // With `resource-only`, DRBD would refuse to promote next to a missing peer in spite of the
         // quorum.
         assert_eq!(
-            fenced(&now, Proof::Quorum),
+            options_during_claim(&now, Proof::Quorum),
             Options {
                 two_primaries: false,
                 fencing: Fencing::DontCare
@@ -458,13 +473,20 @@ mod tests {
             two_primaries: true,
             fencing: Fencing::Stonith,
         };
-        assert_eq!(fenced(&strong, Proof::EveryPeer).fencing, Fencing::Stonith);
+        assert_eq!(
+            options_during_claim(&strong, Proof::AllPeersSecondary).fencing,
+            Fencing::Stonith
+        );
     }
 
     #[test]
     fn a_promotion_holds_only_with_all_peers_connected_and_secondary() {
         assert_eq!(
-            holds(&promoted(), &file(&["beta"], false), Proof::EveryPeer),
+            check_after_promotion(
+                &promoted(),
+                &file(&["beta"], false),
+                Proof::AllPeersSecondary
+            ),
             Ok(())
         );
         for change in [
@@ -476,21 +498,22 @@ mod tests {
             |r: &mut Replica| r.volumes[0].disk = Disk::Inconsistent,
             |r: &mut Replica| r.volumes.clear(),
             |r: &mut Replica| r.peers[0].name = "another".into(),
-            |r: &mut Replica| r.strange = Some("exists wormhole name:r0".into()),
+            |r: &mut Replica| r.unrecognized_line = Some("exists wormhole name:r0".into()),
         ] {
             let mut replica = promoted();
             change(&mut replica);
             assert!(
-                holds(&replica, &file(&["beta"], false), Proof::EveryPeer).is_err(),
+                check_after_promotion(&replica, &file(&["beta"], false), Proof::AllPeersSecondary)
+                    .is_err(),
                 "{replica:?}"
             );
         }
         // drbd.conf has a peer that the kernel does not know.
         assert!(
-            holds(
+            check_after_promotion(
                 &promoted(),
                 &file(&["beta", "gamma"], false),
-                Proof::EveryPeer
+                Proof::AllPeersSecondary
             )
             .unwrap_err()
             .english()
@@ -507,12 +530,12 @@ mod tests {
             ("third".into(), Connection::Connecting, Role::Unknown);
         with.peers.push(missing);
         let file = file(&["beta", "third"], true);
-        assert_eq!(holds(&with, &file, Proof::Quorum), Ok(()));
-        assert!(holds(&with, &file, Proof::EveryPeer).is_err());
+        assert_eq!(check_after_promotion(&with, &file, Proof::Quorum), Ok(()));
+        assert!(check_after_promotion(&with, &file, Proof::AllPeersSecondary).is_err());
         assert!(
-            holds(
+            check_after_promotion(
                 &with,
-                &Configured {
+                &ResourceConfig {
                     quorum: false,
                     ..file.clone()
                 },
@@ -534,7 +557,7 @@ mod tests {
             let mut replica = with.clone();
             change(&mut replica);
             assert!(
-                holds(&replica, &file, Proof::Quorum).is_err(),
+                check_after_promotion(&replica, &file, Proof::Quorum).is_err(),
                 "{replica:?}"
             );
         }
@@ -561,21 +584,24 @@ mod tests {
             vdev: "51712".into(),
             state,
         };
-        assert_eq!(stands(Some(&domain), &[disk(4), disk(4)]), Stands::Well);
+        assert_eq!(
+            new_domu_state(Some(&domain), &[disk(4), disk(4)]),
+            NewDomuState::Running
+        );
         assert!(matches!(
-            stands(Some(&domain), &[disk(4), disk(2)]),
-            Stands::NotYet(_)
+            new_domu_state(Some(&domain), &[disk(4), disk(2)]),
+            NewDomuState::Booting(_)
         ));
         assert!(matches!(
-            stands(Some(&domain), &[disk(4), disk(6)]),
-            Stands::Dead(_)
+            new_domu_state(Some(&domain), &[disk(4), disk(6)]),
+            NewDomuState::Dead(_)
         ));
-        assert!(matches!(stands(None, &[]), Stands::Dead(_)));
+        assert!(matches!(new_domu_state(None, &[]), NewDomuState::Dead(_)));
         let mut crashed = domain;
         crashed.state.shutdown = Some(ShutdownReason::Crash);
         assert!(matches!(
-            stands(Some(&crashed), &[disk(4)]),
-            Stands::Dead(_)
+            new_domu_state(Some(&crashed), &[disk(4)]),
+            NewDomuState::Dead(_)
         ));
     }
 }

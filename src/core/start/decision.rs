@@ -12,13 +12,13 @@ pub enum Decision {
     /// The config is invalid or has no DRBD disk. An admin must fix it.
     #[serde(deserialize_with = "from_text")]
     Fault(Message),
-    /// The domU is on this host. `well`: it runs under its own name.
-    Exists(LeftAlone),
-    /// According to the state file the domU is on another host. `well`: DRBD does not contradict
-    /// that.
-    Migrated(LeftAlone),
-    /// A disk of the domU is Primary on another host. `well`: it is not Primary here as well.
-    Ignored(LeftAlone),
+    /// The domU is on this host. `is_healthy`: it runs under its own name.
+    Exists(NoStartReason),
+    /// According to the state file the domU is on another host. `is_healthy`: DRBD does not
+    /// contradict that.
+    Migrated(NoStartReason),
+    /// A disk of the domU is Primary on another host. `is_healthy`: it is not Primary here as well.
+    Ignored(NoStartReason),
     /// DRBD proves that no other host runs the domU, so it may be started.
     #[serde(deserialize_with = "from_text")]
     Claim(Message),
@@ -29,15 +29,17 @@ pub enum Decision {
 
 /// Why a domU is not started, and whether an admin has to do something.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeftAlone {
+pub struct NoStartReason {
     #[serde(with = "as_lines")]
     pub evidence: Note,
     /// As far as this host knows, the domU runs, and nothing needs to be repaired.
-    pub well: bool,
+    #[serde(rename = "well")]
+    pub is_healthy: bool,
     /// Somebody has stopped it, so it is left alone although it runs nowhere. This is a flag and
     /// not a variant of [`Decision`], because older versions read the boot state, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stopped: bool,
+    #[serde(rename = "stopped")]
+    pub is_stopped_on_purpose: bool,
 }
 
 impl Decision {
@@ -50,13 +52,13 @@ impl Decision {
     pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
-            Decision::Migrated(left_alone) => !left_alone.well,
+            Decision::Migrated(no_start) => !no_start.is_healthy,
             Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
         }
     }
 
     /// The name in `status --json` and in the metrics.
-    pub fn word(&self) -> &'static str {
+    pub fn json_name(&self) -> &'static str {
         match self {
             Decision::Fault(_) => "fault",
             Decision::Exists(_) => "exists",
@@ -68,21 +70,21 @@ impl Decision {
     }
 
     /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
-    pub fn is_well(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         match self {
-            Decision::Exists(left_alone)
-            | Decision::Migrated(left_alone)
-            | Decision::Ignored(left_alone) => left_alone.well,
+            Decision::Exists(no_start)
+            | Decision::Migrated(no_start)
+            | Decision::Ignored(no_start) => no_start.is_healthy,
             Decision::Fault(_) | Decision::Claim(_) | Decision::Wait(_) => false,
         }
     }
 
     pub(crate) fn set_evidence(&mut self, note: Note) {
         match self {
-            Decision::Exists(left_alone)
-            | Decision::Migrated(left_alone)
-            | Decision::Ignored(left_alone) => {
-                left_alone.evidence = note;
+            Decision::Exists(no_start)
+            | Decision::Migrated(no_start)
+            | Decision::Ignored(no_start) => {
+                no_start.evidence = note;
             }
             Decision::Wait(evidence) => *evidence = note,
             Decision::Fault(reason) | Decision::Claim(reason) => *reason = note.what,
@@ -91,9 +93,9 @@ impl Decision {
 
     pub fn evidence(&self) -> Note {
         match self {
-            Decision::Exists(left_alone)
-            | Decision::Migrated(left_alone)
-            | Decision::Ignored(left_alone) => left_alone.evidence.clone(),
+            Decision::Exists(no_start)
+            | Decision::Migrated(no_start)
+            | Decision::Ignored(no_start) => no_start.evidence.clone(),
             Decision::Wait(evidence) => evidence.clone(),
             Decision::Fault(reason) | Decision::Claim(reason) => reason.clone().into(),
         }

@@ -1,4 +1,5 @@
-//! Reasons not to trust a disk that DRBD calls UpToDate.
+//! Reasons not to trust a disk that DRBD calls UpToDate. The gate refuses a start because of one,
+//! unless the cause of the start accepts it.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -14,7 +15,7 @@ use crate::msg;
 pub enum DiskDoubt {
     /// The mapping of a logical volume is stale, or may be.
     Mapping { path: String, fault: MappingFault },
-    /// The disk has the data again that a failover has left behind.
+    /// The disk once more holds the old data that a failover has abandoned.
     OldData(AbandonedData),
     /// The domU last ran on this shared volume, which its config here lacks.
     OtherVolume(String),
@@ -68,12 +69,16 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let failover = OwnCommand::failover(facts.domu);
     let advice = match doubt {
         DiskDoubt::Mapping { fault, .. } if fault.is_certain() => fault.advice(),
-        DiskDoubt::Mapping { .. } => failover.when(msg!("no other host has changed the volume")),
-        DiskDoubt::UnreadGeneration { .. } => failover.when(msg!("its last writes may be lost")),
+        DiskDoubt::Mapping { .. } => {
+            failover.as_fix_if(msg!("no other host has changed the volume"))
+        }
+        DiskDoubt::UnreadGeneration { .. } => {
+            failover.as_fix_if(msg!("its last writes may be lost"))
+        }
         DiskDoubt::OtherVolume(_) => {
             Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
         }
-        DiskDoubt::OldData(_) => failover.when(msg!("the newer data cannot be rescued")),
+        DiskDoubt::OldData(_) => failover.as_fix_if(msg!("the newer data cannot be rescued")),
     };
     Some(Note::new(doubt.describe(), [advice]))
 }

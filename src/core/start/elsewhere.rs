@@ -5,10 +5,10 @@ use crate::core::advice::{self, Advice};
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::names::ResourceName;
-use crate::core::placement::Wanted;
+use crate::core::placement::DesiredState;
 use crate::core::snapshot::{DomuSnapshot, resources_of};
 use crate::core::start::Decision;
-use crate::core::start::LeftAlone;
+use crate::core::start::NoStartReason;
 use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::xen::{Domain, ShutdownReason};
@@ -26,20 +26,29 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     let others = &facts.answers.snapshots;
     // For a domU that is only on shared resources, the gate has checked the answers already, in
     // `shared::found_elsewhere`.
-    let found =
-        domu_on_other_host(&resources_of(facts.disks), others).filter(|_| !facts.is_shared_only());
-    found.or_else(|| shut_down_at_home(others).filter(|_| facts.cause == StartCause::Waited))
+    if !facts.is_shared_only()
+        && let Some(decision) = domu_on_other_host(&resources_of(facts.disks), others)
+    {
+        return Some(decision);
+    }
+    if facts.cause == StartCause::DaemonRetry {
+        return shut_down_at_home(others);
+    }
+    None
 }
 
-/// The decision if another host has a domain of the domU. `ours` has the resources in its config on
-/// this host.
-fn domu_on_other_host(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option<Decision> {
+/// The decision if another host has a domain of the domU. `resources_here` are those in its
+/// config on this host.
+fn domu_on_other_host(
+    resources_here: &[&ResourceName],
+    others: &[DomuSnapshot],
+) -> Option<Decision> {
     for there in others {
-        let Some(copy) = there.copies.iter().find(|copy| may_run(&copy.domain)) else {
+        let Some(found) = there.domains.iter().find(|found| may_run(&found.domain)) else {
             continue;
         };
-        let state = copy.domain.state.to_message();
-        if !has_other_disks(ours, there) {
+        let state = found.domain.state.to_message();
+        if !has_other_disks(resources_here, there) {
             return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
         }
         // This is a fault, and no reason to wait. A daemon that waited would start the domU from
@@ -49,14 +58,14 @@ fn domu_on_other_host(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option
         return Some(Decision::Fault(msg!(
             "{}{}",
             what,
-            advice::lines(&[advice])
+            advice::indented_lines(&[advice])
         )));
     }
     // In the middle of a cold move, no host has the domU or its disks. Only the state file and the
     // lock show it.
     if let Some(there) = others
         .iter()
-        .find(|there| there.in_flight() && there.holder().is_some())
+        .find(|there| there.has_unfinished_migration() && there.lock_holder().is_some())
     {
         return Some(Decision::wait(msg!("{} is migrating it", there.host)));
     }
@@ -64,27 +73,27 @@ fn domu_on_other_host(ours: &[&ResourceName], others: &[DomuSnapshot]) -> Option
     // the other. If they have a disk in common, DRBD chooses between them.
     let starting = others
         .iter()
-        .find(|there| there.holder().is_some() && has_other_disks(ours, there))?;
+        .find(|there| there.lock_holder().is_some() && has_other_disks(resources_here, there))?;
     let what = msg!("{} may be starting it, with other disks", starting.host);
     Some(Decision::wait(what))
 }
 
 /// The decision about a domU that `xen-migrate stop` has stopped. A mark that cannot be read may
 /// say so, too.
-pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
-    if !facts.cause.heeds_stop() {
+pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
+    if !facts.cause.is_blocked_by_stop_mark() {
         return None;
     }
-    match &facts.placement.wanted {
-        Wanted::Stopped(mark) => Some(Decision::Ignored(LeftAlone {
-            evidence: if_it_should_run(mark.describe(), facts.domu),
-            well: true,
-            stopped: true,
+    match &facts.placement.desired_state {
+        DesiredState::Stopped(mark) => Some(Decision::Ignored(NoStartReason {
+            evidence: note_with_start_advice(mark.describe(), facts.domu),
+            is_healthy: true,
+            is_stopped_on_purpose: true,
         })),
-        Wanted::Running => None,
-        Wanted::Unreadable { why, .. } => {
+        DesiredState::Running => None,
+        DesiredState::Unreadable { why, .. } => {
             let why = Message::plain(why.clone());
-            Some(Decision::Wait(if_it_should_run(why, facts.domu)))
+            Some(Decision::Wait(note_with_start_advice(why, facts.domu)))
         }
     }
 }
@@ -93,15 +102,15 @@ pub(super) fn kept_off(facts: &StartFacts<'_>) -> Option<Decision> {
 /// elsewhere.
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
-    Some(Decision::Ignored(LeftAlone {
-        evidence: if_it_should_run(msg!("shut down on {}", home.host), &home.domu),
-        well: false,
-        stopped: true,
+    Some(Decision::Ignored(NoStartReason {
+        evidence: note_with_start_advice(msg!("shut down on {}", home.host), &home.domu),
+        is_healthy: false,
+        is_stopped_on_purpose: true,
     }))
 }
 
-fn if_it_should_run(what: Message, domu: &DomuName) -> Note {
-    let start = how_to_start(DownDomu::here(domu, WhyDown::MaybeMeant));
+fn note_with_start_advice(what: Message, domu: &DomuName) -> Note {
+    let start = how_to_start(DownDomu::on_this_host(domu, WhyDown::MaybeOnPurpose));
     Note::new(what, [start])
 }
 
@@ -110,9 +119,11 @@ fn may_run(domain: &Domain) -> bool {
     !domain.state.dying && domain.state.shutdown != Some(ShutdownReason::Poweroff)
 }
 
-/// Whether the domU has disks on that host, and none of them is on one of the resources `ours`.
-fn has_other_disks(ours: &[&ResourceName], there: &DomuSnapshot) -> bool {
-    let theirs = resources_of(&there.disks);
+/// Whether the domU has disks on that host, and none of them is on one of `resources_here`.
+fn has_other_disks(resources_here: &[&ResourceName], there: &DomuSnapshot) -> bool {
+    let resources_there = resources_of(&there.disks);
     there.disks.known().is_some_and(|disks| !disks.is_empty())
-        && !theirs.iter().any(|name| ours.contains(name))
+        && !resources_there
+            .iter()
+            .any(|name| resources_here.contains(name))
 }

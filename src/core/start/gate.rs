@@ -1,11 +1,15 @@
-//! The one decision that permits a start.
+//! The gate: the one decision that permits a start, whoever asks for it.
+//!
+//! [`may_start`] checks this host's domains, its state file and DRBD, then a `stop`, the answers of
+//! the other hosts, doubts about the disks, and maintenance. It returns a [`Permit`], or the
+//! [`Decision`] that says why the domU is not started.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
 use crate::core::dead_host::{DeadHost, DeadPeer};
-use crate::core::drbd::{Configured, Replica, Role};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::fleet::{DrbdLink, links};
-use crate::core::lock_holder::Holder;
+use crate::core::lock_holder::LockHolder;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::core::placement::Placement;
@@ -13,9 +17,9 @@ use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, resources_of};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
 use crate::core::start::outlived::OutlivedDisk;
-use crate::core::start::replicas::{self, demote};
+use crate::core::start::replicas::{self, advice_to_demote};
 use crate::core::start::{
-    Decision, DiskDoubt, LeftAlone, StartCause, absent, doubts, elsewhere, local_disks, shared,
+    Decision, DiskDoubt, NoStartReason, StartCause, absent, doubts, elsewhere, local_disks, shared,
     visit,
 };
 use crate::core::status_file::{MigrationState, StateEntry};
@@ -32,30 +36,30 @@ pub struct StartFacts<'a> {
     pub disks: &'a [DiskSnapshot],
     pub placement: Placement,
     /// The domains on this host that have the domU's name, or one of its names during a migration.
-    pub copies: Vec<&'a Domain>,
+    pub domains: Vec<&'a Domain>,
     pub state_entry: Option<&'a StateEntry>,
-    /// Why this host is closed to domUs: it is in maintenance, or shuts down. `None`: it takes
+    /// Why this host takes no domUs: it is in maintenance, or shuts down. `None`: it takes
     /// them.
-    pub closed: Option<Note>,
+    pub why_host_takes_no_domus: Option<Note>,
     /// All resources that the kernel shows, also those of other domUs.
     pub replicas: &'a [Replica],
     /// Resources that may be Primary because a claim of this host was interrupted.
-    pub ours: &'a [ResourceName],
+    pub interrupted_claims: &'a [ResourceName],
     /// All resources in drbd.conf.
-    pub configured: &'a [Configured],
+    pub configured: &'a [ResourceConfig],
     /// Whether a quorum may replace a missing peer. A quorum keeps the missing host from writing,
     /// but a domU there may still run. So an admin must allow it.
     pub trust_quorum: bool,
     /// The peers of its disks that an operator has declared dead.
     pub dead_peers: &'a [DeadPeer],
     /// The failed disks of peers that its guest has outlived here.
-    pub outlived: &'a [OutlivedDisk],
+    pub outlived_peer_disks: &'a [OutlivedDisk],
     /// The guests of this host, if the domU is on a shared resource.
-    pub local_users: &'a [storage::DiskUser],
+    pub local_disk_users: &'a [storage::DiskUser],
     /// What speaks against its disks, whatever DRBD says of them.
     pub doubts: &'a [DiskDoubt],
     /// Another process that holds the domU's lock or receives the domU.
-    pub busy: Option<Holder>,
+    pub lock_holder: Option<LockHolder>,
     /// What this host could not read, and why.
     pub read_errors: &'a [String],
     pub answers: &'a PeerAnswers,
@@ -65,18 +69,18 @@ pub struct StartFacts<'a> {
 /// allows.
 #[derive(Debug, Clone, Default)]
 pub struct PeerAnswers {
-    /// Whether the other hosts were asked. They are not for a first decision, which only finds out
-    /// whether it is worth asking.
+    /// Whether the other hosts were asked. False for the first decision, which only finds out
+    /// whether it is worth asking them.
     pub were_asked: bool,
     pub snapshots: Vec<DomuSnapshot>,
     /// The answers to the first request. On a shared resource the hosts are asked twice, and
     /// `snapshots` has the second answers.
-    pub earlier: Vec<DomuSnapshot>,
+    pub first_snapshots: Vec<DomuSnapshot>,
     /// The hosts that were asked and have not answered.
-    pub silent: Vec<HostName>,
+    pub silent_hosts: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here
     /// either.
-    pub called_dead: Vec<DeadHost>,
+    pub declared_dead: Vec<DeadHost>,
     /// In a cold move: the resources whose absent hosts both ends have disconnected before the
     /// shutdown.
     pub disconnected_for_move: Vec<ResourceName>,
@@ -87,7 +91,7 @@ pub struct PeerAnswers {
 pub struct Permit {
     cause: StartCause,
     proofs: Vec<(ResourceName, Proof)>,
-    shared: Vec<(ResourceName, Proof)>,
+    shared_proofs: Vec<(ResourceName, Proof)>,
     dead_peers: Vec<DeadPeer>,
     doubts: Vec<DiskDoubt>,
     evidence: Message,
@@ -105,11 +109,11 @@ impl Permit {
 
     /// The shared resources, which are used as they are, each with what shows that its data is
     /// current.
-    pub(crate) fn shared(&self) -> &[(ResourceName, Proof)] {
-        &self.shared
+    pub(crate) fn shared_proofs(&self) -> &[(ResourceName, Proof)] {
+        &self.shared_proofs
     }
 
-    /// What [`Proof::CalledDead`] rests on.
+    /// What [`Proof::DeclaredDeadEarlier`] rests on.
     pub(crate) fn dead_peers(&self) -> &[DeadPeer] {
         &self.dead_peers
     }
@@ -129,7 +133,7 @@ type Replicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 
 /// Whether the domU may be started here. The error is never [`Decision::Claim`].
 pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
-    let permit = finds_nothing_against(facts)?;
+    let permit = check_all_but_locked_answers(facts)?;
     if facts.needs_answers() {
         shared::check_answers(facts).map_err(Decision::Wait)?;
     }
@@ -137,13 +141,13 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
 }
 
 /// Checks everything but the answers that only count under the domU's lock.
-fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
-    let permit = by_this_host(facts);
+fn check_all_but_locked_answers(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+    let permit = check_this_host(facts);
     // A `stop` is reported in place of any other result, unless that shows that the domU may be
     // running, or is a fault.
     let finds_no_domu = permit.as_ref().err().is_none_or(Decision::finds_no_domu);
-    if finds_no_domu && let Some(off) = elsewhere::kept_off(facts) {
-        return Err(off);
+    if finds_no_domu && let Some(decision_by_stop) = elsewhere::stopped_on_purpose(facts) {
+        return Err(decision_by_stop);
     }
     let permit = permit?;
     if let Some(decision) = elsewhere::objection(facts).or_else(|| visit::objection(facts)) {
@@ -156,64 +160,66 @@ fn finds_nothing_against(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(evidence) = wrong_disk {
         return Err(Decision::Wait(evidence));
     }
-    match &facts.closed {
-        Some(why) if facts.cause.heeds_maintenance() => Err(Decision::Wait(why.clone())),
+    match &facts.why_host_takes_no_domus {
+        Some(why) if facts.cause.is_blocked_by_maintenance() => Err(Decision::Wait(why.clone())),
         _ => Ok(permit),
     }
 }
 
 /// Decides like `may_start`, for a caller that holds no lock, and only shows or records the result.
 pub fn decide(facts: &StartFacts<'_>) -> Decision {
-    match finds_nothing_against(facts) {
+    match check_all_but_locked_answers(facts) {
         Ok(permit) => Decision::Claim(permit.evidence),
         Err(decision) => decision,
     }
 }
 
 /// What the domains, the state file and DRBD of this host allow.
-fn by_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let resources = resources_of(facts.disks);
     // A domU without a usable DRBD disk is a fault, with one exception: `start` has to take back
     // the `stop` of a running guest, also while its volume has a snapshot.
     let runs_on_drbd = facts.cause == StartCause::Operator
-        && !facts.copies.is_empty()
+        && !facts.domains.is_empty()
         && facts.disks.iter().any(|disk| disk.stack.is_some());
-    if let Some(why) = storage::why_left_out(facts.disks).filter(|_| !runs_on_drbd) {
+    if let Some(why) = storage::why_unmanaged(facts.disks).filter(|_| !runs_on_drbd) {
         return Err(Decision::Fault(why));
     }
-    if !facts.copies.is_empty() {
-        let mut copies = facts.copies.iter();
-        return Err(Decision::Exists(LeftAlone {
-            evidence: Message::join(copies.clone().map(|d| d.describe()), ", ").into(),
-            well: copies.all(|d| d.name == facts.domu.as_str() && d.state.executes()),
-            stopped: false,
+    if !facts.domains.is_empty() {
+        let mut domains = facts.domains.iter();
+        return Err(Decision::Exists(NoStartReason {
+            evidence: Message::join(domains.clone().map(|d| d.describe()), ", ").into(),
+            is_healthy: domains.all(|d| d.name == facts.domu.as_str() && d.state.is_executing()),
+            is_stopped_on_purpose: false,
         }));
     }
-    // The resources whose roles tell where this domU is. Those that other guests may use too do
-    // not.
-    let own: Vec<(&ResourceName, Option<&Replica>)> = resources
+    // The roles of these resources tell where this domU is. Resources that other guests may use
+    // too are left out, because their roles tell nothing.
+    let own_replicas: Vec<(&ResourceName, Option<&Replica>)> = resources
         .iter()
-        .filter(|name| !facts.may_share(name))
+        .filter(|name| !facts.may_share_read_only(name))
         .map(|name| (*name, facts.replica(name)))
         .collect();
-    check_state_file(facts, &own)?;
+    check_state_file(facts, &own_replicas)?;
     // This comes before the checks for missing information: one Primary peer is enough to keep the
     // domU off this host.
-    if let Some(left_alone) = primary_elsewhere(facts, &own) {
-        return Err(Decision::Ignored(left_alone));
+    if let Some(reason) = primary_elsewhere(facts, &own_replicas) {
+        return Err(Decision::Ignored(reason));
     }
     if facts.is_shared_only()
         && let Some(decision) = shared::found_elsewhere(facts)
     {
         return Err(decision);
     }
-    if let Some(who) = &facts.busy {
-        return Err(Decision::wait(msg!("locked by {}", who)));
+    if let Some(holder) = &facts.lock_holder {
+        return Err(Decision::wait(msg!("locked by {}", holder)));
     }
     if !facts.read_errors.is_empty() {
         return Err(Decision::wait(Message::plain(facts.read_errors.join("; "))));
     }
-    if let Some(evidence) = shared::missing_disk(facts).or_else(|| shared::used_here(facts)) {
+    if let Some(evidence) =
+        shared::missing_disk(facts).or_else(|| shared::disk_used_by_local_domu(facts))
+    {
         return Err(Decision::Wait(evidence));
     }
     prove_all(facts, &resources)
@@ -224,7 +230,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
     let (mut proofs, mut evidence) = (Vec::new(), Vec::new());
     let (mut reasons, mut all_advice) = (Vec::new(), Vec::new());
     for &name in resources {
-        if facts.is_in_shared_use(name) {
+        if facts.is_already_in_read_only_use(name) {
             continue;
         }
         match replicas::proof(facts, name) {
@@ -233,7 +239,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
                 evidence.extend(
                     facts
                         .replica(name)
-                        .map(|replica| replicas::describe(replica, proof)),
+                        .map(|replica| replicas::describe_proof(replica, proof)),
                 );
             }
             Err(Note { what, advice }) => {
@@ -250,7 +256,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
                 evidence.extend(
                     facts
                         .replica(name)
-                        .map(|replica| shared::describe(replica, proof)),
+                        .map(|replica| shared::describe_proof(replica, proof)),
                 );
             }
             Err(Note { what, advice }) => {
@@ -273,13 +279,13 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
     // The permit keeps only the declarations on which a proof rests.
     let mut dead_peers = facts.dead_peers.to_vec();
     dead_peers.retain(|dead| {
-        let relied_on = (dead.resource.clone(), Proof::CalledDead);
+        let relied_on = (dead.resource.clone(), Proof::DeclaredDeadEarlier);
         proofs.contains(&relied_on) || shared.contains(&relied_on)
     });
     Ok(Permit {
         cause: facts.cause,
         proofs,
-        shared,
+        shared_proofs: shared,
         dead_peers,
         doubts: facts.doubts.to_vec(),
         evidence: Message::join(evidence, "; "),
@@ -287,27 +293,27 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
 }
 
 /// Refuses if the state file has the domU on another host, or in a migration.
-fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), Decision> {
+fn check_state_file(facts: &StartFacts<'_>, own_replicas: &Replicas<'_>) -> Result<(), Decision> {
     if facts.cause.is_cold_move() {
         return check_disks_in_use(facts);
     }
     let Some(entry) = facts.state_entry else {
         return Ok(());
     };
-    if facts.cause.is_failover() || has_ended_elsewhere(facts, entry, own) {
+    if facts.cause.is_failover() || has_ended_elsewhere(facts, entry, own_replicas) {
         return Ok(());
     }
-    if entry.state.in_flight() {
-        return Err(Decision::Wait(match &facts.busy {
-            Some(who) => msg!("locked by {}", who).into(),
-            None => interrupted(entry),
+    if entry.state.is_in_flight() {
+        return Err(Decision::Wait(match &facts.lock_holder {
+            Some(holder) => msg!("locked by {}", holder).into(),
+            None => interrupted_migration_note(entry),
         }));
     }
     if matches!(entry.state, MigrationState::Away | MigrationState::Passed) {
         return Err(Decision::Migrated(if facts.is_shared_only() {
-            shared::migrated(facts, entry)
+            shared::migrated_reason(facts, entry)
         } else {
-            migrated(facts, entry, own)
+            migrated_reason(facts, entry, own_replicas)
         }));
     }
     Ok(())
@@ -317,12 +323,12 @@ fn check_state_file(facts: &StartFacts<'_>, own: &Replicas<'_>) -> Result<(), De
 /// lists. Only DRBD keeps the two ends of the move from both starting the domU, so each must claim
 /// all of them.
 fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
-    let Some(entry) = facts.state_entry.filter(|entry| entry.state.in_flight()) else {
+    let Some(entry) = facts.state_entry.filter(|entry| entry.state.is_in_flight()) else {
         let why = msg!("the state file has no migration of {}", facts.domu);
         return Err(Decision::wait(why));
     };
     let resources = resources_of(facts.disks);
-    let mut missing = entry.open.clone();
+    let mut missing = entry.resources_to_restore.clone();
     missing.retain(|name| !resources.contains(&name));
     if missing.is_empty() {
         return Ok(());
@@ -337,22 +343,27 @@ fn check_disks_in_use(facts: &StartFacts<'_>) -> Result<(), Decision> {
 ///
 /// This does not hold for a domU that is away if drbd.conf allows two Primaries. It may be
 /// rebooting there, under a script that checks nothing.
-fn has_ended_elsewhere(facts: &StartFacts<'_>, entry: &StateEntry, own: &Replicas<'_>) -> bool {
-    facts.cause == StartCause::Hotplug
-        && own.iter().all(|(name, replica)| {
-            replica
-                .zip(facts.file(name))
-                .is_some_and(|(replica, file)| {
-                    replica.role == Role::Secondary
-                        && (entry.state.in_flight() || !file.options.two_primaries)
-                        && claim::proof(replica, file) == Some(Proof::EveryPeer)
-                })
-        })
+fn has_ended_elsewhere(
+    facts: &StartFacts<'_>,
+    entry: &StateEntry,
+    own_replicas: &Replicas<'_>,
+) -> bool {
+    if facts.cause != StartCause::Hotplug {
+        return false;
+    }
+    own_replicas.iter().all(|(name, replica)| {
+        let (Some(replica), Some(file)) = (*replica, facts.resource_config(name)) else {
+            return false;
+        };
+        replica.role == Role::Secondary
+            && (entry.state.is_in_flight() || !file.options.two_primaries)
+            && claim::proof(replica, file) == Some(Proof::AllPeersSecondary)
+    })
 }
 
 /// The reason to wait during an interrupted migration. The daemon recovers that by itself, so the
 /// advice is for an admin who does not want to wait.
-fn interrupted(entry: &StateEntry) -> Note {
+fn interrupted_migration_note(entry: &StateEntry) -> Note {
     let what = match entry.state {
         MigrationState::Leaving => msg!("interrupted migration to {}", entry.host),
         _ => msg!("interrupted migration from {}", entry.host),
@@ -361,26 +372,31 @@ fn interrupted(entry: &StateEntry) -> Note {
 }
 
 /// The reason for [`Decision::Migrated`].
-fn migrated(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Replicas<'_>) -> LeftAlone {
+fn migrated_reason(
+    facts: &StartFacts<'_>,
+    entry: &StateEntry,
+    replicas: &Replicas<'_>,
+) -> NoStartReason {
     let (domu, host) = (facts.domu, &entry.host);
     let is_away = entry.state == MigrationState::Away;
     // No other host uses a replica if each is a connected Secondary, or is a lost third host that
     // has no disk or counts as dead.
     let is_unused = |replica: &Replica| {
-        let file = facts.file(&replica.resource);
+        let file = facts.resource_config(&replica.resource);
         let cannot_run_it = |link: &DrbdLink<'_>| {
             let is_diskless_or_dead =
-                link.is_diskless || absent::is_called_dead(facts, &replica.resource, link);
-            link.is_secondary() || is_diskless_or_dead && link.is_lost() && !link.may_lead_to(host)
+                link.is_diskless || absent::is_declared_dead(facts, &replica.resource, link);
+            link.is_secondary()
+                || is_diskless_or_dead && link.is_trying_to_connect() && !link.may_lead_to(host)
         };
         replica.has_connected_peer()
             && links(replica, file).iter().all(cannot_run_it)
-            && file.is_some_and(|file| file.unshown(replica).is_none())
+            && file.is_some_and(|file| file.describe_missing_in_kernel(replica).is_none())
     };
     let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));
     let replicas_up = || replicas.iter().filter_map(|(_, replica)| *replica);
     let all_links: Vec<DrbdLink<'_>> = replicas_up()
-        .flat_map(|replica| links(replica, facts.file(&replica.resource)))
+        .flat_map(|replica| links(replica, facts.resource_config(&replica.resource)))
         .collect();
     let primary = all_links.iter().find(|link| link.is_primary());
     let is_cut_off = replicas_up().count() < replicas.len()
@@ -395,55 +411,56 @@ fn migrated(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Replicas<'_>)
     } else if is_away && is_cut_off && primary.is_none() {
         // A disconnected peer may be dead, so failover is offered.
         Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
-    } else if let Some(third) = all_links.iter().find(|link| link.is_lost())
+    } else if let Some(third) = all_links.iter().find(|link| link.is_trying_to_connect())
         && !is_cut_off
         && primary.is_none()
     {
         let what = msg!(
             "on {}, where it is stopped; {} is not connected",
             host,
-            third.called()
+            third.display_name()
         );
-        Note::new(what, [Advice::failover_if_dead(third.called(), domu)])
+        Note::new(what, [Advice::failover_if_dead(third.display_name(), domu)])
     } else {
         msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)).into()
     };
-    LeftAlone {
+    NoStartReason {
         evidence,
-        well: !is_stopped,
-        stopped: false,
+        is_healthy: !is_stopped,
+        is_stopped_on_purpose: false,
     }
 }
 
 /// The reason for [`Decision::Ignored`], if another host has a disk Primary.
-fn primary_elsewhere(facts: &StartFacts<'_>, replicas: &Replicas<'_>) -> Option<LeftAlone> {
+fn primary_elsewhere(facts: &StartFacts<'_>, replicas: &Replicas<'_>) -> Option<NoStartReason> {
     let (replica, peer) = replicas.iter().find_map(|(_, replica)| {
         let replica = (*replica)?;
         let peer = replica.peers.iter().find(|p| p.role == Role::Primary)?;
         Some((replica, peer))
     })?;
     let name = &replica.resource;
-    let file = facts.file(name);
-    let host = DrbdLink::of(peer, file).called();
+    let file = facts.resource_config(name);
+    let host = DrbdLink::of(peer, file).display_name();
     // During a claim of this host both can be Primary for a moment, and the claim is rolled back.
     // Otherwise an admin must demote one of them.
-    let is_double = replica.role == Role::Primary && !facts.may_be_primary(name);
-    let evidence = if is_double {
+    let is_also_primary_here =
+        replica.role == Role::Primary && !facts.is_primary_role_explained(name);
+    let evidence = if is_also_primary_here {
         let what = msg!("DRBD {} is Primary here and on {}", name, host);
-        Note::new(what, [demote(name)])
+        Note::new(what, [advice_to_demote(name)])
     } else {
         msg!("DRBD {} is Primary on {}", name, host).into()
     };
-    Some(LeftAlone {
+    Some(NoStartReason {
         evidence,
-        well: !is_double,
-        stopped: false,
+        is_healthy: !is_also_primary_here,
+        is_stopped_on_purpose: false,
     })
 }
 
 impl<'a> StartFacts<'a> {
     /// The resource in drbd.conf.
-    pub(super) fn file(&self, name: &ResourceName) -> Option<&'a Configured> {
+    pub(super) fn resource_config(&self, name: &ResourceName) -> Option<&'a ResourceConfig> {
         self.configured.iter().find(|c| c.resource == *name)
     }
 
@@ -452,14 +469,14 @@ impl<'a> StartFacts<'a> {
     pub(super) fn how_to_start_after_end_on(&self, host: &HostName) -> Advice {
         let why = match self.cause {
             StartCause::Operator => WhyDown::UnconfirmedEndOn(host),
-            _ => WhyDown::MaybeMeant,
+            _ => WhyDown::MaybeOnPurpose,
         };
-        how_to_start(DownDomu::here(self.domu, why))
+        how_to_start(DownDomu::on_this_host(self.domu, why))
     }
 
     /// Whether the other hosts must answer before the start. `xl create` asks nobody.
     fn needs_answers(&self) -> bool {
-        self.cause != StartCause::Hotplug && storage::needs_answers(self.disks)
+        self.cause != StartCause::Hotplug && storage::start_needs_all_sharing_hosts(self.disks)
     }
 
     pub(super) fn is_shared_only(&self) -> bool {
@@ -473,10 +490,10 @@ impl<'a> StartFacts<'a> {
     }
 
     /// Whether it is known why the resource is Primary here without the domU.
-    pub(super) fn may_be_primary(&self, name: &ResourceName) -> bool {
-        let is_in_entry = self
-            .state_entry
-            .is_some_and(|entry| entry.state.in_flight() && entry.open.contains(name));
+    pub(super) fn is_primary_role_explained(&self, name: &ResourceName) -> bool {
+        let is_in_entry = self.state_entry.is_some_and(|entry| {
+            entry.state.is_in_flight() && entry.resources_to_restore.contains(name)
+        });
         match self.cause {
             // `block-drbd` has found that nothing uses the device.
             StartCause::Hotplug => true,
@@ -489,34 +506,37 @@ impl<'a> StartFacts<'a> {
             {
                 true
             }
-            _ => self.ours.contains(name),
+            _ => self.interrupted_claims.contains(name),
         }
     }
 
     /// Whether other guests may use this resource too: the domU only reads it, and something else
     /// keeps it from running twice.
-    fn may_share(&self, name: &ResourceName) -> bool {
+    fn may_share_read_only(&self, name: &ResourceName) -> bool {
         let written = resources_of(self.disks.iter().filter(|disk| disk.writable));
         (!written.is_empty() || self.is_shared_only()) && !written.contains(&name)
     }
 
     /// Whether the resource needs no claim, because another guest has made it Primary and this one
     /// only reads it. A claim would demote it.
-    fn is_in_shared_use(&self, name: &ResourceName) -> bool {
-        let Some(replica) = self.replica(name).filter(|_| self.may_share(name)) else {
+    fn is_already_in_read_only_use(&self, name: &ResourceName) -> bool {
+        let Some(replica) = self
+            .replica(name)
+            .filter(|_| self.may_share_read_only(name))
+        else {
             return false;
         };
         if !replica.peer_is_primary() {
-            return replica.role == Role::Primary && !self.may_be_primary(name);
+            return replica.role == Role::Primary && !self.is_primary_role_explained(name);
         }
         // It is Primary on a peer. That will do if `block-drbd` can promote it beside that one.
         let mut disks = self
             .disks
             .iter()
             .filter(|disk| disk.resource.as_ref() == Some(name));
-        disks.all(|disk| disk.promoter == Promoter::Script)
+        disks.all(|disk| disk.promoter == Promoter::HotplugScript)
             && self
-                .file(name)
+                .resource_config(name)
                 .is_some_and(|file| file.options.two_primaries)
     }
 }

@@ -1,8 +1,8 @@
 use super::*;
-use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, UNNAMED, Volume};
+use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, UNNAMED_PEER, Volume};
 use crate::core::drbd::{Connection, Disk, Peer, Replication, testing};
 use crate::core::message::ToMessage;
-use crate::core::placement::{Home, Placement, Wanted};
+use crate::core::placement::{DesiredState, Home, Placement};
 use crate::core::snapshot::Promoter;
 use crate::core::status_file::Moment;
 use crate::core::xen::DomainState;
@@ -18,7 +18,7 @@ fn disk(resource: Option<&str>) -> DiskSnapshot {
         resource: resource.map(name),
         stack: None,
         may_be_on: Vec::new(),
-        promoter: Promoter::Script,
+        promoter: Promoter::HotplugScript,
         writable: true,
         cdrom: false,
     }
@@ -28,7 +28,7 @@ fn healthy(resource: &str) -> Replica {
     testing::healthy(resource, "beta")
 }
 
-fn file(resource: &str) -> Configured {
+fn file(resource: &str) -> ResourceConfig {
     testing::configured(resource, &["beta"])
 }
 
@@ -56,10 +56,10 @@ fn state_entry(state: MigrationState) -> StateEntry {
         state,
         host: "beta".parse().unwrap(),
         since: Moment(0),
-        open: vec![],
+        resources_to_restore: vec![],
         home: None,
-        from: None,
-        never: false,
+        previous_host: None,
+        never_ran_here: false,
     }
 }
 
@@ -70,13 +70,13 @@ struct Situation {
     state_entry: Option<StateEntry>,
     replicas: Vec<Replica>,
     ours: Vec<ResourceName>,
-    configured: Vec<Configured>,
+    configured: Vec<ResourceConfig>,
     trust_quorum: bool,
     cause: StartCause,
     placement: Placement,
     closed: Option<Note>,
     answers: PeerAnswers,
-    busy: Option<Holder>,
+    busy: Option<LockHolder>,
     read_errors: Vec<String>,
 }
 
@@ -103,21 +103,21 @@ fn decided(situation: &Situation) -> Decision {
     decide(&StartFacts {
         domu: &domu,
         disks: &situation.disks,
-        copies: situation.copies.iter().collect(),
+        domains: situation.copies.iter().collect(),
         state_entry: situation.state_entry.as_ref(),
         replicas: &situation.replicas,
-        ours: &situation.ours,
+        interrupted_claims: &situation.ours,
         configured: &situation.configured,
         trust_quorum: situation.trust_quorum,
         cause: situation.cause,
         placement: situation.placement.clone(),
-        closed: situation.closed.clone(),
+        why_host_takes_no_domus: situation.closed.clone(),
         answers: &situation.answers,
         dead_peers: &[],
         doubts: &[],
-        outlived: &[],
-        local_users: &[],
-        busy: situation.busy.clone(),
+        outlived_peer_disks: &[],
+        local_disk_users: &[],
+        lock_holder: situation.busy.clone(),
         read_errors: &situation.read_errors,
     })
 }
@@ -127,7 +127,7 @@ fn expect(change: impl Fn(&mut Situation), word: &str, evidence: &str) {
     let mut situation = healthy_domu();
     change(&mut situation);
     let decision = decided(&situation);
-    assert_eq!(decision.word(), word, "{decision:?}");
+    assert_eq!(decision.json_name(), word, "{decision:?}");
     assert!(
         decision
             .evidence()
@@ -140,7 +140,7 @@ fn expect(change: impl Fn(&mut Situation), word: &str, evidence: &str) {
 
 #[test]
 fn a_healthy_domu_is_claimed() {
-    assert_eq!(decided(&healthy_domu()).word(), "claim");
+    assert_eq!(decided(&healthy_domu()).json_name(), "claim");
     expect(
         |s| s.state_entry = Some(state_entry(MigrationState::Visiting)),
         "claim",
@@ -203,7 +203,7 @@ fn one_primary_peer_of_one_disk_prevents_a_start() {
     let all_else_unknown = |s: &mut Situation| {
         s.replicas[1].peers[0].role = Role::Primary;
         s.replicas.remove(0);
-        s.busy = Some(Holder::awake("x"));
+        s.busy = Some(LockHolder::running("x"));
         s.read_errors = vec!["y".into()];
     };
     expect(all_else_unknown, "ignored", "is Primary on beta");
@@ -226,7 +226,7 @@ fn an_unknown_state_prevents_a_start() {
         "no answer",
     );
     expect(
-        |s| s.busy = Some(Holder::awake("xen-migrate")),
+        |s| s.busy = Some(LockHolder::running("xen-migrate")),
         "wait",
         "xen-migrate",
     );
@@ -309,7 +309,7 @@ fn host(called: Option<&str>, connected: bool) -> ConfiguredPeer {
     ConfiguredPeer {
         name: called.map(String::from),
         hosts: vec![],
-        connected,
+        has_connection: connected,
         ..ConfiguredPeer::default()
     }
 }
@@ -381,7 +381,7 @@ fn a_peer_or_volume_that_only_drbd_conf_has_prevents_a_start() {
 #[test]
 fn peers_without_a_name_are_counted() {
     // DRBD 8 shows its only peer without a name.
-    let nameless = |s: &mut Situation| s.replicas[0].peers[0].name = UNNAMED.into();
+    let nameless = |s: &mut Situation| s.replicas[0].peers[0].name = UNNAMED_PEER.into();
     expect(nameless, "claim", "r0");
     let two = |s: &mut Situation| {
         nameless(s);
@@ -402,7 +402,7 @@ fn peers_without_a_name_are_counted() {
     // drbd.conf does not connect beta, so the unnamed peer must be another host.
     let disconnected = |s: &mut Situation| {
         nameless(s);
-        s.configured[0].peers[0].connected = false;
+        s.configured[0].peers[0].has_connection = false;
     };
     expect(disconnected, "wait", "to beta");
 }
@@ -410,7 +410,7 @@ fn peers_without_a_name_are_counted() {
 #[test]
 fn unknown_drbd_output_prevents_a_start() {
     expect(
-        |s| s.replicas[0].strange = Some("exists wormhole name:r0".into()),
+        |s| s.replicas[0].unrecognized_line = Some("exists wormhole name:r0".into()),
         "wait",
         "exists wormhole name:r0",
     );
@@ -536,7 +536,7 @@ fn is_well_unless_an_admin_is_needed() {
     let is_well = |change: &dyn Fn(&mut Situation)| {
         let mut situation = healthy_domu();
         change(&mut situation);
-        decided(&situation).is_well()
+        decided(&situation).is_healthy()
     };
     assert!(is_well(&|s| s.copies = vec![domain("web")]));
     for called in ["web--incoming", "web--migratedaway", "migrating-web"] {
@@ -587,7 +587,7 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
         ..PeerAnswers::default()
     };
     let silent = PeerAnswers {
-        silent: vec!["beta".parse().unwrap()],
+        silent_hosts: vec!["beta".parse().unwrap()],
         ..asked.clone()
     };
     let cases = [
@@ -610,7 +610,7 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
             answers: answers.clone(),
             ..healthy_domu()
         };
-        assert_eq!(decided(&situation).word(), word, "{cause:?}, {home:?}");
+        assert_eq!(decided(&situation).json_name(), word, "{cause:?}, {home:?}");
     }
 }
 
@@ -643,7 +643,7 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
         let using = |s: &mut Situation, resource: &str| {
             s.cause = cause;
             s.state_entry = Some(StateEntry {
-                open: vec![name(resource)],
+                resources_to_restore: vec![name(resource)],
                 ..state_entry(state)
             });
         };
@@ -656,7 +656,7 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
 #[test]
 fn a_mark_that_cannot_be_read_keeps_the_domu_off_until_it_is_started_by_name() {
     let damage = |s: &mut Situation| {
-        s.placement.wanted = Wanted::Unreadable {
+        s.placement.desired_state = DesiredState::Unreadable {
             host: "alpha".parse().unwrap(),
             why: "damaged".to_string(),
         };
@@ -683,6 +683,6 @@ fn a_host_in_maintenance_starts_only_what_was_running_a_moment_ago() {
             closed: Some(msg!("the host is {}", "in maintenance").into()),
             ..healthy_domu()
         };
-        assert_eq!(decided(&situation).word(), word, "{cause:?}");
+        assert_eq!(decided(&situation).json_name(), word, "{cause:?}");
     }
 }

@@ -10,8 +10,8 @@ mod tests;
 use crate::core::advice::{self};
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadPeer;
-use crate::core::drbd::{Configured, Connection, Replica, Role};
-use crate::core::lock_holder::Holder;
+use crate::core::drbd::{Connection, Replica, ResourceConfig, Role};
+use crate::core::lock_holder::LockHolder;
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::DomuName;
 use crate::core::placement::Placement;
@@ -26,9 +26,9 @@ use std::slice;
 
 /// Why a disk is attached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Occasion {
+pub enum AttachReason {
     /// Another disk of this guest, or of its stub domain, is on the same resource.
-    InUse,
+    InUseBySameGuest,
     /// The guest arrives by a migration.
     Arrival,
     /// The guest reboots, and the resource has been Primary here since it ran.
@@ -45,9 +45,9 @@ pub enum Occasion {
 #[derive(Debug, Clone)]
 pub struct AttachFacts<'a> {
     pub domu: &'a DomuName,
-    pub occasion: Occasion,
+    pub reason: AttachReason,
     pub replica: &'a Replica,
-    pub file: &'a Configured,
+    pub resource_config: &'a ResourceConfig,
     pub state_entry: Option<&'a StateEntry>,
     /// Other guests may use this disk too, and another disk keeps this guest from running twice.
     pub is_shared: bool,
@@ -55,41 +55,45 @@ pub struct AttachFacts<'a> {
     pub dead_peers: &'a [DeadPeer],
     pub doubts: &'a [DiskDoubt],
     /// The process that holds the domU's lock.
-    pub busy: Option<Holder>,
+    pub lock_holder: Option<LockHolder>,
     /// What could not be read. It stops only a new start.
-    pub errors: &'a [String],
+    pub read_errors: &'a [String],
 }
 
 /// How a disk is attached.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Attach {
+pub enum AttachDecision {
     /// The resource is Primary here, and may be used.
-    AsItIs,
+    AlreadyPrimary,
     /// Promote it beside the Primary of a peer, and check [`has_primary_peer`] again.
-    BesidePrimary,
+    PromoteBesidePrimary,
     /// Promote it: no other host has this resource.
-    WithoutPeers,
-    /// Promote it under fencing, and check [`super::claim::holds`].
+    PromoteWithoutPeers,
+    /// Promote it under fencing, and check [`super::claim::check_after_promotion`].
     Claim(Proof),
     Refuse(Message),
 }
 
 /// Decides how a disk is attached, or that it is not.
-pub fn attach(facts: &AttachFacts<'_>) -> Attach {
+pub fn decide_attach(facts: &AttachFacts<'_>) -> AttachDecision {
     let replica = facts.replica;
     let is_primary = replica.role == Role::Primary;
     let is_only_primary = is_primary && !replica.peer_is_primary();
-    let may_share = facts.is_shared && facts.file.options.two_primaries;
-    match facts.occasion {
-        // A reboot adds no copy of the guest, even if a peer was left Primary.
-        Occasion::InUse | Occasion::Reboot if is_primary => Attach::AsItIs,
-        Occasion::Arrival if has_primary_peer(replica) => Attach::BesidePrimary,
-        Occasion::Arrival => Attach::Refuse(no_primary_peer(replica)),
-        Occasion::Claimed | Occasion::RunningDomain if is_only_primary => Attach::AsItIs,
-        _ if facts.is_shared && is_only_primary => Attach::AsItIs,
-        _ if may_share && has_primary_peer(replica) => Attach::BesidePrimary,
-        _ if has_no_peers(facts) => Attach::WithoutPeers,
-        _ => start(facts),
+    let may_share = facts.is_shared && facts.resource_config.options.two_primaries;
+    match facts.reason {
+        // A reboot adds no second domain of the guest, even if a peer was left Primary.
+        AttachReason::InUseBySameGuest | AttachReason::Reboot if is_primary => {
+            AttachDecision::AlreadyPrimary
+        }
+        AttachReason::Arrival if has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
+        AttachReason::Arrival => AttachDecision::Refuse(no_primary_peer_message(replica)),
+        AttachReason::Claimed | AttachReason::RunningDomain if is_only_primary => {
+            AttachDecision::AlreadyPrimary
+        }
+        _ if facts.is_shared && is_only_primary => AttachDecision::AlreadyPrimary,
+        _ if may_share && has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
+        _ if has_no_peers(facts) => AttachDecision::PromoteWithoutPeers,
+        _ => decide_new_start(facts),
     }
 }
 
@@ -97,19 +101,20 @@ pub fn attach(facts: &AttachFacts<'_>) -> Attach {
 /// none.
 fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
     let mut shown = facts.replica.peers.iter();
-    facts.file.peers.is_empty() && shown.all(|peer| peer.connection == Connection::StandAlone)
+    facts.resource_config.peers.is_empty()
+        && shown.all(|peer| peer.connection == Connection::StandAlone)
 }
 
 /// Asks the gate about a new start of a domU, of which only this one disk is known.
-fn start(facts: &AttachFacts<'_>) -> Attach {
-    let name = &facts.file.resource;
+fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
+    let name = &facts.resource_config.resource;
     let disk = DiskSnapshot {
         vdev: String::new(),
         target: name.to_string(),
         resource: Some(name.clone()),
         stack: None,
         may_be_on: Vec::new(),
-        promoter: Promoter::Script,
+        promoter: Promoter::HotplugScript,
         writable: true,
         cdrom: false,
     };
@@ -118,26 +123,26 @@ fn start(facts: &AttachFacts<'_>) -> Attach {
         domu: facts.domu,
         disks: &[disk],
         placement: Placement::UNKNOWN,
-        copies: vec![],
+        domains: vec![],
         state_entry: facts.state_entry,
-        closed: None,
+        why_host_takes_no_domus: None,
         replicas: slice::from_ref(facts.replica),
-        ours: &[],
-        configured: slice::from_ref(facts.file),
+        interrupted_claims: &[],
+        configured: slice::from_ref(facts.resource_config),
         trust_quorum: facts.trust_quorum,
         dead_peers: facts.dead_peers,
         doubts: facts.doubts,
-        outlived: &[],
-        local_users: &[],
-        busy: facts.busy.clone(),
-        read_errors: facts.errors,
+        outlived_peer_disks: &[],
+        local_disk_users: &[],
+        lock_holder: facts.lock_holder.clone(),
+        read_errors: facts.read_errors,
         answers: &PeerAnswers::default(),
     });
     match permit {
-        Err(decision) => Attach::Refuse(refusal(facts, &decision)),
+        Err(decision) => AttachDecision::Refuse(refusal(facts, &decision)),
         Ok(permit) => match permit.proofs() {
-            [(_, proof)] if facts.replica.role != Role::Primary => Attach::Claim(*proof),
-            _ => Attach::AsItIs,
+            [(_, proof)] if facts.replica.role != Role::Primary => AttachDecision::Claim(*proof),
+            _ => AttachDecision::AlreadyPrimary,
         },
     }
 }
@@ -151,16 +156,16 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
         Decision::Migrated(_) => msg!("it is {}", evidence),
         _ => evidence.to_message(),
     };
-    if !decision.is_well() {
+    if !decision.is_healthy() {
         return text;
     }
     let is_away = facts
         .state_entry
-        .is_some_and(|r| r.state == MigrationState::Away);
+        .is_some_and(|entry| entry.state == MigrationState::Away);
     if !is_away {
-        text += advice::lines(&[OwnCommand::Where(domu).see()]);
+        text += advice::indented_lines(&[OwnCommand::Where(domu).as_see()]);
     } else if facts.replica.is_connected() {
-        text += advice::lines(&[OwnCommand::Reverse(domu).fix()]);
+        text += advice::indented_lines(&[OwnCommand::Reverse(domu).as_fix()]);
     }
     text
 }
@@ -176,7 +181,7 @@ pub(crate) fn is_connecting(replica: &Replica) -> bool {
     !replica.peers.is_empty() && !replica.is_connected() && !replica.is_standalone()
 }
 
-pub(crate) fn no_primary_peer(replica: &Replica) -> Message {
+pub(crate) fn no_primary_peer_message(replica: &Replica) -> Message {
     msg!(
         "{} is not connected to a Primary: {}",
         replica.resource,
@@ -195,17 +200,18 @@ pub(crate) fn may_restart(reason: Option<ShutdownReason>) -> bool {
 /// How a domain uses a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Mode {
+pub enum DiskAccessMode {
     Read,
     Write,
     /// xend's `w!`.
     SharedWrite,
 }
 
-impl Mode {
+impl DiskAccessMode {
     /// Whether a disk may be attached in this mode while it is in use in the other one.
-    pub(crate) fn goes_with(self, other: Mode) -> bool {
-        self == Mode::SharedWrite || (self == Mode::Read && other == Mode::Read)
+    pub(crate) fn is_compatible_with(self, other: DiskAccessMode) -> bool {
+        self == DiskAccessMode::SharedWrite
+            || (self == DiskAccessMode::Read && other == DiskAccessMode::Read)
     }
 }
 
@@ -218,7 +224,7 @@ pub(crate) fn is_same_guest(user: &str, new: &str) -> bool {
 }
 
 /// How Dom0 has mounted a DRBD device, according to `/proc/self/mountinfo`.
-pub fn mounted(mountinfo: &str, minor: u32) -> Option<Mode> {
+pub fn dom0_mount_mode(mountinfo: &str, minor: u32) -> Option<DiskAccessMode> {
     let device = format!("{DRBD_MAJOR}:{minor}");
     let mut found = None;
     for line in mountinfo.lines() {
@@ -227,9 +233,9 @@ pub fn mounted(mountinfo: &str, minor: u32) -> Option<Mode> {
             && number == device
         {
             if !options.starts_with("ro") {
-                return Some(Mode::Write);
+                return Some(DiskAccessMode::Write);
             }
-            found = Some(Mode::Read);
+            found = Some(DiskAccessMode::Read);
         }
     }
     found

@@ -1,4 +1,5 @@
-//! The advice for a domU that is down.
+//! Chooses the advice on how to start a domU that is down: which command, on which host, and under
+//! which condition.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -24,7 +25,7 @@ pub(crate) enum WhyDown<'a> {
     /// Nothing shows that it is meant to be down.
     Unexpected,
     /// Somebody may have stopped it on purpose.
-    MaybeMeant,
+    MaybeOnPurpose,
     /// The domU has ended on the host that it was visiting, and that host cannot confirm it.
     UnconfirmedEndOn(&'a HostName),
 }
@@ -39,7 +40,7 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
             dead: &[],
             reason: Some(&reason),
         };
-        return failover.when(should_run);
+        return failover.as_fix_if(should_run);
     }
     let start = if domu.has_start_verb {
         OwnCommand::Start(domu.name)
@@ -47,17 +48,17 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
         OwnCommand::StartAsAtBoot(domu.name)
     };
     if domu.is_in_maintenance {
-        return start.fix().after_maintenance();
+        return start.as_fix().after_maintenance();
     }
     match domu.why {
-        WhyDown::Unexpected => start.fix(),
-        _ => start.when(should_run),
+        WhyDown::Unexpected => start.as_fix(),
+        _ => start.as_fix_if(should_run),
     }
 }
 
 impl<'a> DownDomu<'a> {
     /// A domU on this host, which is not in maintenance.
-    pub(crate) fn here(name: &'a DomuName, why: WhyDown<'a>) -> DownDomu<'a> {
+    pub(crate) fn on_this_host(name: &'a DomuName, why: WhyDown<'a>) -> DownDomu<'a> {
         DownDomu {
             name,
             why,
@@ -79,7 +80,7 @@ impl DomuOnHost<'_> {
             ));
         }
         let config = self.snapshot.and_then(|snapshot| snapshot.config.found());
-        if let Some(config) = config.filter(|config| config.trouble.is_some()) {
+        if let Some(config) = config.filter(|config| config.read_error.is_some()) {
             return Advice::Do(msg!(
                 "Correct {} on {}, then run there: {}",
                 config.path,
@@ -88,16 +89,16 @@ impl DomuOnHost<'_> {
             ));
         }
         let why = match self.sent_to() {
-            Some(host) if !self.sees_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
-            Some(_) => WhyDown::MaybeMeant,
-            None if self.is_kept_off() => WhyDown::MaybeMeant,
+            Some(host) if !self.drbd_shows_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
+            Some(_) => WhyDown::MaybeOnPurpose,
+            None if self.is_kept_off() => WhyDown::MaybeOnPurpose,
             None => WhyDown::Unexpected,
         };
         how_to_start(DownDomu {
             name,
             why,
             is_in_maintenance: self.is_in_maintenance,
-            has_start_verb: self.release.has(Ability::Lifecycle),
+            has_start_verb: self.release.supports(Ability::Lifecycle),
         })
     }
 
@@ -112,11 +113,11 @@ impl DomuOnHost<'_> {
     }
 
     /// Whether DRBD shows that a host does not use the domU's disks.
-    fn sees_unused_on(&self, host: &HostName) -> bool {
+    fn drbd_shows_unused_on(&self, host: &HostName) -> bool {
         let is_unused_there =
             |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);
         self.is_stopped_everywhere()
-            || !self.disks.is_empty() && self.own_disks().all(is_unused_there)
+            || !self.disks.is_empty() && self.exclusive_disks().all(is_unused_there)
     }
 }
 

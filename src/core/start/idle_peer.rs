@@ -11,7 +11,7 @@
 //! * The domU is at home here. Otherwise only the peer's answer tells of disks that this host does
 //!   not have.
 
-use crate::core::drbd::Configured;
+use crate::core::drbd::ResourceConfig;
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::names::HostName;
 use crate::core::start::StartFacts;
@@ -23,7 +23,11 @@ pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
         return false;
     };
     let mut shared = shared_resources_of(facts.disks).into_iter();
-    let is_pair = shared.all(|name| facts.file(name).is_some_and(|file| file.peers.len() == 1));
+    let is_pair = shared.all(|name| {
+        facts
+            .resource_config(name)
+            .is_some_and(|file| file.peers.len() == 1)
+    });
     let mut common = facts
         .configured
         .iter()
@@ -33,10 +37,11 @@ pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
         && common.all(|file| is_secondary_for(facts, file, host))
 }
 
-fn is_secondary_for(facts: &StartFacts<'_>, file: &Configured, host: &HostName) -> bool {
+fn is_secondary_for(facts: &StartFacts<'_>, file: &ResourceConfig, host: &HostName) -> bool {
     facts.replica(&file.resource).is_some_and(|replica| {
         let is_secondary_there =
             |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_secondary();
-        file.unshown(replica).is_none() && links(replica, Some(file)).iter().any(is_secondary_there)
+        file.describe_missing_in_kernel(replica).is_none()
+            && links(replica, Some(file)).iter().any(is_secondary_there)
     })
 }

@@ -1,4 +1,5 @@
-//! Writable disks outside DRBD. A standby may have one of the same name, but never with its data.
+//! The gate's check of writable disks outside DRBD. A standby may have a disk of the same name, but
+//! DRBD has not given it the guest's data, so such a domU normally starts only at its home.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -23,12 +24,13 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let what = disk.why_local();
     match facts.cause {
         // These starts are refused below if the domU's home is, or may be, another host.
-        StartCause::Boot | StartCause::Waited | StartCause::Operator => {}
+        StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator => {}
         StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => {
             return None;
         }
         StartCause::FailoverOfHost => {
-            let advice = OwnCommand::failover(domu).when(msg!("that disk is good enough here"));
+            let advice =
+                OwnCommand::failover(domu).as_fix_if(msg!("that disk is good enough here"));
             return Some(Note::new(what, [advice]));
         }
         // Somebody has chosen this host for it. A cold move has the check `disks`.
@@ -50,7 +52,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         if ignored_checks(home, None, &[]).contains(&Check::Disks) {
             return None;
         }
-        let start = OwnCommand::Start(domu).fix().on(&home.host);
+        let start = OwnCommand::Start(domu).as_fix().on(&home.host);
         let what = msg!("{}, and its home is {}", what, home.host);
         return Some(Note::new(what, [start]));
     }
@@ -60,7 +62,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     ));
     if let Some(host) = facts
         .answers
-        .silent
+        .silent_hosts
         .iter()
         .find(|host| has_disks(facts, host))
     {
@@ -88,6 +90,6 @@ pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
 fn has_disks(facts: &StartFacts<'_>, host: &HostName) -> bool {
     all_resources_of(facts.disks)
         .into_iter()
-        .filter_map(|name| facts.file(name))
+        .filter_map(|name| facts.resource_config(name))
         .any(|file| file.has_host(host))
 }

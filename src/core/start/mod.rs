@@ -22,6 +22,6 @@ pub mod shared;
 mod visit;
 
 pub use cause::StartCause;
-pub use decision::{Decision, LeftAlone};
+pub use decision::{Decision, NoStartReason};
 pub use doubts::DiskDoubt;
 pub use gate::{PeerAnswers, Permit, StartFacts, decide, may_start};

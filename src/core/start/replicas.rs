@@ -6,7 +6,7 @@ use crate::core::command::OwnCommand;
 use crate::core::drbd::connect;
 use crate::core::drbd::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::drbd::{
-    Configured, Connection, Disk, Peer, PeerVolume, Replica, Replication, Role,
+    Connection, Disk, Peer, PeerVolume, Replica, Replication, ResourceConfig, Role,
 };
 use crate::core::fleet::{DrbdLink, links};
 use crate::core::message::Message;
@@ -20,12 +20,12 @@ use crate::msg;
 pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
     let Some(replica) = facts.replica(name) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
-        let up = connect::checked(up, facts.file(name), None);
+        let up = connect::guard_adjust_advice(up, facts.resource_config(name), None);
         return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
     };
     match replica.role {
         Role::Secondary => {}
-        Role::Primary if facts.may_be_primary(name) => {}
+        Role::Primary if facts.is_primary_role_explained(name) => {}
         Role::Primary if facts.cause.is_failover() => {
             let what = msg!("DRBD resource {} is Primary here, and in use", name);
             return Err(Note::new(
@@ -35,7 +35,7 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
         }
         Role::Primary => {
             let what = msg!("DRBD {} is Primary here without the domU", name);
-            return Err(Note::new(what, Some(demote(name))));
+            return Err(Note::new(what, Some(advice_to_demote(name))));
         }
         Role::Unknown | Role::Other(_) => {
             return Err(Note::new(
@@ -47,21 +47,21 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     if replica.peers.is_empty() && !facts.cause.is_failover() {
         return Err(Note::new(msg!("DRBD {} has no peer", name), None));
     }
-    let Some(file) = facts.file(name) else {
+    let Some(file) = facts.resource_config(name) else {
         return Err(Note::new(msg!("DRBD {} is not in drbd.conf", name), None));
     };
     if facts.cause.is_failover() {
         return proof_for_failover(facts, replica, file);
     }
-    if let Some((what, advice)) = file.unshown(replica) {
+    if let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));
     }
     let proof = match absent::proof(facts, replica, file) {
         Some(proof) => proof,
         None => proof_by_peers(facts, replica, file)?,
     };
-    let mut used = claim::as_used(replica, facts.cause);
-    if proof == Proof::CalledDead {
+    let mut used = claim::replica_for_start(replica, facts.cause);
+    if proof == Proof::DeclaredDeadEarlier {
         used = absent::with_consistent_as_up_to_date(used);
     }
     match objection_to_data(&used, file, facts) {
@@ -74,22 +74,22 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
 fn check_no_writes_missed(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
 ) -> Result<(), Note> {
     // The guest has just run on this disk.
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
     }
-    let ours = links(replica, Some(file));
+    let links_here = links(replica, Some(file));
     for there in &facts.answers.snapshots {
         let Some(resource) = there.replica(&replica.resource) else {
             continue;
         };
-        let back = resource
+        let link_to_here = resource
             .links()
             .into_iter()
-            .find(|link| shared::leads_back(link, &ours));
-        let Some(host) = back.as_ref().and_then(DrbdLink::host) else {
+            .find(|link| shared::leads_to_this_host(link, &links_here));
+        let Some(host) = link_to_here.as_ref().and_then(DrbdLink::host) else {
             continue;
         };
         let here = HostReplica {
@@ -97,11 +97,12 @@ fn check_no_writes_missed(
             replica,
             file,
         };
-        if let Some(found) = ReplicaMismatch::between(here, HostReplica::of(&there.host, resource))
-            && found.has_missed_writes_on(host)
+        if let Some(mismatch) =
+            ReplicaMismatch::between(here, HostReplica::of(&there.host, resource))
+            && mismatch.has_missed_writes_on(host)
         {
             return Err(Note::new(
-                found.message(),
+                mismatch.message(),
                 Some(Advice::recover(facts.domu)),
             ));
         }
@@ -110,10 +111,10 @@ fn check_no_writes_missed(
 }
 
 /// The evidence for a start.
-pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
+pub(super) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
     let name = &replica.resource;
     match proof {
-        Proof::EveryPeer => msg!("DRBD {} is Secondary on all hosts and UpToDate", name),
+        Proof::AllPeersSecondary => msg!("DRBD {} is Secondary on all hosts and UpToDate", name),
         Proof::OutdatedPeers => msg!("DRBD {} is UpToDate here alone", name),
         Proof::Quorum => msg!(
             "DRBD {} has quorum without {}",
@@ -121,7 +122,7 @@ pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
             missing_peers(replica)
         ),
         Proof::DeadPeers => msg!("the missing peers of DRBD {} were called dead", name),
-        Proof::CalledDead => msg!(
+        Proof::DeclaredDeadEarlier => msg!(
             "the missing peers of DRBD {} were called dead, and have not been connected since",
             name
         ),
@@ -139,7 +140,7 @@ pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
 }
 
 /// The advice to demote a resource. It is safe: DRBD refuses while the disk is in use.
-pub(super) fn demote(name: &ResourceName) -> Advice {
+pub(super) fn advice_to_demote(name: &ResourceName) -> Advice {
     Advice::Fix(format!("drbdadm secondary {name}"))
 }
 
@@ -150,7 +151,7 @@ pub(super) fn is_secondary(peer: &Peer) -> bool {
 fn missing_peers(replica: &Replica) -> String {
     let peers = replica.peers.iter();
     let missing = peers.filter(|p| p.connection != Connection::Connected);
-    join(missing.map(Peer::called), ", ")
+    join(missing.map(Peer::display_name), ", ")
 }
 
 /// The proof for a failover. The operator's declaration stands in for missing peers, but not for a
@@ -158,11 +159,12 @@ fn missing_peers(replica: &Replica) -> String {
 fn proof_for_failover(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
 ) -> Result<Proof, Note> {
     check_usable(replica)?;
-    let is_understood = replica.strange.is_none() && file.unshown_volumes(replica).is_empty();
-    if !is_understood && let Some((what, advice)) = file.unshown(replica) {
+    let is_understood =
+        replica.unrecognized_line.is_none() && file.volumes_missing_in_kernel(replica).is_empty();
+    if !is_understood && let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));
     }
     let links = links(replica, Some(file));
@@ -195,7 +197,7 @@ pub(super) fn check_usable(replica: &Replica) -> Result<(), Note> {
 fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
 ) -> Result<Proof, Note> {
     let (name, missing) = (&replica.resource, missing_peers(replica));
     let are_outdated = facts.cause == StartCause::ClusterWithOutdatedPeers;
@@ -207,7 +209,9 @@ fn proof_by_peers(
             let peers = replica.peers.iter();
             let peer = peers
                 .filter(|p| p.connection != Connection::Connected || !is_secondary(p))
-                .min_by_key(|p| absent::is_called_dead(facts, name, &DrbdLink::of(p, Some(file))));
+                .min_by_key(|p| {
+                    absent::is_declared_dead(facts, name, &DrbdLink::of(p, Some(file)))
+                });
             Err(match peer {
                 Some(peer) => objection_to_peer(facts, file, peer),
                 None => Note::new(msg!("DRBD {} does not show who is Primary", name), None),
@@ -242,9 +246,13 @@ fn proof_by_peers(
 }
 
 /// Why this peer does not prove that its host does not run the domU.
-pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer: &Peer) -> Note {
+pub(super) fn objection_to_peer(
+    facts: &StartFacts<'_>,
+    file: &ResourceConfig,
+    peer: &Peer,
+) -> Note {
     let link = DrbdLink::of(peer, Some(file));
-    let (domu, name, host) = (facts.domu, &file.resource, link.called());
+    let (domu, name, host) = (facts.domu, &file.resource, link.display_name());
     match &peer.connection {
         Connection::StandAlone => {
             // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
@@ -262,7 +270,7 @@ pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer:
         Connection::Connected => {
             Note::new(msg!("DRBD {} is {} on {}", name, peer.role, host), None)
         }
-        _ if absent::is_called_dead(facts, name, &link) => {
+        _ if absent::is_declared_dead(facts, name, &link) => {
             let what = msg!(
                 "{} was called dead, but the other hosts of DRBD {} have not confirmed that it stayed away",
                 host,
@@ -270,7 +278,7 @@ pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer:
             );
             // `block-drbd` asks no other host.
             let advice = if facts.cause == StartCause::Hotplug {
-                OwnCommand::Start(domu).fix()
+                OwnCommand::Start(domu).as_fix()
             } else {
                 Advice::failover_if_dead(host, domu)
             };
@@ -280,7 +288,7 @@ pub(super) fn objection_to_peer(facts: &StartFacts<'_>, file: &Configured, peer:
             if let Some(there) = absent::answer_of(facts, &link) {
                 return objection_to_answer(there, name);
             }
-            let what = absent::lapsed_declaration(facts, name, &link)
+            let what = absent::why_declaration_has_lapsed(facts, name, &link)
                 .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
             Note::new(what, Some(Advice::failover_if_dead(host, domu)))
         }
@@ -308,20 +316,20 @@ fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> Note {
 /// Why the data on this host may be old or incomplete.
 pub(super) fn objection_to_data(
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
     facts: &StartFacts<'_>,
 ) -> Option<Note> {
     let (name, domu) = (&replica.resource, facts.domu);
     // A peer's disk that DRBD could not compare may have newer data. That is ruled out in a cold
     // move, whose guest has just run on the data here.
     if !facts.cause.is_cold_move()
-        && let Some((peer, volume)) = replica.uncompared()
-        && !outlived::is_older(facts, replica, file)
+        && let Some((peer, volume)) = replica.uncompared_peer_volume()
+        && !outlived::is_peer_disk_older(facts, replica, file)
     {
         let what = msg!(
             "disk {} on {} is {}, its data may be newer",
             name,
-            DrbdLink::of(peer, Some(file)).called(),
+            DrbdLink::of(peer, Some(file)).display_name(),
             volume.disk
         );
         let command = OwnCommand::failover(domu).to_string();

@@ -13,7 +13,7 @@ use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::connect;
-use crate::core::drbd::{Configured, Peer, Replica, Role};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::fleet::{DomuOnHost, DrbdLink, links};
 use crate::core::lifecycle::configs;
 use crate::core::message::Message;
@@ -21,10 +21,14 @@ use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self};
-use crate::core::start::{Decision, LeftAlone, StartCause, StartFacts, absent, idle_peer};
+use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, idle_peer};
 use crate::core::status_file::{MigrationState, StateEntry};
-use crate::core::storage::shared::{SharedSplit, how_to_prepare, how_to_promote, unnamed_hosts};
-use crate::core::storage::{DiskKind, DiskUse, DiskUser, Exclusive, only_in, shared_resources_of};
+use crate::core::storage::shared::{
+    SharedSplitBrain, how_to_prepare, how_to_promote, unnamed_hosts_problem,
+};
+use crate::core::storage::{
+    DiskKind, DiskUse, DiskUser, ExclusiveReason, shared_resources_of, writable_disks_only_in,
+};
 use crate::msg;
 
 /// Why a disk is not there, as far as DRBD tells.
@@ -32,7 +36,11 @@ pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_missing())?;
     let mut advice = Vec::new();
     for name in &disk.may_be_on {
-        advice.extend(how_to_prepare(name, facts.replica(name), facts.file(name)));
+        advice.extend(how_to_prepare(
+            name,
+            facts.replica(name),
+            facts.resource_config(name),
+        ));
     }
     advice.push(disk.how_to_activate(None));
     let what = msg!("disk {} ({}) is not there", disk.vdev, disk.target);
@@ -41,12 +49,12 @@ pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Note> {
 
 /// What shows that this host has the current data of a shared resource.
 pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
-    let (Some(replica), Some(file)) = (facts.replica(name), facts.file(name)) else {
+    let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name)) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
-        let up = connect::checked(up, facts.file(name), None);
+        let up = connect::guard_adjust_advice(up, facts.resource_config(name), None);
         return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
     };
-    if let Some((what, advice)) = file.unshown(replica) {
+    if let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));
     }
     if replica.role != Role::Primary {
@@ -73,11 +81,11 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
 fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
 ) -> Result<Proof, Note> {
     let links = links(replica, Some(file));
     let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
-        return Ok(Proof::EveryPeer);
+        return Ok(Proof::AllPeersSecondary);
     };
     // After a failed cold move the domU may start again without a link to the target, because it
     // has just written to this side. The target still has to answer: see `must_answer`.
@@ -96,17 +104,17 @@ fn proof_by_peers(
     if links.iter().all(has_no_data) {
         return Ok(Proof::PeersWithoutData);
     }
-    if absent::are_called_dead(facts, &replica.resource, &links) {
-        return Ok(Proof::CalledDead);
+    if absent::are_declared_dead(facts, &replica.resource, &links) {
+        return Ok(Proof::DeclaredDeadEarlier);
     }
     let absent = links
         .iter()
         .find(|link| !has_no_data(link))
         .unwrap_or(absent);
     let answer = absent::answer_of(facts, absent);
-    if let Some(split) = answer.and_then(|there| SharedSplit::of(&replica.resource, &[there])) {
-        let note = split.note();
-        return Err(note);
+    if let Some(split) = answer.and_then(|there| SharedSplitBrain::of(&replica.resource, &[there]))
+    {
+        return Err(split.note());
     }
     Err(match absent.peer {
         Some(peer) => replicas::objection_to_peer(facts, file, peer),
@@ -126,7 +134,7 @@ fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note
         "DRBD {} is StandAlone, perhaps a split brain",
         replica.resource
     );
-    let see = OwnCommand::StatusOfFleet.see();
+    let see = OwnCommand::StatusOfFleet.as_see();
     Err(Note::new(what, Some(see)))
 }
 
@@ -136,12 +144,12 @@ pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), N
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
     }
-    for disk in facts.disks.iter().filter(|disk| disk.is_written()) {
-        let DiskKind::OneHost(stack, _) = disk.kind() else {
+    for disk in facts.disks.iter().filter(|disk| disk.is_writable_disk()) {
+        let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             continue;
         };
         for name in &stack.resources {
-            if let (Some(replica), Some(file)) = (facts.replica(name), facts.file(name))
+            if let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name))
                 && file.options.two_primaries
             {
                 check_not_split(replica, &links(replica, Some(file)))?;
@@ -152,24 +160,24 @@ pub(super) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), N
 }
 
 /// The evidence for a start.
-pub(super) fn describe(replica: &Replica, proof: Proof) -> Message {
+pub(super) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
     match proof {
-        Proof::EveryPeer => msg!(
+        Proof::AllPeersSecondary => msg!(
             "the shared resource {} is connected and UpToDate",
             replica.resource
         ),
         Proof::DisconnectedForMove => msg!("it has just run here on {}", replica.resource),
-        _ => replicas::describe(replica, proof),
+        _ => replicas::describe_proof(replica, proof),
     }
 }
 
 /// Checks just before the creation that nothing has changed since the decision. A host that has
 /// connected since was not asked.
-pub(crate) fn still_holds(before: &Replica, now: &Replica) -> Result<(), Message> {
+pub(crate) fn check_unchanged(before: &Replica, now: &Replica) -> Result<(), Message> {
     let connected = |replica: &Replica| -> Vec<String> {
         let links = links(replica, None).into_iter();
         let connected = links.filter(DrbdLink::is_connected);
-        connected.map(|link| link.called()).collect()
+        connected.map(|link| link.display_name()).collect()
     };
     if now.role == Role::Primary && connected(now) == connected(before) {
         return Ok(());
@@ -179,16 +187,21 @@ pub(crate) fn still_holds(before: &Replica, now: &Replica) -> Result<(), Message
 
 /// The decision if another host has said that it has the domU.
 pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
-    for there in facts.answers.snapshots.iter().chain(&facts.answers.earlier) {
-        if there.running().is_some() || there.is_rebooting {
-            return Some(Decision::Ignored(LeftAlone {
+    for there in facts
+        .answers
+        .snapshots
+        .iter()
+        .chain(&facts.answers.first_snapshots)
+    {
+        if there.running_domain().is_some() || there.is_rebooting {
+            return Some(Decision::Ignored(NoStartReason {
                 evidence: msg!("running on {}", there.host).into(),
-                well: true,
-                stopped: false,
+                is_healthy: true,
+                is_stopped_on_purpose: false,
             }));
         }
-        if let Some(copy) = there.copies.first() {
-            let state = copy.domain.state.to_message();
+        if let Some(found) = there.domains.first() {
+            let state = found.domain.state.to_message();
             return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
         }
     }
@@ -197,15 +210,17 @@ pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
 
 /// The reason to leave a domU alone that the state file has on another host. Only the answer of
 /// that host can contradict it.
-pub(super) fn migrated(facts: &StartFacts<'_>, entry: &StateEntry) -> LeftAlone {
+pub(super) fn migrated_reason(facts: &StartFacts<'_>, entry: &StateEntry) -> NoStartReason {
     let (domu, host) = (facts.domu, &entry.host);
     let answers = &facts.answers.snapshots;
     let is_stopped = found_elsewhere(facts).is_none()
         && answers.iter().any(|there| {
-            there.host.same_host(host) && there.went_on_to().is_none() && there.holder().is_none()
+            there.host.same_host(host)
+                && there.migrated_to().is_none()
+                && there.lock_holder().is_none()
         });
-    let mut sharers = sharers(facts).into_iter();
-    let is_cut_off = sharers.any(|link| !link.is_connected() && link.may_lead_to(host));
+    let mut shared_links = links_of_shared_resources(facts).into_iter();
+    let is_cut_off = shared_links.any(|link| !link.is_connected() && link.may_lead_to(host));
     let is_away = entry.state == MigrationState::Away;
     let evidence = if is_stopped && is_away {
         let advice = facts.how_to_start_after_end_on(host);
@@ -217,27 +232,27 @@ pub(super) fn migrated(facts: &StartFacts<'_>, entry: &StateEntry) -> LeftAlone 
     } else {
         msg!("on {}", host).into()
     };
-    LeftAlone {
+    NoStartReason {
         evidence,
-        well: !is_stopped,
-        stopped: false,
+        is_healthy: !is_stopped,
+        is_stopped_on_purpose: false,
     }
 }
 
-/// Why the answers do not show that no other host has the domU or is starting it. [`proof`] has
+/// Refuses unless the answers show that no other host has the domU or is starting it. [`proof`] has
 /// dealt with the hosts that have a disk and are not connected.
 pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
     let answers = facts.answers;
-    for there in answers.snapshots.iter().chain(&answers.earlier) {
-        if is_at_work(there, facts.cause, facts.state_entry) {
+    for there in answers.snapshots.iter().chain(&answers.first_snapshots) {
+        if may_be_starting_domu(there, facts.cause, facts.state_entry) {
             return Err(msg!("{} may be starting it", there.host).into());
         }
-        if there.in_flight() && !facts.cause.is_cold_move() {
+        if there.has_unfinished_migration() && !facts.cause.is_cold_move() {
             let what = msg!("{} has an unfinished migration of it", there.host);
             return Err(Note::new(what, [Advice::recover(facts.domu)]));
         }
-        if let Some(copy) = there.copies.iter().find(|copy| !copy.domain.state.dying) {
-            let state = copy.domain.state.to_message();
+        if let Some(found) = there.domains.iter().find(|found| !found.domain.state.dying) {
+            let state = found.domain.state.to_message();
             return Err(msg!("it is {} on {}", state, there.host).into());
         }
         if there.is_rebooting {
@@ -250,7 +265,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
         check_users(facts, there)?;
         check_volumes(facts, there)?;
     }
-    for link in sharers(facts) {
+    for link in links_of_shared_resources(facts) {
         if !must_answer(facts, &link) {
             continue;
         }
@@ -258,14 +273,14 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
             let mut snapshots = snapshots.iter();
             snapshots.any(|there| link.leads_only_to(&there.host))
         };
-        if !has_answered(&answers.snapshots) || !has_answered(&answers.earlier) {
-            return Err(no_answer(facts, &link));
+        if !has_answered(&answers.snapshots) || !has_answered(&answers.first_snapshots) {
+            return Err(no_answer_note(facts, &link));
         }
         // The answer of an older version is not enough. It does not tell of a guest that is between
         // two domains of a reboot.
         let there = absent::answer_of(facts, &link);
-        if there.is_some_and(|there| !there.contact().has(Ability::SharedDisks)) {
-            let what = msg!("{} has an older xen-drbd", link.called());
+        if there.is_some_and(|there| !there.capabilities().supports(Ability::SharedDisks)) {
+            let what = msg!("{} has an older xen-drbd", link.display_name());
             let install = Advice::Do(msg!("Install the same version on both hosts."));
             return Err(Note::new(what, [install]));
         }
@@ -289,9 +304,9 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     }
     if link.is_connected() {
         // A Secondary does not run it. If it is promoted and starts it, it asks here.
-        let needs_no_more =
+        let is_role_enough =
             link.is_diskless || cause.is_cold_move() || idle_peer::is_idle(facts, link);
-        return !(link.is_secondary() && needs_no_more);
+        return !(link.is_secondary() && is_role_enough);
     }
     // Of the hosts that are not connected, `proof` has dealt with those that have a disk. One
     // without a disk has to answer, because a guest there goes on when the link is back.
@@ -306,13 +321,15 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
         let Some(replica) = facts.replica(name) else {
             continue;
         };
-        let ours = links(replica, facts.file(name));
-        let has_lost_us = |link: &DrbdLink<'_>| !link.is_connected() && leads_back(link, &ours);
+        let links_here = links(replica, facts.resource_config(name));
+        let has_lost_this_host =
+            |link: &DrbdLink<'_>| !link.is_connected() && leads_to_this_host(link, &links_here);
         let seems_connected =
             |link: &DrbdLink<'_>| link.is_connected() && link.may_lead_to(&there.host);
-        if ours.iter().any(seems_connected) && resource.links().iter().any(has_lost_us) {
+        if links_here.iter().any(seems_connected) && resource.links().iter().any(has_lost_this_host)
+        {
             let what = msg!("DRBD {} is not connected on {}", name, there.host);
-            let see = OwnCommand::StatusOfFleet.see();
+            let see = OwnCommand::StatusOfFleet.as_see();
             return Err(Note::new(what, [see]));
         }
     }
@@ -329,15 +346,19 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
         let Some(replica) = facts.replica(name).filter(|_| shared.contains(&name)) else {
             continue;
         };
-        let ours = links(replica, facts.file(name));
+        let links_here = links(replica, facts.resource_config(name));
         // Writes can only be missed in this way if the resource has a third host. It need not be
         // absent: they may still be missing when it is back.
-        if ours.len() < 2 {
+        if links_here.len() < 2 {
             continue;
         }
-        let theirs = resource.links();
-        let to_there = ours.iter().find(|link| link.leads_only_to(&there.host));
-        let to_here = theirs.iter().find(|link| leads_back(link, &ours));
+        let links_there = resource.links();
+        let to_there = links_here
+            .iter()
+            .find(|link| link.leads_only_to(&there.host));
+        let to_here = links_there
+            .iter()
+            .find(|link| leads_to_this_host(link, &links_here));
         // Only a surplus on the other host counts, because an online verify marks the same blocks
         // on both.
         if let (Some(to_there), Some(to_here)) = (to_there, to_here)
@@ -358,9 +379,10 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
     Ok(())
 }
 
-/// Whether this link of another host leads to no third host, so it leads here.
-pub(super) fn leads_back(link: &DrbdLink<'_>, ours: &[DrbdLink<'_>]) -> bool {
-    let is_third = |host: &HostName| ours.iter().any(|link| link.leads_to(host));
+/// Whether `link`, which another host shows, leads to this host. It does if it leads to none of
+/// this host's own peers.
+pub(super) fn leads_to_this_host(link: &DrbdLink<'_>, links_here: &[DrbdLink<'_>]) -> bool {
+    let is_third = |host: &HostName| links_here.iter().any(|link| link.leads_to(host));
     !link.hosts.iter().any(is_third)
 }
 
@@ -374,8 +396,8 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
         return Err(Note::new(what, [see]));
     }
     for user in &there.disk_users {
-        if let Some(disk) = taken_by(facts, user) {
-            let what = match user.how {
+        if let Some(disk) = disk_taken_by(facts, user) {
+            let what = match user.usage {
                 DiskUse::Locked => msg!(
                     "{} may be starting on {} with {}",
                     user.domu,
@@ -384,7 +406,7 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
                 ),
                 _ => msg!("{} uses {} on {}", user.domu, disk.target, there.host),
             };
-            return Err(Note::new(what, [correct_copied_config()]));
+            return Err(Note::new(what, [advice_to_correct_copied_config()]));
         }
     }
     Ok(())
@@ -392,14 +414,14 @@ fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
 
 /// The objection if another domU on this host uses one of the disks. Xen notices that only for the
 /// very same device, and not at all for a disk that qemu serves.
-pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
-    for user in facts.local_users {
-        if let Some(disk) = taken_by(facts, user) {
-            let what = match user.how {
+pub(super) fn disk_used_by_local_domu(facts: &StartFacts<'_>) -> Option<Note> {
+    for user in facts.local_disk_users {
+        if let Some(disk) = disk_taken_by(facts, user) {
+            let what = match user.usage {
                 DiskUse::Locked => msg!("{} may be starting here with {}", user.domu, disk.target),
                 _ => msg!("{} uses {} here", user.domu, disk.target),
             };
-            return Some(Note::new(what, [correct_copied_config()]));
+            return Some(Note::new(what, [advice_to_correct_copied_config()]));
         }
     }
     None
@@ -408,15 +430,15 @@ pub(super) fn used_here(facts: &StartFacts<'_>) -> Option<Note> {
 /// The disk of this domU that `user`, another domU, uses or is about to use. Of two domUs that
 /// start together on one disk, at least one finds the other's lock. A cold move ignores such a
 /// lock: it has held its own since its guest last ran, so the other domU is the one that waits.
-fn taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnapshot> {
-    let gives_way = user.how == DiskUse::Locked && facts.cause.is_cold_move();
-    if user.domu == *facts.domu || gives_way {
+fn disk_taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnapshot> {
+    let other_domu_waits = user.usage == DiskUse::Locked && facts.cause.is_cold_move();
+    if user.domu == *facts.domu || other_domu_waits {
         return None;
     }
-    user.first_excluded_disk(facts.disks)
+    user.first_blocked_disk(facts.disks)
 }
 
-fn correct_copied_config() -> Advice {
+fn advice_to_correct_copied_config() -> Advice {
     Advice::Do(msg!(
         "If one config was made from the other, correct its disk."
     ))
@@ -428,22 +450,25 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     if facts.cause == StartCause::ColdRollback {
         return None;
     }
-    for ours in facts.disks.iter().filter(|disk| disk.is_written()) {
+    for disk_here in facts.disks.iter().filter(|disk| disk.is_writable_disk()) {
         for there in &facts.answers.snapshots {
-            let theirs = there.disks.iter().find(|disk| disk.target == ours.target);
-            let is_other = match (ours.kind(), theirs.map(DiskSnapshot::kind)) {
+            let disk_there = there
+                .disks
+                .iter()
+                .find(|disk| disk.target == disk_here.target);
+            let is_other = match (disk_here.kind(), disk_there.map(DiskSnapshot::kind)) {
                 (DiskKind::Shared(one), Some(DiskKind::Shared(other))) => {
                     one.identity != other.identity
                 }
                 // A snapshot there changes the identity, and has an objection of its own.
-                (DiskKind::Shared(one), Some(DiskKind::OneHost(other, why))) => {
-                    one.identity != other.identity && *why != Exclusive::LvmPool
+                (DiskKind::Shared(one), Some(DiskKind::OneHostAtATime(other, why))) => {
+                    one.identity != other.identity && *why != ExclusiveReason::LvmPool
                 }
-                (DiskKind::Outside, Some(DiskKind::Shared(_))) => true,
+                (DiskKind::NotOnDrbd, Some(DiskKind::Shared(_))) => true,
                 _ => false,
             };
             if is_other {
-                let (path, host) = (&ours.target, &there.host);
+                let (path, host) = (&disk_here.target, &there.host);
                 let what = msg!("{} on {} is not the same disk as here", path, host);
                 let advice = Advice::Do(msg!(
                     "If it is a volume, run lvchange --refresh on both hosts. If it is an image, mount its file system."
@@ -463,15 +488,18 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         return None;
     }
     let keeps_it = |there: &&DomuSnapshot| {
-        there.is_visited()
+        there.is_visiting()
             || there.takeover().is_some()
             || !facts.placement.is_own_or_visitor() && there.is_at_home()
     };
     let there = facts.answers.snapshots.iter().find(keeps_it)?;
-    if there.copies.is_empty()
+    if there.domains.is_empty()
         && there.takeover().is_some()
         && !shared_resources_of(facts.disks).is_empty()
-        && let Some(config) = there.config.found().filter(|it| it.trouble.is_some())
+        && let Some(config) = there
+            .config
+            .found()
+            .filter(|config| config.read_error.is_some())
     {
         let what = msg!(
             "{} has taken it over, and cannot read its config",
@@ -480,13 +508,17 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         let advice = Advice::Do(msg!("Correct {} on {}.", config.path, there.host));
         return Some(Note::new(what, [advice]));
     }
-    let theirs = there.disks.iter().as_slice();
+    let disks_there = there.disks.iter().as_slice();
     // If the config there has no disk that this one lacks, a disk was only added here, not
     // replaced.
-    only_in(theirs, facts.disks).next()?;
+    writable_disks_only_in(disks_there, facts.disks).next()?;
     let is_shared = |disk: &&DiskSnapshot| matches!(disk.kind(), DiskKind::Shared(_));
-    let ours = only_in(facts.disks, theirs).find(is_shared)?;
-    let what = msg!("its config on {} does not have {}", there.host, ours.target);
+    let disk_here = writable_disks_only_in(facts.disks, disks_there).find(is_shared)?;
+    let what = msg!(
+        "its config on {} does not have {}",
+        there.host,
+        disk_here.target
+    );
     Some(Note::new(what, [configs::advice_to_compare_configs()]))
 }
 
@@ -494,21 +526,24 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
 /// bypass that.
 fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     for disk in facts.disks {
-        let DiskKind::Shared(ours) = disk.kind() else {
+        let DiskKind::Shared(stack_here) = disk.kind() else {
             continue;
         };
-        for theirs in there.disks.iter().filter_map(|disk| disk.stack.as_ref()) {
-            if theirs.identity == ours.identity && theirs.sectors > ours.sectors {
+        for stack_there in there.disks.iter().filter_map(|disk| disk.stack.as_ref()) {
+            if stack_there.identity == stack_here.identity
+                && stack_there.sectors > stack_here.sectors
+            {
                 let what = msg!("{} has another size on {}", disk.target, there.host);
                 return Err(Note::new(what, [disk.how_to_refresh()]));
             }
             // A guest that has just run here is not left down for a backup.
-            if theirs.top() == ours.top()
-                && theirs.exclusive == Some(Exclusive::LvmPool)
-                && disk.is_written()
+            if stack_there.top_layer_id() == stack_here.top_layer_id()
+                && stack_there.exclusive == Some(ExclusiveReason::LvmPool)
+                && disk.is_writable_disk()
                 && facts.cause != StartCause::ColdRollback
             {
-                let (what, advice) = disk.exclusive_on(&there.host, &Exclusive::LvmPool);
+                let (what, advice) =
+                    disk.exclusive_use_problem(&there.host, &ExclusiveReason::LvmPool);
                 return Err(Note::new(what, [advice]));
             }
         }
@@ -517,43 +552,43 @@ fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Not
 }
 
 /// The reason to wait for a host of a shared resource that has not answered.
-fn no_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
-    let host = link.called();
+fn no_answer_note(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
+    let host = link.display_name();
     let shared = shared_resources_of(facts.disks).into_iter();
-    let mut files = shared.filter_map(|name| facts.file(name));
+    let mut files = shared.filter_map(|name| facts.resource_config(name));
     if link.host().is_none()
-        && let Some((what, advice)) = files.find_map(unnamed_hosts)
+        && let Some((what, advice)) = files.find_map(unnamed_hosts_problem)
     {
         return Note::new(what, [advice]);
     }
     // If the hosts were to be asked, and none has answered or stayed silent, there is no key.
     if facts.answers.were_asked
-        && facts.answers.silent.is_empty()
+        && facts.answers.silent_hosts.is_empty()
         && facts.answers.snapshots.is_empty()
     {
         let what = msg!(
             "it is on a shared resource, and there is no migration key to ask {}",
             host
         );
-        return Note::new(what, [OwnCommand::Setup(host.as_str()).fix()]);
+        return Note::new(what, [OwnCommand::Setup(host.as_str()).as_fix()]);
     }
     let what = msg!(
         "it is on a shared resource, and {} does not say whether it runs there",
         host
     );
     if link.is_connected() || facts.cause.is_cold_move() {
-        Note::new(what, [OwnCommand::Ping(host.as_str()).see()])
+        Note::new(what, [OwnCommand::Ping(host.as_str()).as_see()])
     } else {
         Note::new(what, [Advice::failover_if_dead(host, facts.domu)])
     }
 }
 
 /// The links to the other hosts of the domU's shared resources.
-fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
+fn links_of_shared_resources<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
     let mut all = Vec::new();
     for name in shared_resources_of(facts.disks) {
         if let Some(replica) = facts.replica(name) {
-            all.extend(links(replica, facts.file(name)));
+            all.extend(links(replica, facts.resource_config(name)));
         }
     }
     all
@@ -561,12 +596,16 @@ fn sharers<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
 
 /// Whether that host may be starting the domU. The command of a cold move holds the domU's lock all
 /// the time, so the starts at its two ends take the lock for receiving.
-fn is_at_work(there: &DomuSnapshot, cause: StartCause, entry: Option<&StateEntry>) -> bool {
+fn may_be_starting_domu(
+    there: &DomuSnapshot,
+    cause: StartCause,
+    entry: Option<&StateEntry>,
+) -> bool {
     let is_partner = |host: &HostName| entry.is_some_and(|entry| entry.host.same_host(host));
-    if cause.is_cold_move() && (is_partner(&there.host) || there.in_flight()) {
-        there.receiving.is_some()
+    if cause.is_cold_move() && (is_partner(&there.host) || there.has_unfinished_migration()) {
+        there.receive_lock_holder.is_some()
     } else {
-        there.holder().is_some()
+        there.lock_holder().is_some()
     }
 }
 
@@ -578,23 +617,27 @@ pub(crate) fn first_answers_forbid_start(
 ) -> bool {
     let mut others = others.iter();
     others.any(|there| {
-        !there.copies.is_empty() || is_at_work(there, cause, here.state_entry.as_ref())
+        !there.domains.is_empty() || may_be_starting_domu(there, cause, here.state_entry.as_ref())
     })
 }
 
 /// Whether this host keeps its lock and asks again. Of the hosts that start the domU together, only
 /// one does, and the others give up. It is the host on which the domU belongs, else the first by
 /// name. In a cold move it is the source.
-pub(crate) fn asks_again(here: &DomuSnapshot, others: &[DomuSnapshot], cause: StartCause) -> bool {
-    let rank = |end: &DomuSnapshot| {
-        let belongs = end.is_visited() || DomuOnHost::of(end).lists_as_own();
-        (!belongs, end.host.clone())
+pub(crate) fn should_wait_for_rivals(
+    here: &DomuSnapshot,
+    others: &[DomuSnapshot],
+    cause: StartCause,
+) -> bool {
+    let rank = |snapshot: &DomuSnapshot| {
+        let belongs = snapshot.is_visiting() || DomuOnHost::of(snapshot).has_own_entry();
+        (!belongs, snapshot.host.clone())
     };
     let mut rivals = others
         .iter()
-        .filter(|there| is_at_work(there, cause, here.state_entry.as_ref()))
+        .filter(|there| may_be_starting_domu(there, cause, here.state_entry.as_ref()))
         .peekable();
-    if rivals.peek().is_none() || others.iter().any(|there| !there.copies.is_empty()) {
+    if rivals.peek().is_none() || others.iter().any(|there| !there.domains.is_empty()) {
         return false;
     }
     match cause {

@@ -1,4 +1,5 @@
-//! Whether a domU is still visiting this host, if only that makes it start at boot here.
+//! Checks with its home that a domU is still visiting this host, before it is started at boot only
+//! because of that visit.
 //!
 //! While this host was down, the domU may have been failed over, and since then stopped, removed or
 //! given other disks. DRBD shows none of that.
@@ -8,7 +9,7 @@ use crate::core::lifecycle::configs;
 use crate::core::names::join;
 use crate::core::placement::AtBoot;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, resources_of};
-use crate::core::start::{Decision, LeftAlone, StartFacts};
+use crate::core::start::{Decision, NoStartReason, StartFacts};
 use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::msg;
@@ -16,7 +17,7 @@ use crate::msg;
 /// The decision that keeps a visitor from starting at boot, unless its home confirms the visit.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     if facts.placement.at_boot != AtBoot::IfStillVisiting
-        || !facts.cause.heeds_stop()
+        || !facts.cause.is_blocked_by_stop_mark()
         || !facts.answers.were_asked
     {
         return None;
@@ -27,38 +28,40 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
         return Some(Decision::wait(msg!("its home {} does not answer", home)));
     };
-    let why = if !is_away_here(facts, at_home) {
+    let why = if !home_confirms_visit(facts, at_home) {
         msg!("its home {} does not have it as visiting here", home)
     } else if !may_start_at_boot(at_home) {
         msg!("its home {} does not start it at boot", home)
     } else {
-        return other_disks(facts, at_home);
+        return objection_to_other_disks(facts, at_home);
     };
-    Some(Decision::Ignored(LeftAlone {
+    Some(Decision::Ignored(NoStartReason {
         evidence: why.into(),
-        well: true,
-        stopped: true,
+        is_healthy: true,
+        is_stopped_on_purpose: true,
     }))
 }
 
 /// The decision if the domU's config at its home has disks that the one here lacks. The home may
 /// have started it on a new disk by hand, which leaves its state file as it was.
-fn other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> {
-    let ours = all_resources_of(facts.disks);
+fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> {
+    let resources_here = all_resources_of(facts.disks);
     let mut missing = resources_of(home.disks.iter());
-    missing.retain(|name| !ours.contains(name));
-    (!missing.is_empty()).then(|| {
-        let what = msg!(
-            "its config on {} has other disks: {}",
-            home.host,
-            join(missing, ", ")
-        );
-        Decision::Wait(Note::new(what, [configs::advice_to_compare_configs()]))
-    })
+    missing.retain(|name| !resources_here.contains(name));
+    if missing.is_empty() {
+        return None;
+    }
+    let what = msg!(
+        "its config on {} has other disks: {}",
+        home.host,
+        join(missing, ", ")
+    );
+    let advice = configs::advice_to_compare_configs();
+    Some(Decision::Wait(Note::new(what, [advice])))
 }
 
 /// Whether the domU is away from its home, and no other host that has answered keeps it.
-fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
+fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
     let has_state = |there: &DomuSnapshot, state| {
         there
             .state_entry
@@ -74,6 +77,6 @@ fn is_away_here(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
 /// Whether the home may start the domU at boot. A new home has only a copy of the config, whose
 /// place does not tell. Its list has said that it does.
 fn may_start_at_boot(home: &DomuSnapshot) -> bool {
-    let is_for_boot = |config: &ConfigSnapshot| config.is_for_boot() || config.is_copy();
+    let is_for_boot = |config: &ConfigSnapshot| config.is_in_boot_folder() || config.is_copy();
     home.config.found().is_some_and(is_for_boot)
 }

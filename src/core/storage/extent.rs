@@ -1,7 +1,7 @@
 //! Which part of a DRBD device a disk takes up, and whether two guests would write to the same
 //! blocks.
 
-use super::written_on_drbd;
+use super::writable_drbd_disks;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::DiskSnapshot;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskExtent {
     pub name: String,
-    /// Everything that it is a part of, down to the DRBD devices.
+    /// The names of all extents that it is a part of, down to the DRBD devices.
     pub within: Vec<String>,
 }
 
@@ -25,7 +25,7 @@ impl DiskExtent {
     }
 
     /// An extent that lies on the `lower` ones.
-    pub(super) fn on(name: String, lower: Vec<DiskExtent>) -> DiskExtent {
+    pub(super) fn on_top_of(name: String, lower: Vec<DiskExtent>) -> DiskExtent {
         let mut within = Vec::new();
         for extent in lower {
             within.push(extent.name);
@@ -43,13 +43,14 @@ pub struct DiskUser {
     pub domu: DomuName,
     pub extent: DiskExtent,
     /// This is the first disk on DRBD that the domU writes to, which is taken for its own: see
-    /// [`written_on_drbd`].
-    pub is_first: bool,
+    /// [`writable_drbd_disks`].
+    #[serde(rename = "is_first")]
+    pub is_first_disk: bool,
     /// The disk is a resource that no other domU is known to lie on.
-    #[serde(default)]
-    pub is_own: bool,
-    #[serde(default)]
-    pub how: DiskUse,
+    #[serde(default, rename = "is_own")]
+    pub is_own_resource: bool,
+    #[serde(default, rename = "how")]
+    pub usage: DiskUse,
 }
 
 /// How far a domU is in using a disk.
@@ -67,13 +68,13 @@ pub enum DiskUse {
 
 impl DiskUser {
     /// The first of another guest's disks that this use keeps it from writing to.
-    pub(crate) fn first_excluded_disk<'d>(
+    pub(crate) fn first_blocked_disk<'d>(
         &self,
         disks: &'d [DiskSnapshot],
     ) -> Option<&'d DiskSnapshot> {
-        for (disk, is_first) in written_on_drbd(disks) {
+        for (disk, is_first) in writable_drbd_disks(disks) {
             if let Some(stack) = &disk.stack
-                && self.excludes(&stack.extent, is_first)
+                && self.blocks_writing_to(&stack.extent, is_first)
             {
                 return Some(disk);
             }
@@ -85,21 +86,21 @@ impl DiskUser {
     /// disk in common only if it is not the first disk of both.
     pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
         // A resource of their own that two domUs both use is reported as another problem.
-        let are_own = self.is_own && other.is_own;
+        let are_own = self.is_own_resource && other.is_own_resource;
         self.domu != other.domu
             && !are_own
-            && self.excludes(&other.extent, false)
-            && other.excludes(&self.extent, false)
+            && self.blocks_writing_to(&other.extent, false)
+            && other.blocks_writing_to(&self.extent, false)
     }
 
     /// Whether this use keeps another guest from writing to `other`. `is_first`: that is the other
     /// guest's first disk. Two guests may have a disk in common on purpose, but only the very same
     /// one, and only if it is the first of neither.
-    pub(crate) fn excludes(&self, other: &DiskExtent, is_first: bool) -> bool {
-        let ours = &self.extent;
-        if ours.name == other.name {
-            return self.is_first || is_first;
+    pub(crate) fn blocks_writing_to(&self, other: &DiskExtent, is_first: bool) -> bool {
+        let used = &self.extent;
+        if used.name == other.name {
+            return self.is_first_disk || is_first;
         }
-        ours.within.contains(&other.name) || other.within.contains(&ours.name)
+        used.within.contains(&other.name) || other.within.contains(&used.name)
     }
 }

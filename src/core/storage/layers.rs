@@ -1,18 +1,18 @@
-//! Makes a [`Stack`] of the devices and files that the kernel shows below a disk.
+//! Makes a [`DiskStack`] of the devices and files that the kernel shows below a disk.
 
-use super::{DiskExtent, Exclusive, Stack};
-use crate::core::drbd::Configured;
+use super::{DiskExtent, DiskStack, ExclusiveReason};
+use crate::core::drbd::ResourceConfig;
 use crate::core::names::{ResourceName, join, unique};
 
 /// The file systems that two hosts can have mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
 
 /// The uuid of a logical volume is this, 32 letters for its group, and 32 for itself.
-pub(super) const LVM: &str = "LVM-";
+pub(super) const LVM_UUID_PREFIX: &str = "LVM-";
 
 /// How the uuids of LVM, kpartx, LUKS and multipath begin. Any other device could be a cache or a
 /// snapshot that was made with `dmsetup`, or have a key that only this host knows.
-const KNOWN_MAPPINGS: [&str; 4] = [LVM, "part", "CRYPT-LUKS", "mpath-"];
+const KNOWN_MAPPINGS: [&str; 4] = [LVM_UUID_PREFIX, "part", "CRYPT-LUKS", "mpath-"];
 
 /// How the types of network file systems begin.
 const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "cifs", "smb", "ceph", "fuse.", "autofs"];
@@ -69,14 +69,14 @@ impl Layer {
 
     pub(crate) fn lvm_uuid(&self) -> Option<&str> {
         match &self.kind {
-            LayerKind::Mapped { uuid, .. } if uuid.starts_with(LVM) => Some(uuid),
+            LayerKind::Mapped { uuid, .. } if uuid.starts_with(LVM_UUID_PREFIX) => Some(uuid),
             _ => None,
         }
     }
 
     /// The way from this layer down to DRBD. `None`: no resource of drbd.conf is below it.
-    pub(crate) fn stack(&self, configured: &[Configured]) -> Option<Stack> {
-        let mut found = Findings::default();
+    pub(crate) fn stack(&self, configured: &[ResourceConfig]) -> Option<DiskStack> {
+        let mut found = LayerFindings::default();
         let identity = found.visit(self, configured);
         if found.resources.is_empty() {
             return None;
@@ -85,11 +85,13 @@ impl Layer {
             .resources
             .iter()
             .any(|file| !file.options.two_primaries);
-        let exclusive = found
-            .exclusive
-            .or(found.is_partly_outside.then_some(Exclusive::PartlyOutside))
-            .or(is_one_primary.then_some(Exclusive::OnePrimary));
-        Some(Stack {
+        let exclusive = match found.exclusive {
+            Some(reason) => Some(reason),
+            None if found.is_partly_outside => Some(ExclusiveReason::PartlyOutside),
+            None if is_one_primary => Some(ExclusiveReason::OnePrimary),
+            None => None,
+        };
+        Some(DiskStack {
             resources: unique(found.resources.iter().map(|file| file.resource.clone())),
             identity,
             extent: self.extent(configured),
@@ -99,7 +101,10 @@ impl Layer {
     }
 
     /// The resource, if this is its device itself.
-    pub(crate) fn resource<'a>(&self, configured: &'a [Configured]) -> Option<&'a ResourceName> {
+    pub(crate) fn resource<'a>(
+        &self,
+        configured: &'a [ResourceConfig],
+    ) -> Option<&'a ResourceName> {
         let LayerKind::Drbd { minor } = self.kind else {
             return None;
         };
@@ -107,7 +112,7 @@ impl Layer {
     }
 
     /// The part of DRBD that this layer takes up.
-    pub(crate) fn extent(&self, configured: &[Configured]) -> DiskExtent {
+    pub(crate) fn extent(&self, configured: &[ResourceConfig]) -> DiskExtent {
         if let LayerKind::Drbd { minor } = self.kind
             && let Some((file, number)) = volume_of(minor, configured)
         {
@@ -126,26 +131,26 @@ impl Layer {
                 format!("{} on ({})", self.kind.name(), join(names, ", "))
             }
         };
-        DiskExtent::on(name, lower)
+        DiskExtent::on_top_of(name, lower)
     }
 
     fn volume_group(&self) -> Option<&str> {
-        self.lvm_uuid()?.strip_prefix(LVM)?.get(..32)
+        self.lvm_uuid()?.strip_prefix(LVM_UUID_PREFIX)?.get(..32)
     }
 
     /// Why only one host at a time can use this layer, if that is so.
-    fn exclusive(&self) -> Option<Exclusive> {
+    fn exclusive_reason(&self) -> Option<ExclusiveReason> {
         match &self.kind {
             LayerKind::File { file_system, .. } => {
                 let name = file_system.clone();
                 let is_shared = CLUSTER_FILE_SYSTEMS.contains(&name.as_str());
-                (!is_shared).then_some(Exclusive::FileSystem { name })
+                (!is_shared).then_some(ExclusiveReason::FileSystem { name })
             }
             LayerKind::Mapped { uuid, .. }
                 if !KNOWN_MAPPINGS.iter().any(|prefix| uuid.starts_with(prefix)) =>
             {
                 let name = "device-mapper".to_string();
-                Some(Exclusive::Device { name })
+                Some(ExclusiveReason::Device { name })
             }
             // A plain logical volume lies directly on the disks of its group. A snapshot, thin
             // volume, cache or mirror lies on hidden volumes of the same group.
@@ -153,10 +158,10 @@ impl Layer {
                 let group = self.volume_group()?;
                 let mut lower = self.lower.iter();
                 let is_layered = lower.any(|layer| layer.volume_group() == Some(group));
-                is_layered.then_some(Exclusive::LvmPool)
+                is_layered.then_some(ExclusiveReason::LvmPool)
             }
             LayerKind::Other(name) if self.has_drbd() => {
-                Some(Exclusive::Device { name: name.clone() })
+                Some(ExclusiveReason::Device { name: name.clone() })
             }
             _ => None,
         }
@@ -165,17 +170,17 @@ impl Layer {
 
 /// What a walk through the layers has found so far.
 #[derive(Default)]
-struct Findings<'a> {
-    resources: Vec<&'a Configured>,
+struct LayerFindings<'a> {
+    resources: Vec<&'a ResourceConfig>,
     /// The uppermost reason why only one host can use the disk.
-    exclusive: Option<Exclusive>,
+    exclusive: Option<ExclusiveReason>,
     is_partly_outside: bool,
 }
 
-impl<'a> Findings<'a> {
+impl<'a> LayerFindings<'a> {
     /// Walks down from this layer, records what it finds, and returns the layer's identity. That
     /// has no name or number that a host chooses by itself, so it is equal on all hosts.
-    fn visit(&mut self, layer: &Layer, configured: &'a [Configured]) -> String {
+    fn visit(&mut self, layer: &Layer, configured: &'a [ResourceConfig]) -> String {
         if let LayerKind::Drbd { minor } = layer.kind
             && let Some((file, number)) = volume_of(minor, configured)
         {
@@ -183,7 +188,7 @@ impl<'a> Findings<'a> {
             return format!("drbd {}/{number}", file.resource);
         }
         self.is_partly_outside |= layer.lower.is_empty();
-        self.exclusive = self.exclusive.take().or_else(|| layer.exclusive());
+        self.exclusive = self.exclusive.take().or_else(|| layer.exclusive_reason());
         let mut lower = Vec::new();
         for layer in &layer.lower {
             lower.push(self.visit(layer, configured));
@@ -211,7 +216,7 @@ impl LayerKind {
 }
 
 /// The resource and the number of the volume that has this DRBD minor.
-fn volume_of(minor: u32, configured: &[Configured]) -> Option<(&Configured, u32)> {
+fn volume_of(minor: u32, configured: &[ResourceConfig]) -> Option<(&ResourceConfig, u32)> {
     configured.iter().find_map(|file| {
         let volume = file.volumes.iter().find(|volume| volume.minor == minor)?;
         Some((file, volume.number))
@@ -257,8 +262,8 @@ mod tests {
         layer(LayerKind::Other(name.to_string()), lower)
     }
 
-    fn resource(name: &str, minor: u32, two_primaries: bool) -> Configured {
-        Configured {
+    fn resource(name: &str, minor: u32, two_primaries: bool) -> ResourceConfig {
+        ResourceConfig {
             resource: name.parse().unwrap(),
             volumes: vec![ConfiguredVolume {
                 number: 0,
@@ -277,7 +282,7 @@ mod tests {
         }
     }
 
-    fn stack(top: &Layer) -> Option<Stack> {
+    fn stack(top: &Layer) -> Option<DiskStack> {
         top.stack(&[
             resource("big", 0, true),
             resource("more", 1, true),
@@ -302,22 +307,25 @@ mod tests {
 
     #[test]
     fn what_keeps_its_state_in_one_host_is_not_shared() {
-        let device = |name: &str| Exclusive::Device { name: name.into() };
-        let ext4 = Exclusive::FileSystem {
+        let device = |name: &str| ExclusiveReason::Device { name: name.into() };
+        let ext4 = ExclusiveReason::FileSystem {
             name: "ext4".into(),
         };
         let real = volume("web-real", &[drbd(0)]);
         for (top, why) in [
             (file("ext4", "/web.img", drbd(0)), ext4.clone()),
             (file("ext4", "/web.img", drbd(2)), ext4),
-            (volume("web", &[real]), Exclusive::LvmPool),
-            (volume("web", &[drbd(2)]), Exclusive::OnePrimary),
-            (volume("web", &[drbd(0), drbd(2)]), Exclusive::OnePrimary),
+            (volume("web", &[real]), ExclusiveReason::LvmPool),
+            (volume("web", &[drbd(2)]), ExclusiveReason::OnePrimary),
+            (
+                volume("web", &[drbd(0), drbd(2)]),
+                ExclusiveReason::OnePrimary,
+            ),
             (volume("web", &[other("md0", &[drbd(0)])]), device("md0")),
             (mapped("", &[drbd(0)]), device("device-mapper")),
             (
                 volume("web", &[drbd(0), other("sdc", &[])]),
-                Exclusive::PartlyOutside,
+                ExclusiveReason::PartlyOutside,
             ),
         ] {
             assert_eq!(stack(&top).unwrap().exclusive, Some(why), "{top:?}");
@@ -331,11 +339,11 @@ mod tests {
             let user = DiskUser {
                 domu: "web".parse().unwrap(),
                 extent: used.extent(&configured),
-                is_first,
-                is_own: false,
-                how: DiskUse::Running,
+                is_first_disk: is_first,
+                is_own_resource: false,
+                usage: DiskUse::Running,
             };
-            user.excludes(&wanted.extent(&configured), is_first)
+            user.blocks_writing_to(&wanted.extent(&configured), is_first)
         };
         let part = |number, of: Layer| layer(LayerKind::Partition { number }, &[of]);
         let web = || volume("web", &[drbd(0)]);

@@ -39,7 +39,8 @@ pub enum MappingFault {
     /// Writes would bypass a snapshot that another host has made.
     Snapshot,
     /// The mapping or the metadata could not be read.
-    Unread { why: String },
+    #[serde(rename = "unread")]
+    Unreadable { why: String },
     /// A fault that a later version has sent.
     #[serde(other)]
     Unknown,
@@ -48,7 +49,7 @@ pub enum MappingFault {
 impl LogicalVolume {
     /// The volume's name in `/dev/mapper`.
     fn mapped_name(&self) -> String {
-        let [group, name] = [&self.group, &self.name].map(|it| it.replace('-', "--"));
+        let [group, name] = [&self.group, &self.name].map(|part| part.replace('-', "--"));
         format!("{group}-{name}")
     }
 }
@@ -77,7 +78,7 @@ impl MappingFault {
 
     /// Whether the mapping is known to be wrong, as opposed to unchecked.
     pub(crate) fn is_certain(&self) -> bool {
-        !matches!(self, MappingFault::Unread { .. })
+        !matches!(self, MappingFault::Unreadable { .. })
     }
 
     /// What is wrong with the disk at `path`.
@@ -96,7 +97,7 @@ impl MappingFault {
             MappingFault::Snapshot => {
                 msg!("the volume of {} has got a snapshot on another host", path)
             }
-            MappingFault::Unread { why } => {
+            MappingFault::Unreadable { why } => {
                 msg!("cannot compare {} with LVM's metadata: {}", path, why)
             }
         }
@@ -104,11 +105,11 @@ impl MappingFault {
 
     pub(crate) fn advice(&self) -> Advice {
         match self {
-            MappingFault::Changed { volume } if is_one_word(volume) => {
+            MappingFault::Changed { volume } if is_shell_safe(volume) => {
                 Advice::Fix(format!("lvchange --refresh {volume}"))
             }
             // It changes no data, and is refused while the device is open.
-            MappingFault::Gone { mapping } if is_one_word(mapping) => {
+            MappingFault::Gone { mapping } if is_shell_safe(mapping) => {
                 Advice::Fix(format!("dmsetup remove {mapping}"))
             }
             MappingFault::Snapshot => Advice::Do(msg!("Remove the snapshot first.")),
@@ -118,7 +119,7 @@ impl MappingFault {
 }
 
 /// Whether a shell takes this name of a volume as it is.
-pub(super) fn is_one_word(name: &str) -> bool {
+pub(super) fn is_shell_safe(name: &str) -> bool {
     name.chars()
         .all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c))
 }

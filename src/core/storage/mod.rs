@@ -25,18 +25,18 @@ use serde::{Deserialize, Serialize};
 /// How a disk is related to DRBD.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DiskKind<'a> {
-    /// A DRBD device.
-    Own(&'a ResourceName),
+    /// The disk is a DRBD device itself: a resource of the domU's own.
+    OwnResource(&'a ResourceName),
     /// On top of DRBD, and two hosts can have it ready at the same time.
-    Shared(&'a Stack),
+    Shared(&'a DiskStack),
     /// On top of DRBD, and usable on one host at a time.
-    OneHost(&'a Stack, &'a Exclusive),
-    Outside,
+    OneHostAtATime(&'a DiskStack, &'a ExclusiveReason),
+    NotOnDrbd,
 }
 
 /// The way from a disk down to DRBD, as the kernel of one host shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stack {
+pub struct DiskStack {
     pub resources: Vec<ResourceName>,
     /// A text that is equal on two hosts if the data is the same, whatever it is called.
     pub identity: String,
@@ -46,22 +46,20 @@ pub struct Stack {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sectors: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exclusive: Option<Exclusive>,
+    pub exclusive: Option<ExclusiveReason>,
 }
 
 /// Why only one host at a time can use a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "by", rename_all = "snake_case")]
-pub enum Exclusive {
-    FileSystem {
-        name: String,
-    },
+pub enum ExclusiveReason {
+    /// A file system that only one host can have mounted.
+    FileSystem { name: String },
     /// A pool of LVM, whose state is kept in the memory of one host.
     LvmPool,
     /// A device such as md or bcache.
-    Device {
-        name: String,
-    },
+    Device { name: String },
+    /// A part of the disk lies on a device that is not DRBD.
     PartlyOutside,
     /// drbd.conf has no `allow-two-primaries`.
     OnePrimary,
@@ -75,7 +73,7 @@ pub enum Exclusive {
 #[serde(default)]
 pub struct DiskAtPath {
     pub exists: bool,
-    pub stack: Option<Stack>,
+    pub stack: Option<DiskStack>,
     /// The disk has the signature of Linux's swap space, so a guest that boots needs nothing that
     /// is on it.
     pub is_swap: bool,
@@ -89,18 +87,18 @@ pub struct DiskAtPath {
 impl DiskAtPath {
     /// Whether the disk is the logical volume at the top of this stack, whatever lies below it
     /// there.
-    pub(crate) fn is_volume_of(&self, stack: &Stack) -> bool {
-        self.lvm_uuid.as_deref() == Some(stack.top())
+    pub(crate) fn is_volume_of(&self, stack: &DiskStack) -> bool {
+        self.lvm_uuid.as_deref() == Some(stack.top_layer_id())
     }
 }
 
-impl Stack {
+impl DiskStack {
     pub(crate) fn has_logical_volume(&self) -> bool {
-        self.identity.contains(layers::LVM)
+        self.identity.contains(layers::LVM_UUID_PREFIX)
     }
 
     /// The uuid of a logical volume, or else the kind of the top layer.
-    pub(crate) fn top(&self) -> &str {
+    pub(crate) fn top_layer_id(&self) -> &str {
         self.identity.split(' ').next().unwrap_or_default()
     }
 }
@@ -108,23 +106,24 @@ impl Stack {
 impl DiskSnapshot {
     pub(crate) fn kind(&self) -> DiskKind<'_> {
         match (&self.resource, &self.stack) {
-            (Some(name), _) => DiskKind::Own(name),
+            (Some(name), _) => DiskKind::OwnResource(name),
             (None, Some(stack)) => match &stack.exclusive {
-                Some(why) => DiskKind::OneHost(stack, why),
+                Some(why) => DiskKind::OneHostAtATime(stack, why),
                 None => DiskKind::Shared(stack),
             },
-            (None, None) => DiskKind::Outside,
+            (None, None) => DiskKind::NotOnDrbd,
         }
     }
 
     pub(crate) fn is_on_drbd(&self) -> bool {
-        self.kind() != DiskKind::Outside
+        self.kind() != DiskKind::NotOnDrbd
     }
 
-    /// Whether the guest writes to it, and no other host can go on with what it wrote.
+    /// Whether the guest writes to this disk, and no other host can use what it has written.
     pub(crate) fn is_local(&self) -> bool {
-        let is_elsewhere_too = matches!(self.kind(), DiskKind::Own(_) | DiskKind::Shared(_));
-        !is_elsewhere_too && self.is_written()
+        let is_elsewhere_too =
+            matches!(self.kind(), DiskKind::OwnResource(_) | DiskKind::Shared(_));
+        !is_elsewhere_too && self.is_writable_disk()
     }
 
     /// Whether its path does not exist, and may appear once a shared resource is ready.
@@ -132,7 +131,8 @@ impl DiskSnapshot {
         !self.may_be_on.is_empty()
     }
 
-    pub(crate) fn is_written(&self) -> bool {
+    /// Whether the guest can write to it: it is writable, and not a CD drive.
+    pub(crate) fn is_writable_disk(&self) -> bool {
         self.writable && !self.cdrom
     }
 
@@ -140,7 +140,7 @@ impl DiskSnapshot {
     pub(crate) fn why_local(&self) -> Message {
         let (vdev, target) = (&self.vdev, &self.target);
         match self.kind() {
-            DiskKind::OneHost(stack, why) => msg!(
+            DiskKind::OneHostAtATime(stack, why) => msg!(
                 "disk {} ({}) is on DRBD {}, but usable on one host at a time ({})",
                 vdev,
                 target,
@@ -152,7 +152,11 @@ impl DiskSnapshot {
     }
 
     /// The problem of a disk that is shared here, but usable by one host only on `host`.
-    pub(crate) fn exclusive_on(&self, host: &HostName, why: &Exclusive) -> (Message, Advice) {
+    pub(crate) fn exclusive_use_problem(
+        &self,
+        host: &HostName,
+        why: &ExclusiveReason,
+    ) -> (Message, Advice) {
         let what = msg!(
             "on {}, {} is usable on one host at a time ({})",
             host,
@@ -174,7 +178,7 @@ impl DiskSnapshot {
     /// The disk's path, if that may be a logical volume and is one word to a shell.
     fn volume_path(&self) -> Option<&str> {
         let path = self.target.as_str();
-        (path.starts_with("/dev/") && mapping::is_one_word(path)).then_some(path)
+        (path.starts_with("/dev/") && mapping::is_shell_safe(path)).then_some(path)
     }
 
     /// What makes the disk appear on a host whose resource is Primary.
@@ -194,14 +198,16 @@ impl DiskSnapshot {
     }
 }
 
-impl Exclusive {
+impl ExclusiveReason {
     pub(crate) fn describe(&self) -> Message {
         match self {
-            Exclusive::FileSystem { name } | Exclusive::Device { name } => Message::plain(name),
-            Exclusive::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
-            Exclusive::PartlyOutside => msg!("a part of it is on another disk"),
-            Exclusive::OnePrimary => msg!("one Primary"),
-            Exclusive::Unknown => msg!("unknown"),
+            ExclusiveReason::FileSystem { name } | ExclusiveReason::Device { name } => {
+                Message::plain(name)
+            }
+            ExclusiveReason::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
+            ExclusiveReason::PartlyOutside => msg!("a part of it is on another disk"),
+            ExclusiveReason::OnePrimary => msg!("one Primary"),
+            ExclusiveReason::Unknown => msg!("unknown"),
         }
     }
 }
@@ -219,21 +225,21 @@ pub fn shared_resources_of<'a>(
     unique(names)
 }
 
-/// The written disks on DRBD, each with whether it is the first. That one is taken for the guest's
-/// own; a further one may be common to several guests.
-pub(crate) fn written_on_drbd(
+/// The writable disks on DRBD, each with whether it is the first of them. The first is assumed to
+/// belong to this guest alone. Several guests may have a further one in common.
+pub(crate) fn writable_drbd_disks(
     disks: &[DiskSnapshot],
 ) -> impl Iterator<Item = (&DiskSnapshot, bool)> {
     let written = disks
         .iter()
-        .filter(|disk| disk.is_written() && disk.is_on_drbd());
+        .filter(|disk| disk.is_writable_disk() && disk.is_on_drbd());
     written.enumerate().map(|(at, disk)| (disk, at == 0))
 }
 
-/// The written disks on DRBD among `disks` that `others` does not write to under any name. A disk
+/// The writable disks on DRBD among `disks` that `others` does not write to under any name. A disk
 /// whose path does not exist counts too, because it may be on DRBD. It is compared by its path
 /// alone.
-pub(crate) fn only_in<'a>(
+pub(crate) fn writable_disks_only_in<'a>(
     disks: &'a [DiskSnapshot],
     others: &[DiskSnapshot],
 ) -> impl Iterator<Item = &'a DiskSnapshot> {
@@ -244,8 +250,8 @@ pub(crate) fn only_in<'a>(
             || stacks.is_some_and(|(one, other)| one.extent == other.extent)
     };
     disks.iter().filter(move |disk| {
-        let mut written = others.iter().filter(|other| other.is_written());
-        disk.is_written()
+        let mut written = others.iter().filter(|other| other.is_writable_disk());
+        disk.is_writable_disk()
             && (disk.is_on_drbd() || disk.is_missing())
             && !written.any(|other| is_same(disk, other))
     })
@@ -263,7 +269,7 @@ pub(crate) fn is_shared_only(disks: &[DiskSnapshot]) -> bool {
     let mut has_shared = false;
     for disk in disks {
         match disk.kind() {
-            DiskKind::Own(_) if disk.writable => return false,
+            DiskKind::OwnResource(_) if disk.writable => return false,
             DiskKind::Shared(_) => has_shared = true,
             _ => has_shared |= disk.is_missing(),
         }
@@ -274,13 +280,13 @@ pub(crate) fn is_shared_only(disks: &[DiskSnapshot]) -> bool {
 /// Whether a start needs every host of the domU's shared resources to say that it does not have the
 /// domU. A further resource of its own does not replace that: the domU may run there from an older
 /// config without that resource.
-pub(crate) fn needs_answers(disks: &[DiskSnapshot]) -> bool {
-    let written = disks.iter().filter(|disk| disk.is_written());
+pub(crate) fn start_needs_all_sharing_hosts(disks: &[DiskSnapshot]) -> bool {
+    let written = disks.iter().filter(|disk| disk.is_writable_disk());
     is_shared_only(disks) || !shared_resources_of(written).is_empty()
 }
 
 /// Why this program does nothing for a domU with these disks; `None` if it does.
-pub(crate) fn why_left_out(disks: &[DiskSnapshot]) -> Option<Message> {
+pub(crate) fn why_unmanaged(disks: &[DiskSnapshot]) -> Option<Message> {
     if !all_resources_of(disks).is_empty() || is_shared_only(disks) {
         return None;
     }

@@ -1,8 +1,9 @@
-//! The state of a shared resource: whether a domU may cross it, and what to say of a split brain.
+//! Judges the state of a shared resource: whether a domU on it may be handed over to another host,
+//! how to make it usable, and what to tell the operator about a split brain.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect;
-use crate::core::drbd::{Configured, ConfiguredPeer, Disk, Replica, Role};
+use crate::core::drbd::{ConfiguredPeer, Disk, Replica, ResourceConfig, Role};
 use crate::core::fleet::{DrbdLink, WriteReach, links};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join};
@@ -33,7 +34,7 @@ pub(crate) fn check_handover(resource: &ResourceSnapshot, other: &HostName) -> R
 
 /// The problem if drbd.conf does not say which hosts share a resource. A start needs the answer of
 /// each of them.
-pub(crate) fn unnamed_hosts(file: &Configured) -> Option<(Message, Advice)> {
+pub(crate) fn unnamed_hosts_problem(file: &ResourceConfig) -> Option<(Message, Advice)> {
     if file.peers.iter().all(ConfiguredPeer::is_one_host) {
         return None;
     }
@@ -46,18 +47,18 @@ pub(crate) fn unnamed_hosts(file: &Configured) -> Option<(Message, Advice)> {
 }
 
 /// The advice to promote a shared resource. Without its peer, that may begin a split brain.
-pub(crate) fn how_to_promote(replica: &Replica, file: Option<&Configured>) -> Advice {
+pub(crate) fn how_to_promote(replica: &Replica, file: Option<&ResourceConfig>) -> Advice {
     let command = format!("drbdadm primary {}", replica.resource);
     let links = links(replica, file);
     let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
         return Advice::Fix(command);
     };
     if old_data_warning(replica).is_none() {
-        return Advice::If(msg!("{} is dead", absent.called()), command);
+        return Advice::If(msg!("{} is dead", absent.display_name()), command);
     }
     let condition = msg!(
         "{} is dead, and its last writes may be lost",
-        absent.called()
+        absent.display_name()
     );
     Advice::If(
         condition,
@@ -99,13 +100,13 @@ fn old_data_warning(replica: &Replica) -> Option<Message> {
 pub(crate) fn how_to_prepare(
     name: &ResourceName,
     replica: Option<&Replica>,
-    file: Option<&Configured>,
+    file: Option<&ResourceConfig>,
 ) -> Vec<Advice> {
     let condition = msg!("it is on DRBD {}", name);
     match replica.filter(|replica| replica.is_up()) {
         None => {
             let up = Advice::If(condition, format!("drbdadm up {name}"));
-            vec![connect::checked(up, file, None)]
+            vec![connect::guard_adjust_advice(up, file, None)]
         }
         Some(replica) if replica.role == Role::Primary => Vec::new(),
         Some(replica) => {
@@ -118,34 +119,34 @@ pub(crate) fn how_to_prepare(
 
 /// A shared resource that is StandAlone, or has guests on both sides of a lost link.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SharedSplit {
+pub struct SharedSplitBrain {
     pub resource: ResourceName,
-    pub sides: Vec<SplitSide>,
+    pub sides: Vec<SplitBrainSide>,
 }
 
 /// One host of a split brain on a shared resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SplitSide {
+pub struct SplitBrainSide {
     pub host: HostName,
     /// The domUs that run there on the resource. `None`: that host has not reported them.
     pub guests: Option<Vec<DomuName>>,
     /// How to connect it, if it is StandAlone.
     reconnect: Option<Advice>,
     /// The hosts that get its writes. `None`: that host has not reported them.
-    reach: Option<WriteReach>,
+    write_reach: Option<WriteReach>,
 }
 
-impl SharedSplit {
+impl SharedSplitBrain {
     /// The split brain of a resource as these hosts show it, if it has one.
-    pub(crate) fn of(name: &ResourceName, snapshots: &[&DomuSnapshot]) -> Option<SharedSplit> {
-        let mut split = SharedSplit::new(name);
+    pub(crate) fn of(name: &ResourceName, snapshots: &[&DomuSnapshot]) -> Option<SharedSplitBrain> {
+        let mut split = SharedSplitBrain::new(name);
         for snapshot in snapshots {
             if let Some(resource) = snapshot.shared_replica(name).or(snapshot.replica(name)) {
                 let guests = snapshot
                     .guests_while_disconnected
                     .get(name)
                     .map(Vec::as_slice);
-                split.add(
+                split.add_host(
                     &snapshot.host,
                     &resource.replica,
                     Some(&resource.configured),
@@ -153,11 +154,11 @@ impl SharedSplit {
                 );
             }
         }
-        split.finish()
+        split.into_split_brain()
     }
 
-    pub(crate) fn new(resource: &ResourceName) -> SharedSplit {
-        SharedSplit {
+    pub(crate) fn new(resource: &ResourceName) -> SharedSplitBrain {
+        SharedSplitBrain {
             resource: resource.clone(),
             sides: Vec::new(),
         }
@@ -165,40 +166,41 @@ impl SharedSplit {
 
     /// Adds the side of a host that has reported. Each host with a disk to which it is not
     /// connected becomes a side too, of which nothing is known until it is added itself.
-    pub(crate) fn add(
+    pub(crate) fn add_host(
         &mut self,
         host: &HostName,
         replica: &Replica,
-        file: Option<&Configured>,
+        file: Option<&ResourceConfig>,
         guests: Option<&[DomuName]>,
     ) {
         let links = &links(replica, file);
-        let side = self.side(host);
+        let side = self.side_or_insert(host);
         side.guests = guests.map(<[DomuName]>::to_vec);
-        side.reach = Some(WriteReach::of(host, links));
+        side.write_reach = Some(WriteReach::of(host, links));
         if replica.is_standalone() {
             let standalone = links.iter().filter(|link| link.is_standalone());
             let command = connect::commands(&replica.resource, file, standalone);
             let by_hand = Advice::If(msg!("it was only disconnected by hand"), command);
-            side.reconnect = Some(connect::checked(by_hand, file, Some(replica)).on(host));
+            side.reconnect =
+                Some(connect::guard_adjust_advice(by_hand, file, Some(replica)).on(host));
         }
         let disconnected = links
             .iter()
             .filter(|link| !link.is_connected() && !link.is_diskless);
         for host in disconnected.filter_map(DrbdLink::host) {
-            self.side(host);
+            self.side_or_insert(host);
         }
     }
 
     /// The side of this host. An empty one is added if there is none.
-    fn side(&mut self, host: &HostName) -> &mut SplitSide {
+    fn side_or_insert(&mut self, host: &HostName) -> &mut SplitBrainSide {
         let known = self.sides.iter().position(|side| side.host.same_host(host));
         let at = known.unwrap_or_else(|| {
-            self.sides.push(SplitSide {
+            self.sides.push(SplitBrainSide {
                 host: host.clone(),
                 guests: None,
                 reconnect: None,
-                reach: None,
+                write_reach: None,
             });
             self.sides.len() - 1
         });
@@ -206,7 +208,7 @@ impl SharedSplit {
     }
 
     /// Returns the split brain, or `None` if the sides may well join again.
-    pub(crate) fn finish(mut self) -> Option<SharedSplit> {
+    pub(crate) fn into_split_brain(mut self) -> Option<SharedSplitBrain> {
         self.sides.sort_by(|a, b| a.host.cmp(&b.host));
         (self.is_standalone() || self.has_diverged()).then_some(self)
     }
@@ -226,7 +228,7 @@ impl SharedSplit {
                     .as_ref()
                     .is_some_and(|guests| !guests.is_empty())
             })
-            .filter_map(|side| side.reach.clone())
+            .filter_map(|side| side.write_reach.clone())
             .collect();
         WriteReach::any_diverged(&writers)
     }
@@ -234,7 +236,7 @@ impl SharedSplit {
     /// What to tell the operator. This never advises to discard a side: guests that have ended
     /// since may have written there.
     pub(crate) fn note(&self) -> Note {
-        let sides = Message::join(self.sides.iter().map(SplitSide::describe), "; ");
+        let sides = Message::join(self.sides.iter().map(SplitBrainSide::describe), "; ");
         let what = if self.is_standalone() {
             msg!(
                 "the shared resource {} is StandAlone, probably a split brain ({})",
@@ -257,7 +259,7 @@ impl SharedSplit {
     }
 }
 
-impl SplitSide {
+impl SplitBrainSide {
     fn describe(&self) -> Message {
         match self.guests.as_deref() {
             None => msg!("{}: not known", self.host),

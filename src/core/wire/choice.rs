@@ -40,23 +40,23 @@ pub(crate) struct Backlog {
 
 /// Chooses the packing of each piece of one stream.
 #[derive(Debug)]
-pub(crate) struct Chooser {
+pub(crate) struct PackingChooser {
     mode: Compression,
     /// The strongest packing that the target can unpack.
     strongest: Packing,
-    unconfirmed: Unconfirmed,
+    unconfirmed: UnconfirmedPieces,
     pieces_since_wait: u32,
     /// How many pieces in a row have found the link busy.
     busy_pieces: u32,
     backoff: Backoff,
 }
 
-impl Chooser {
-    pub(crate) fn new(mode: Compression, strongest: Packing) -> Chooser {
-        Chooser {
+impl PackingChooser {
+    pub(crate) fn new(mode: Compression, strongest: Packing) -> PackingChooser {
+        PackingChooser {
             mode,
             strongest,
-            unconfirmed: Unconfirmed::default(),
+            unconfirmed: UnconfirmedPieces::default(),
             pieces_since_wait: u32::MAX,
             busy_pieces: 0,
             backoff: Backoff::default(),
@@ -64,21 +64,26 @@ impl Chooser {
     }
 
     pub(crate) fn choose(&mut self, backlog: Backlog, piece: &[u8]) -> Packing {
-        let by_link = self.by_link(backlog);
-        let compressed = by_link.clamp(Packing::Fast, self.strongest.max(Packing::Fast));
+        let by_link = self.packing_for_backlog(backlog);
+        let compressed = by_link.clamp(Packing::Lz4, self.strongest.max(Packing::Lz4));
         match self.mode {
             Compression::Never => Packing::Plain,
             Compression::Always => compressed,
             Compression::Auto if is_mostly_empty(piece) => compressed,
-            Compression::Auto if by_link > Packing::Plain && self.backoff.is_due() => compressed,
+            Compression::Auto if by_link > Packing::Plain && self.backoff.take_turn() => compressed,
             Compression::Auto => Packing::Plain,
         }
     }
 
     /// Records a piece that was sent: its packing, its length, and the length of its frame.
-    pub(crate) fn note(&mut self, packing: Packing, piece_length: usize, frame_length: usize) {
+    pub(crate) fn record_sent(
+        &mut self,
+        packing: Packing,
+        piece_length: usize,
+        frame_length: usize,
+    ) {
         if packing != Packing::Plain {
-            self.backoff.note(frame_length < piece_length);
+            self.backoff.record_attempt(frame_length < piece_length);
         }
         // Without frames there are no receipts.
         if self.mode != Compression::Never {
@@ -89,7 +94,7 @@ impl Chooser {
 
     /// The strongest packing that the link leaves time for. Call it once for each piece, because it
     /// also counts the pieces.
-    fn by_link(&mut self, backlog: Backlog) -> Packing {
+    fn packing_for_backlog(&mut self, backlog: Backlog) -> Packing {
         self.unconfirmed.keep_last(backlog.in_flight);
         self.pieces_since_wait = if backlog.has_waited {
             0
@@ -103,16 +108,16 @@ impl Chooser {
         self.busy_pieces = self.busy_pieces.saturating_add(1);
         let is_full = self.unconfirmed.wire >= FULL_LINK || self.pieces_since_wait < FULL_PIECES;
         if is_full && self.busy_pieces > BUSY_PIECES {
-            Packing::Strong
+            Packing::Zstd
         } else {
-            Packing::Fast
+            Packing::Lz4
         }
     }
 }
 
 /// The pieces without a receipt. Receipts count bytes of the stream, and the link carries frames.
 #[derive(Debug, Default)]
-struct Unconfirmed {
+struct UnconfirmedPieces {
     /// The length of each in the stream and on the wire, the oldest first.
     pieces: VecDeque<(u64, u64)>,
     /// The sums of these two lengths.
@@ -120,7 +125,7 @@ struct Unconfirmed {
     wire: u64,
 }
 
-impl Unconfirmed {
+impl UnconfirmedPieces {
     fn add(&mut self, stream: u64, wire: u64) {
         self.pieces.push_back((stream, wire));
         self.stream += stream;
@@ -147,13 +152,13 @@ struct Backoff {
 
 impl Backoff {
     /// Whether to try compressing this piece. If not, the piece is counted as skipped.
-    fn is_due(&mut self) -> bool {
+    fn take_turn(&mut self) -> bool {
         let is_due = self.to_skip == 0;
         self.to_skip = self.to_skip.saturating_sub(1);
         is_due
     }
 
-    fn note(&mut self, has_shrunk: bool) {
+    fn record_attempt(&mut self, has_shrunk: bool) {
         self.failures = if has_shrunk {
             0
         } else {
@@ -175,7 +180,7 @@ fn is_mostly_empty(piece: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Packing::{Fast, Plain, Strong};
+    use Packing::{Lz4, Plain, Zstd};
 
     const PIECE: usize = 128 * 1024;
     const PIECES: usize = 6400;
@@ -203,8 +208,8 @@ mod tests {
         fn cost(self, packing: Packing) -> (f64, usize) {
             match packing {
                 Plain => (0.0, PIECE),
-                Fast => (mib(PIECE) / self.lz4, PIECE / 2),
-                Strong => (2.0 * mib(PIECE) / self.lz4, PIECE / 8 * 3),
+                Lz4 => (mib(PIECE) / self.lz4, PIECE / 2),
+                Zstd => (2.0 * mib(PIECE) / self.lz4, PIECE / 8 * 3),
             }
         }
 
@@ -215,7 +220,7 @@ mod tests {
 
         /// The seconds that the copy takes, and what was chosen.
         fn copy(self, strongest: Packing) -> (f64, Vec<Packing>) {
-            let mut chooser = Chooser::new(Compression::Auto, strongest);
+            let mut chooser = PackingChooser::new(Compression::Auto, strongest);
             let (mut now, mut link_is_free) = (0.0_f64, 0.0_f64);
             let (mut arrivals, mut chosen) = (VecDeque::new(), Vec::new());
             for _ in 0..PIECES {
@@ -230,7 +235,7 @@ mod tests {
                 };
                 let packing = chooser.choose(backlog, b"data");
                 let (work, frame) = self.cost(packing);
-                chooser.note(packing, PIECE, frame);
+                chooser.record_sent(packing, PIECE, frame);
                 now += work;
                 link_is_free = link_is_free.max(now) + mib(frame) / self.link;
                 arrivals.push_back(link_is_free);
@@ -264,9 +269,8 @@ mod tests {
             for link in [1.0, 10.0, 112.0, 300.0, 10.0 * lz4] {
                 for window in [48, 192] {
                     let model = Model { link, lz4, window };
-                    let [plain, fast, strong] =
-                        [Plain, Fast, Strong].map(|it| model.seconds_with(it));
-                    let (with_lz4, with_zstd) = (model.copy(Fast).0, model.copy(Strong).0);
+                    let [plain, fast, strong] = [Plain, Lz4, Zstd].map(|it| model.seconds_with(it));
+                    let (with_lz4, with_zstd) = (model.copy(Lz4).0, model.copy(Zstd).0);
                     assert!(with_lz4 < plain.min(fast) * 1.02, "{model:?}");
                     assert!(with_zstd < plain.min(fast).min(strong) * 1.02, "{model:?}");
                 }
@@ -276,15 +280,15 @@ mod tests {
 
     #[test]
     fn the_slower_the_link_the_stronger_the_compression() {
-        assert!(link_of(50.0).share_of(Strong, Strong) > 0.99);
-        assert!(link_of(270.0).share_of(Fast, Strong) > 0.9);
-        assert!(link_of(5500.0).share_of(Plain, Strong) > 0.9);
+        assert!(link_of(50.0).share_of(Zstd, Zstd) > 0.99);
+        assert!(link_of(270.0).share_of(Lz4, Zstd) > 0.9);
+        assert!(link_of(5500.0).share_of(Plain, Zstd) > 0.9);
     }
 
     #[test]
     fn a_target_without_zstd_gets_lz4() {
-        assert_eq!(link_of(50.0).share_of(Strong, Fast), 0.0);
-        assert!(link_of(50.0).share_of(Fast, Fast) > 0.99);
+        assert_eq!(link_of(50.0).share_of(Zstd, Lz4), 0.0);
+        assert!(link_of(50.0).share_of(Lz4, Lz4) > 0.99);
     }
 
     #[test]
@@ -293,32 +297,33 @@ mod tests {
             window: 3,
             ..link_of(1.0)
         };
-        assert!(model.share_of(Strong, Strong) > 0.99);
+        assert!(model.share_of(Zstd, Zstd) > 0.99);
     }
 
     #[test]
     fn with_an_idle_link_only_empty_pages_and_a_wait_are_reasons() {
-        let first = |mode, backlog, piece: &[u8]| Chooser::new(mode, Strong).choose(backlog, piece);
+        let first =
+            |mode, backlog, piece: &[u8]| PackingChooser::new(mode, Zstd).choose(backlog, piece);
         let (empty, full) = ([0; 65536], [1; 65536]);
-        assert_eq!(first(Compression::Auto, IDLE, &empty), Fast);
-        assert_eq!(first(Compression::Auto, WAITED, &full), Fast);
+        assert_eq!(first(Compression::Auto, IDLE, &empty), Lz4);
+        assert_eq!(first(Compression::Auto, WAITED, &full), Lz4);
         assert_eq!(first(Compression::Auto, IDLE, &full), Plain);
-        assert_eq!(first(Compression::Always, IDLE, &full), Fast);
+        assert_eq!(first(Compression::Always, IDLE, &full), Lz4);
         assert_eq!(first(Compression::Never, WAITED, &empty), Plain);
     }
 
     #[test]
     fn noise_is_seldom_tried_and_what_follows_it_soon() {
-        let (mut chooser, mut attempts) = (Chooser::new(Compression::Auto, Strong), 0);
+        let (mut chooser, mut attempts) = (PackingChooser::new(Compression::Auto, Zstd), 0);
         for _ in 0..1000 {
             let packing = chooser.choose(WAITED, b"data");
-            chooser.note(packing, 100, 116);
+            chooser.record_sent(packing, 100, 116);
             attempts += u32::from(packing != Plain);
         }
         assert!((50..100).contains(&attempts), "{attempts}");
-        assert_eq!(chooser.choose(WAITED, &[0; 4096]), Strong);
-        assert!((0..=MOST_SKIPPED).any(|_| chooser.choose(WAITED, b"data") == Strong));
-        chooser.note(Strong, 100, 50);
-        assert_eq!(chooser.choose(WAITED, b"data"), Strong);
+        assert_eq!(chooser.choose(WAITED, &[0; 4096]), Zstd);
+        assert!((0..=MOST_SKIPPED).any(|_| chooser.choose(WAITED, b"data") == Zstd));
+        chooser.record_sent(Zstd, 100, 50);
+        assert_eq!(chooser.choose(WAITED, b"data"), Zstd);
     }
 }

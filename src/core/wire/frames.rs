@@ -3,9 +3,9 @@
 //! A frame has a header of four little-endian 32-bit words, and a payload:
 //!
 //! 1. the length of the payload;
-//! 2. the length of the content, at most [`LARGEST`]. If the payload is shorter, it is the content
-//!    as one LZ4 block, and otherwise the content itself. With the highest bit set, the payload is
-//!    a frame of zstd;
+//! 2. the length of the content, at most [`MAX_FRAME_CONTENT`]. If the payload is shorter, it is
+//!    the content as one LZ4 block, and otherwise the content itself. With the highest bit set, the
+//!    payload is a frame of zstd;
 //! 3. the CRC-32 of all content from the beginning of the stream, so that a frame that is missing
 //!    or repeated is noticed as well;
 //! 4. the CRC-32 of these three words. With a damaged length the target would wait for bytes that
@@ -21,9 +21,9 @@ use xen_drbd_lz4 as lz4;
 use zstd_safe::{CCtx, DCtx};
 
 /// The most content of a frame, in bytes. Larger frames compress no better.
-pub const LARGEST: usize = 128 * 1024;
+pub const MAX_FRAME_CONTENT: usize = 128 * 1024;
 
-const HEADER: usize = 16;
+const HEADER_SIZE: usize = 16;
 
 /// The bit of the header's second word that marks zstd. A version that does not know it refuses the
 /// frame as too large.
@@ -37,17 +37,17 @@ const ZSTD_LEVEL: i32 = 1;
 pub enum Packing {
     Plain,
     /// LZ4.
-    Fast,
+    Lz4,
     /// zstd. Its output is a quarter smaller than that of LZ4, and both ends together have half as
     /// much work again.
-    Strong,
+    Zstd,
 }
 
 /// Why a frame cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BadFrame {
     #[error("the memory stream ends in the middle of a frame")]
-    Cut,
+    Truncated,
     #[error("a frame of the memory stream is too large")]
     TooLarge,
     #[error("a frame of the memory stream is damaged")]
@@ -63,9 +63,9 @@ struct FrameHeader {
 }
 
 impl FrameHeader {
-    fn bytes(&self) -> [u8; HEADER] {
+    fn bytes(&self) -> [u8; HEADER_SIZE] {
         let flag = if self.is_zstd { IS_ZSTD } else { 0 };
-        let mut bytes = [0; HEADER];
+        let mut bytes = [0; HEADER_SIZE];
         bytes[0..4].copy_from_slice(&(self.payload as u32).to_le_bytes());
         bytes[4..8].copy_from_slice(&(self.content as u32 | flag).to_le_bytes());
         bytes[8..12].copy_from_slice(&self.checksum.to_le_bytes());
@@ -74,7 +74,7 @@ impl FrameHeader {
         bytes
     }
 
-    fn parse(bytes: &[u8; HEADER]) -> Result<FrameHeader, BadFrame> {
+    fn parse(bytes: &[u8; HEADER_SIZE]) -> Result<FrameHeader, BadFrame> {
         let word = |at: usize| u32::from_le_bytes(std::array::from_fn(|n| bytes[at + n]));
         let header = FrameHeader {
             payload: word(0) as usize,
@@ -86,14 +86,14 @@ impl FrameHeader {
         if header.bytes() != *bytes || header.payload == 0 {
             return Err(BadFrame::Damaged);
         }
-        if header.content > LARGEST || header.payload > header.content {
+        if header.content > MAX_FRAME_CONTENT || header.payload > header.content {
             return Err(BadFrame::TooLarge);
         }
         Ok(header)
     }
 }
 
-/// The content of one frame: up to [`LARGEST`] bytes of the stream.
+/// The content of one frame: up to [`MAX_FRAME_CONTENT`] bytes of the stream.
 pub(crate) struct Piece {
     /// Has room for a header first, so that a plain frame needs no copy.
     bytes: Vec<u8>,
@@ -103,7 +103,7 @@ pub(crate) struct Piece {
 impl Default for Piece {
     fn default() -> Piece {
         Piece {
-            bytes: vec![0; HEADER + LARGEST],
+            bytes: vec![0; HEADER_SIZE + MAX_FRAME_CONTENT],
             length: 0,
         }
     }
@@ -111,8 +111,8 @@ impl Default for Piece {
 
 impl Piece {
     /// Where to put new content. [`Piece::set_length`] then says how much it is.
-    pub(crate) fn room(&mut self) -> &mut [u8] {
-        &mut self.bytes[HEADER..]
+    pub(crate) fn buffer_mut(&mut self) -> &mut [u8] {
+        &mut self.bytes[HEADER_SIZE..]
     }
 
     pub(crate) fn set_length(&mut self, length: usize) {
@@ -120,7 +120,7 @@ impl Piece {
     }
 
     pub(crate) fn content(&self) -> &[u8] {
-        &self.bytes[HEADER..HEADER + self.length]
+        &self.bytes[HEADER_SIZE..HEADER_SIZE + self.length]
     }
 }
 
@@ -136,7 +136,7 @@ impl Default for FrameEncoder {
     fn default() -> FrameEncoder {
         FrameEncoder {
             checksum: Hasher::new(),
-            compressed: vec![0; HEADER + lz4::room_for(LARGEST)],
+            compressed: vec![0; HEADER_SIZE + lz4::room_for(MAX_FRAME_CONTENT)],
             zstd: CCtx::create(),
         }
     }
@@ -146,7 +146,7 @@ impl FrameEncoder {
     /// Like [`FrameEncoder::encode_in_place`], with copies of the content and of the frame.
     pub fn encode(&mut self, content: &[u8], packing: Packing) -> Vec<u8> {
         let mut piece = Piece::default();
-        piece.room()[..content.len()].copy_from_slice(content);
+        piece.buffer_mut()[..content.len()].copy_from_slice(content);
         piece.set_length(content.len());
         self.encode_in_place(&mut piece, packing).to_vec()
     }
@@ -160,17 +160,17 @@ impl FrameEncoder {
     ) -> &'a [u8] {
         let (content, length) = (piece.content(), piece.length);
         self.checksum.update(content);
-        let room = &mut self.compressed[HEADER..];
+        let room = &mut self.compressed[HEADER_SIZE..];
         let compressed = match packing {
             Packing::Plain => None,
-            Packing::Fast => lz4::compress(content, room),
-            Packing::Strong => self.zstd.compress(room, content, ZSTD_LEVEL).ok(),
+            Packing::Lz4 => lz4::compress(content, room),
+            Packing::Zstd => self.zstd.compress(room, content, ZSTD_LEVEL).ok(),
         };
         let payload = compressed.unwrap_or(length).min(length);
         let header = FrameHeader {
             payload,
             content: length,
-            is_zstd: packing == Packing::Strong && payload < length,
+            is_zstd: packing == Packing::Zstd && payload < length,
             checksum: self.checksum.clone().finalize(),
         };
         let frame = if payload < length {
@@ -178,15 +178,16 @@ impl FrameEncoder {
         } else {
             &mut piece.bytes
         };
-        frame[..HEADER].copy_from_slice(&header.bytes());
-        &frame[..HEADER + payload]
+        frame[..HEADER_SIZE].copy_from_slice(&header.bytes());
+        &frame[..HEADER_SIZE + payload]
     }
 }
 
 /// Reads and checks the frames of one stream.
 ///
-/// It needs one buffer of [`LARGEST`] bytes and the tables of zstd, whatever it reads. zstd unpacks
-/// straight into the piece, so it allocates no window of the size that a frame asks for.
+/// It needs one buffer of [`MAX_FRAME_CONTENT`] bytes and the tables of zstd, whatever it reads.
+/// zstd unpacks straight into the piece, so it allocates no window of the size that a frame asks
+/// for.
 pub struct FrameDecoder<R> {
     from: R,
     checksum: Hasher,
@@ -199,7 +200,7 @@ impl<R: Read> FrameDecoder<R> {
         FrameDecoder {
             from,
             checksum: Hasher::new(),
-            payload: vec![0; LARGEST],
+            payload: vec![0; MAX_FRAME_CONTENT],
             zstd: DCtx::create(),
         }
     }
@@ -207,8 +208,8 @@ impl<R: Read> FrameDecoder<R> {
     /// Fills the piece with the checked content of the next frame. `None` at the end of the stream.
     /// It never waits for a byte beyond that frame.
     pub(crate) fn decode(&mut self, mut piece: Piece) -> Result<Option<Piece>, BadFrame> {
-        let cut = |_: io::Error| BadFrame::Cut;
-        let mut header = [0; HEADER];
+        let cut = |_: io::Error| BadFrame::Truncated;
+        let mut header = [0; HEADER_SIZE];
         // The stream may end before the first byte of a header, but nowhere else.
         let (first, rest) = header.split_at_mut(1);
         if self.from.read_exact(first).is_err() {
@@ -218,7 +219,7 @@ impl<R: Read> FrameDecoder<R> {
         let header = FrameHeader::parse(&header)?;
 
         piece.set_length(header.content);
-        let content = &mut piece.room()[..header.content];
+        let content = &mut piece.buffer_mut()[..header.content];
         if header.payload == header.content {
             self.from.read_exact(content).map_err(cut)?;
         } else {
@@ -247,7 +248,7 @@ mod tests {
     use rand::rngs::SmallRng;
     use rand::{RngExt, SeedableRng};
 
-    const COMPRESSED: [Packing; 2] = [Packing::Fast, Packing::Strong];
+    const COMPRESSED: [Packing; 2] = [Packing::Lz4, Packing::Zstd];
 
     /// Runs of zeros, of text and of noise.
     fn memory(rng: &mut SmallRng, length: usize) -> Vec<u8> {
@@ -269,9 +270,9 @@ mod tests {
         let mut encoder = FrameEncoder::default();
         let mut frames = Vec::new();
         while !rest.is_empty() {
-            let most = [1, 40, 700, LARGEST][rng.random_range(0..4)];
+            let most = [1, 40, 700, MAX_FRAME_CONTENT][rng.random_range(0..4)];
             let (piece, later) = rest.split_at(rng.random_range(1..=most).min(rest.len()));
-            let packing = [Packing::Plain, Packing::Fast, Packing::Strong][rng.random_range(0..3)];
+            let packing = [Packing::Plain, Packing::Lz4, Packing::Zstd][rng.random_range(0..3)];
             frames.push(encoder.encode(piece, packing));
             rest = later;
         }
@@ -314,7 +315,7 @@ mod tests {
     #[test]
     fn a_frame_is_delivered_without_reading_past_it() {
         let mut encoder = FrameEncoder::default();
-        let mut wire = encoder.encode(&[7; 500], Packing::Fast);
+        let mut wire = encoder.encode(&[7; 500], Packing::Lz4);
         wire.extend(b"later");
         let mut rest = wire.as_slice();
         let mut decoder = FrameDecoder::new(&mut rest);
@@ -326,14 +327,19 @@ mod tests {
     #[test]
     fn empty_pages_shrink_and_noise_grows_by_the_header_only() {
         let mut rng = SmallRng::seed_from_u64(1);
-        let noise: Vec<u8> = (0..LARGEST).map(|_| rng.random()).collect();
+        let noise: Vec<u8> = (0..MAX_FRAME_CONTENT).map(|_| rng.random()).collect();
         let mut encoder = FrameEncoder::default();
         for packing in COMPRESSED {
-            assert_eq!(encoder.encode(&noise, packing).len(), HEADER + LARGEST);
-            assert!(encoder.encode(&[0; LARGEST], packing).len() < LARGEST / 100);
+            assert_eq!(
+                encoder.encode(&noise, packing).len(),
+                HEADER_SIZE + MAX_FRAME_CONTENT
+            );
+            assert!(
+                encoder.encode(&[0; MAX_FRAME_CONTENT], packing).len() < MAX_FRAME_CONTENT / 100
+            );
         }
-        let plain = encoder.encode(&[0; LARGEST], Packing::Plain);
-        assert_eq!(plain.len(), HEADER + LARGEST);
+        let plain = encoder.encode(&[0; MAX_FRAME_CONTENT], Packing::Plain);
+        assert_eq!(plain.len(), HEADER_SIZE + MAX_FRAME_CONTENT);
     }
 
     #[test]
@@ -350,7 +356,10 @@ mod tests {
             let whole = ends.partition_point(|end| *end <= cut) - 1;
             let (content, end) = decoded(&wire[..cut]);
             assert_eq!(content, sent[..100 * whole], "cut at {cut}");
-            assert_eq!(end.err(), (ends[whole] < cut).then_some(BadFrame::Cut));
+            assert_eq!(
+                end.err(),
+                (ends[whole] < cut).then_some(BadFrame::Truncated)
+            );
         }
     }
 
@@ -360,7 +369,7 @@ mod tests {
         let mut sent = memory(&mut rng, 300);
         let mut wire = Vec::new();
         let mut encoder = FrameEncoder::default();
-        for packing in [Packing::Plain, Packing::Fast, Packing::Strong] {
+        for packing in [Packing::Plain, Packing::Lz4, Packing::Zstd] {
             let frame = encoder.encode(&sent, packing);
             assert_eq!(frame.len() < sent.len(), packing != Packing::Plain);
             wire.extend(frame);
@@ -383,7 +392,7 @@ mod tests {
     #[test]
     fn a_missing_or_repeated_frame_is_damage() {
         let mut encoder = FrameEncoder::default();
-        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, Packing::Fast));
+        let frames = [b"a", b"b", b"c"].map(|piece| encoder.encode(piece, Packing::Lz4));
         for order in [[0, 2], [0, 0]] {
             let wire = order.map(|n| frames[n].clone()).concat();
             let expected = (b"a".to_vec(), Err(BadFrame::Damaged));
@@ -396,8 +405,8 @@ mod tests {
         let most = u32::MAX as usize;
         for (payload, content, bad) in [
             (most, most, BadFrame::TooLarge),
-            (10, LARGEST + 1, BadFrame::TooLarge),
-            (LARGEST + 1, LARGEST, BadFrame::TooLarge),
+            (10, MAX_FRAME_CONTENT + 1, BadFrame::TooLarge),
+            (MAX_FRAME_CONTENT + 1, MAX_FRAME_CONTENT, BadFrame::TooLarge),
             (0, 0, BadFrame::Damaged),
             (0, 10, BadFrame::Damaged),
         ] {
@@ -415,8 +424,8 @@ mod tests {
 
     #[test]
     fn a_block_that_unpacks_to_another_length_is_damage() {
-        for (length, content) in [(2000, 1999), (2000, 2001), (16 << 20, LARGEST)] {
-            let mut by_zstd = vec![0; LARGEST];
+        for (length, content) in [(2000, 1999), (2000, 2001), (16 << 20, MAX_FRAME_CONTENT)] {
+            let mut by_zstd = vec![0; MAX_FRAME_CONTENT];
             let used = zstd_safe::compress(&mut by_zstd[..], &vec![0; length], 1).unwrap();
             let mut by_lz4 = vec![0; lz4::room_for(length)];
             let block = lz4::compress(&vec![0; length], &mut by_lz4).unwrap();
@@ -460,13 +469,13 @@ mod tests {
     #[test]
     fn the_format_stays() {
         let mut encoder = FrameEncoder::default();
-        let frame = encoder.encode(b"123456789", Packing::Fast);
+        let frame = encoder.encode(b"123456789", Packing::Lz4);
         assert_eq!(frame[..12], *b"\x09\0\0\0\x09\0\0\0\x26\x39\xf4\xcb");
         assert_eq!(frame[12..16], crc32fast::hash(&frame[..12]).to_le_bytes());
         assert_eq!(frame[16..], *b"123456789");
-        let frame = encoder.encode(&[7; 500], Packing::Fast);
+        let frame = encoder.encode(&[7; 500], Packing::Lz4);
         assert_eq!(frame[4..8], *b"\xf4\x01\0\0");
-        let frame = encoder.encode(&[7; 500], Packing::Strong);
+        let frame = encoder.encode(&[7; 500], Packing::Zstd);
         assert_eq!(frame[4..8], *b"\xf4\x01\0\x80");
         assert_eq!(frame[16..20], *b"\x28\xb5\x2f\xfd");
     }

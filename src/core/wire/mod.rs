@@ -20,7 +20,7 @@ pub struct WireAbilities {
     pub frames: bool,
     /// The host's processor has instructions for AES.
     pub aes: bool,
-    /// The host unpacks [`frames::Packing::Strong`].
+    /// The host unpacks [`frames::Packing::Zstd`].
     #[serde(default)]
     pub zstd: bool,
 }
@@ -37,7 +37,7 @@ const TOTALS: &str = "xen-migrate: bytes of the stream and on the wire: ";
 impl WireTotals {
     /// Reads them from a line of the log of `xl migrate`, which may begin with a part of another
     /// program's line.
-    pub fn of_line(line: &str) -> Option<WireTotals> {
+    pub fn parse_log_line(line: &str) -> Option<WireTotals> {
         let (_, numbers) = line.split_once(TOTALS)?;
         let (memory, wire) = numbers.split_once(' ')?;
         Some(WireTotals {
@@ -67,7 +67,7 @@ mod tests {
     fn totals_are_found_behind_a_part_of_another_line() {
         let totals = WireTotals { memory: 9, wire: 4 };
         let line = format!("xc: info: {totals}");
-        assert_eq!(WireTotals::of_line(&line), Some(totals));
-        assert_eq!(WireTotals::of_line("xc: info: 9 4"), None);
+        assert_eq!(WireTotals::parse_log_line(&line), Some(totals));
+        assert_eq!(WireTotals::parse_log_line("xc: info: 9 4"), None);
     }
 }

@@ -14,7 +14,7 @@ pub struct WireOptions {
 }
 
 impl WireOptions {
-    /// These options, and `others` for what they leave open.
+    /// These options, with those of `others` in place of any that are not set.
     pub fn or(self, others: WireOptions) -> WireOptions {
         WireOptions {
             compress: self.compress.or(others.compress),
@@ -38,7 +38,7 @@ impl WireOptions {
     }
 
     /// Each option as `name=value`.
-    pub fn words(self) -> impl Iterator<Item = String> {
+    pub fn key_value_words(self) -> impl Iterator<Item = String> {
         let compress = self.compress.map(|mode| format!("compress={mode}"));
         let bwlimit = self.bwlimit.map(|rate| format!("bwlimit={rate}"));
         compress.into_iter().chain(bwlimit)
@@ -46,11 +46,11 @@ impl WireOptions {
 
     /// Each option as it stands on a command line.
     pub fn arguments(self) -> impl Iterator<Item = String> {
-        self.words().map(|word| format!("--{word}"))
+        self.key_value_words().map(|word| format!("--{word}"))
     }
 
     /// Reads what [`WireOptions::arguments`] wrote. Returns the other words as well.
-    pub fn among(arguments: &[String]) -> (WireOptions, Vec<String>) {
+    pub fn split_from_arguments(arguments: &[String]) -> (WireOptions, Vec<String>) {
         let mut options = WireOptions::default();
         let mut others = Vec::new();
         for word in arguments {
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn words_that_are_no_valid_option_are_left_over() {
         let words = ["--live", "--bwlimit=5M", "--compress=zip", "compress=never"];
-        let (options, others) = WireOptions::among(&words.map(String::from));
+        let (options, others) = WireOptions::split_from_arguments(&words.map(String::from));
         assert_eq!(options.arguments().collect::<Vec<_>>(), ["--bwlimit=5M"]);
         assert_eq!(others, ["--live", "--compress=zip", "compress=never"]);
     }

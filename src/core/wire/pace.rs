@@ -1,6 +1,6 @@
 //! Decides for each piece of the memory stream when it may go.
 
-use crate::core::migration::stream::{CopyRound, Stream};
+use crate::core::migration::stream::{CopyRound, StreamParser};
 use crate::core::wire::options::Rate;
 use crate::core::wire::receipts::RecentReceipts;
 use std::time::Duration;
@@ -10,25 +10,25 @@ const MIB: u64 = 1024 * 1024;
 /// How many bytes of the stream may be without a receipt before the source waits. Together with the
 /// pipe to the target's `xl`, this is less than the size of all buffers that
 /// [`limit_of_silence`](crate::system::limit_of_silence) assumes.
-pub(crate) const MOST_IN_FLIGHT: u64 = 6 * MIB;
+pub(crate) const MAX_IN_FLIGHT: u64 = 6 * MIB;
 
-/// Like [`MOST_IN_FLIGHT`], during the first copy of the memory. It is larger because a run of
+/// Like [`MAX_IN_FLIGHT`], during the first copy of the memory. It is larger because a run of
 /// empty pages takes no time on the link. The link would be idle if the source had to wait for
 /// receipts before it reaches the pages behind them.
-const MOST_IN_FIRST_ROUND: u64 = 24 * MIB;
+const MAX_IN_FLIGHT_FIRST_ROUND: u64 = 24 * MIB;
 
 /// How many bytes of the stream may be without a receipt. What is on its way when the domU is
 /// suspended adds to its pause, so the later rounds have less.
 pub(crate) fn window(round: CopyRound, confirmed: u64) -> u64 {
-    let is_target_reading = confirmed >= MOST_IN_FLIGHT;
+    let is_target_reading = confirmed >= MAX_IN_FLIGHT;
     match round {
-        CopyRound::Pages { number: 1, .. } if is_target_reading => MOST_IN_FIRST_ROUND,
-        _ => MOST_IN_FLIGHT,
+        CopyRound::Pages { number: 1, .. } if is_target_reading => MAX_IN_FLIGHT_FIRST_ROUND,
+        _ => MAX_IN_FLIGHT,
     }
 }
 
 /// The most bytes that wait in the queue at either end: one batch of `xl`.
-pub(crate) const MOST_QUEUED: usize = 4 * MIB as usize;
+pub(crate) const MAX_QUEUED_BYTES: usize = 4 * MIB as usize;
 
 /// How long the queue has to keep the link busy: longer than `xl` takes to map a batch.
 const TIME_QUEUED: Duration = Duration::from_millis(20);
@@ -36,14 +36,16 @@ const TIME_QUEUED: Duration = Duration::from_millis(20);
 /// How many bytes the source may take from `xl` before it can send them: as many as keep the link
 /// busy while `xl` maps its next batch. On a slow link that is next to nothing.
 pub(crate) fn read_ahead(recent: &RecentReceipts) -> usize {
-    recent.carried_in(TIME_QUEUED).min(MOST_QUEUED as u64) as usize
+    recent
+        .bytes_carried_in(TIME_QUEUED)
+        .min(MAX_QUEUED_BYTES as u64) as usize
 }
 
 /// Whether the source may read ahead at this point of the stream.
 ///
 /// The domU is suspended when `xl` has written a round, and what waits then adds to its pause. So
 /// the queue runs empty in the last batch of each round, while `xl` still has to write the rest.
-pub(crate) fn may_read_ahead(stream: &Stream) -> bool {
+pub(crate) fn may_read_ahead(stream: &StreamParser) -> bool {
     let has_pages = matches!(stream.round(), CopyRound::Pages { number: 1.., .. });
     has_pages && stream.rest_of_round().is_none()
 }
@@ -54,12 +56,12 @@ pub(crate) fn may_read_ahead(stream: &Stream) -> bool {
 /// and copies the rest (`xg_sr_save.c`). The stream does not say which round is the last, and the
 /// slower one round is, the more is left for the next. So the limit holds for the two rounds that
 /// have the bulk, and the others run at full speed to keep the pause short.
-pub(crate) fn is_limited(round: CopyRound) -> bool {
+pub(crate) fn is_bandwidth_limited(round: CopyRound) -> bool {
     match round {
         CopyRound::Pages { number: ..=1, .. } => true,
         // For an idle domU this one is small, and can be the last.
         CopyRound::Pages { number: 2, bytes } => bytes > 16 * MIB,
-        CopyRound::Pages { .. } | CopyRound::Over => false,
+        CopyRound::Pages { .. } | CopyRound::AllPagesSent => false,
     }
 }
 
@@ -72,7 +74,7 @@ const LONGEST_BOOKING: Duration = Duration::from_secs(100);
 
 /// Books the link for so many bytes. `booked` is the time until which all migrations of this host
 /// have booked it; returns the new one, until which the caller waits.
-pub(crate) fn book(booked: Duration, now: Duration, bytes: usize, rate: Rate) -> Duration {
+pub(crate) fn book_link(booked: Duration, now: Duration, bytes: usize, rate: Rate) -> Duration {
     let begin = if booked > now + LONGEST_BOOKING {
         now
     } else {
@@ -89,8 +91,8 @@ mod tests {
     fn only_the_first_round_to_a_target_that_reads_has_the_large_window() {
         let round = |number| CopyRound::Pages { number, bytes: 0 };
         assert!(window(round(1), 100 * MIB) > window(round(2), 100 * MIB));
-        assert_eq!(window(round(1), MIB), MOST_IN_FLIGHT);
-        assert_eq!(window(CopyRound::Over, 100 * MIB), MOST_IN_FLIGHT);
+        assert_eq!(window(round(1), MIB), MAX_IN_FLIGHT);
+        assert_eq!(window(CopyRound::AllPagesSent, 100 * MIB), MAX_IN_FLIGHT);
     }
 
     #[test]
@@ -101,15 +103,15 @@ mod tests {
             read_ahead(&recent)
         };
         assert_eq!([at(0), at(1), at(50)], [0, 20_971, 1 << 20]);
-        assert_eq!(at(1000), MOST_QUEUED);
+        assert_eq!(at(1000), MAX_QUEUED_BYTES);
     }
 
     #[test]
     fn no_round_that_can_be_the_last_is_limited() {
-        let limited = |number, bytes| is_limited(CopyRound::Pages { number, bytes });
+        let limited = |number, bytes| is_bandwidth_limited(CopyRound::Pages { number, bytes });
         assert!(limited(0, 0) && limited(1, 0) && limited(2, 17 * MIB));
         assert!(!limited(2, MIB) && !limited(3, 900 * MIB) && !limited(6, 900 * MIB));
-        assert!(!is_limited(CopyRound::Over));
+        assert!(!is_bandwidth_limited(CopyRound::AllPagesSent));
     }
 
     #[test]
@@ -119,7 +121,7 @@ mod tests {
         let (mut booked, mut clocks, mut sent) = (Duration::ZERO, [begin; 3], [0; 3]);
         while booked < begin + Duration::from_secs(30) {
             let next = (0..3).min_by_key(|n| clocks[*n]).unwrap();
-            booked = book(booked, clocks[next], 65536, rate);
+            booked = book_link(booked, clocks[next], 65536, rate);
             clocks[next] = clocks[next].max(booked);
             sent[next] += 65536;
         }
@@ -129,7 +131,7 @@ mod tests {
     #[test]
     fn a_booking_from_before_a_reboot_is_ignored() {
         let (now, rate) = (Duration::from_secs(5), "1M".parse().unwrap());
-        let until = book(Duration::from_secs(90_000), now, 1 << 20, rate);
+        let until = book_link(Duration::from_secs(90_000), now, 1 << 20, rate);
         assert_eq!(until, Duration::from_secs(6));
     }
 }

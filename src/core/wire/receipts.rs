@@ -13,13 +13,13 @@ use std::time::Duration;
 pub(crate) const RECEIPT: u8 = 0x06;
 
 /// How many bytes of the stream a receipt stands for.
-pub(crate) const PER_RECEIPT: u64 = 256 * 1024;
+pub(crate) const BYTES_PER_RECEIPT: u64 = 256 * 1024;
 
 /// How long the link may have to work on what is on its way. That adds to the guest's pause.
 const TIME_IN_FLIGHT: Duration = Duration::from_millis(250);
 
 /// The smallest window, which keeps the link busy until the next receipt.
-const LEAST_IN_FLIGHT: u64 = PER_RECEIPT * 3 / 2;
+const MIN_IN_FLIGHT: u64 = BYTES_PER_RECEIPT * 3 / 2;
 
 /// The receipts of the last [`TIME_IN_FLIGHT`], each with its time and its bytes.
 #[derive(Debug, Default)]
@@ -35,11 +35,11 @@ impl RecentReceipts {
     /// [`TIME_IN_FLIGHT`].
     pub(crate) fn window(&mut self, now: Duration) -> u64 {
         self.forget_old(now);
-        LEAST_IN_FLIGHT.max(self.bytes())
+        MIN_IN_FLIGHT.max(self.bytes())
     }
 
     /// How many bytes the link carries in this time, at its recent speed.
-    pub(crate) fn carried_in(&self, time: Duration) -> u64 {
+    pub(crate) fn bytes_carried_in(&self, time: Duration) -> u64 {
         (self.bytes() as f64 * time.div_duration_f64(TIME_IN_FLIGHT)) as u64
     }
 
@@ -63,7 +63,7 @@ pub(crate) enum ReceiptFilter {
     /// The banner has ended, and only receipts have followed it.
     Receipts,
     /// No receipt comes any more.
-    Over,
+    PastReceipts,
 }
 
 impl ReceiptFilter {
@@ -73,10 +73,10 @@ impl ReceiptFilter {
         for &byte in bytes {
             match (*self, byte) {
                 (ReceiptFilter::Receipts, RECEIPT) => {
-                    confirmed += PER_RECEIPT;
+                    confirmed += BYTES_PER_RECEIPT;
                     continue;
                 }
-                (ReceiptFilter::Receipts, _) => *self = ReceiptFilter::Over,
+                (ReceiptFilter::Receipts, _) => *self = ReceiptFilter::PastReceipts,
                 (ReceiptFilter::Banner, b'\n') => *self = ReceiptFilter::Receipts,
                 _ => {}
             }
@@ -95,13 +95,13 @@ mod tests {
         let window = |receipts_a_second: u32| {
             let (mut recent, step) = (RecentReceipts::default(), Duration::from_secs(1));
             for n in 0..=3 * receipts_a_second {
-                recent.add(step * n / receipts_a_second, PER_RECEIPT);
+                recent.add(step * n / receipts_a_second, BYTES_PER_RECEIPT);
             }
             recent.window(3 * step)
         };
-        assert_eq!(window(1), LEAST_IN_FLIGHT);
-        assert_eq!(window(40), 11 * PER_RECEIPT);
-        assert_eq!(window(400), 101 * PER_RECEIPT);
+        assert_eq!(window(1), MIN_IN_FLIGHT);
+        assert_eq!(window(40), 11 * BYTES_PER_RECEIPT);
+        assert_eq!(window(400), 101 * BYTES_PER_RECEIPT);
     }
 
     #[test]
@@ -117,7 +117,7 @@ mod tests {
                 confirmed += count;
             }
             assert_eq!(answers, b"ban\x06ner\nready\0\nreport\0\x06");
-            assert_eq!(confirmed, 3 * PER_RECEIPT);
+            assert_eq!(confirmed, 3 * BYTES_PER_RECEIPT);
         }
     }
 }

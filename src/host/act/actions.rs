@@ -1,4 +1,5 @@
-//! Does one action on this host, and checks that it has worked.
+//! Carries out one [`Action`] of a migration or a recovery on this host, and checks that it has
+//! worked.
 //!
 //! Every action can be repeated: if it is done already, it succeeds.
 
@@ -8,9 +9,9 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::message::{Message, ToMessage};
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::status_file::{MigrationState, Moment, StateEntry, StatusFile};
+use crate::core::status_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::core::xen::{DomainState, Toolstack};
-use crate::drbd::{self, DrbdCommandError, Why};
+use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::act::connections;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, InspectError, drbd_state};
@@ -22,16 +23,19 @@ use crate::xen::{self, XenError};
 use std::time::Duration;
 
 /// Why an attempt has failed, and whether the next one may succeed.
-pub(super) type Refusal = (Message, bool);
+pub(super) type AttemptError = (Message, bool);
 
-fn refusal(error: DrbdCommandError) -> Refusal {
-    let may_retry = matches!(error.why, Why::Transient | Why::HeldOpen);
+fn attempt_error(error: DrbdCommandError) -> AttemptError {
+    let may_retry = matches!(
+        error.kind,
+        DrbdFailureKind::Transient | DrbdFailureKind::HeldOpen
+    );
     (error.into(), may_retry)
 }
 
 /// The migration that an action belongs to, and what is known from before.
 #[derive(Debug, Clone)]
-pub(crate) struct Cause {
+pub(crate) struct ActionContext {
     pub domu: DomuName,
     pub peer: HostName,
     /// The value of `--toolstack`.
@@ -44,64 +48,82 @@ pub(crate) struct Cause {
 }
 
 /// Does an action, except `Send`, which `migration/transfer.rs` does.
-pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result<(), Message> {
-    let domu = &cause.domu;
+pub(crate) fn perform_action(
+    system: &dyn System,
+    context: &ActionContext,
+    action: &Action,
+) -> Result<(), Message> {
+    let domu = &context.domu;
     match action {
-        Action::WriteStatus(entry) => {
+        Action::WriteStateEntry(entry) => {
             status_file::update(system, |entries| put_keeping_time(entries, entry))?
         }
-        Action::ClearStatus => status_file::update(system, |entries| entries.forget(domu))?,
-        Action::ExpectIncoming { open, home } => expect_incoming(system, cause, open, home)?,
-        Action::Arrived => arrived(system, cause)?,
+        Action::RemoveStateEntry => {
+            status_file::update(system, |entries| entries.remove_entry(domu))?
+        }
+        Action::ExpectIncoming {
+            dual_primary_resources: open,
+            home,
+        } => expect_incoming(system, context, open, home)?,
+        Action::RecordArrival => update_entry_after_arrival(system, context)?,
         Action::CancelIncoming => cancel_incoming(system, domu)?,
         Action::AllowTwoPrimaries(resource) => {
-            let wanted = WantedOptions::TwoPrimariesWith(&cause.peer);
-            change_options(system, Some(cause), resource, wanted)?;
-            connections::disconnect_absent_thirds(system, cause, resource)?;
+            let wanted = WantedOptions::TwoPrimariesWith(&context.peer);
+            change_options(system, Some(context), resource, wanted)?;
+            connections::disconnect_absent_thirds(system, context, resource)?;
         }
-        Action::DisconnectThirds(resource) => {
-            connections::disconnect_all_absent_thirds(system, cause, resource)?
+        Action::DisconnectThirdHosts(resource) => {
+            connections::disconnect_all_absent_thirds(system, context, resource)?
         }
         Action::RestoreOptions(resource) => {
-            change_options(system, Some(cause), resource, WantedOptions::DrbdConf)?;
-            connections::reconnect_thirds(system, cause, resource)?;
+            change_options(system, Some(context), resource, WantedOptions::DrbdConf)?;
+            connections::reconnect_thirds(system, context, resource)?;
             status_file::update(system, |entries| {
                 if let Some(mut entry) = entries.state_entry(domu).cloned() {
-                    entry.open.retain(|r| r != resource);
+                    entry.resources_to_restore.retain(|name| name != resource);
                     put_or_forget(entries, entry);
                 }
             })?;
         }
-        Action::Connect(resource) => connections::connect_all(system, cause, resource)?,
+        Action::Connect(resource) => connections::connect_all(system, context, resource)?,
         Action::ConnectTo(resource, host) => {
-            connections::connect_to(system, cause, resource, host)?
+            connections::connect_to(system, context, resource, host)?
         }
         Action::TakeDataOf(resource, host) => {
-            connections::take_data_of(system, cause, resource, host)?
+            connections::take_data_of(system, context, resource, host)?
         }
-        Action::EndReceiving => end_receiving(system, domu)?,
+        Action::StopReceiver => end_receiving(system, domu)?,
         Action::Resync(resource, host) => connections::resync(system, resource, host)?,
         Action::Promote(resource) => promote(system, resource)?,
         Action::Demote(resource) => demote(system, resource)?,
-        Action::Destroy { called, id } => {
-            let toolstack = xen::find(system, cause.toolstack)?;
-            destroy(system, toolstack, *id, &called.of(domu))?;
+        Action::Destroy {
+            name_kind: called,
+            id,
+        } => {
+            let toolstack = xen::detect_toolstack(system, context.toolstack)?;
+            destroy(system, toolstack, *id, &called.name_for(domu))?;
         }
-        Action::Adopt { id } => {
-            let toolstack = xen::find(system, cause.toolstack)?;
+        Action::AdoptIncoming { id } => {
+            let toolstack = xen::detect_toolstack(system, context.toolstack)?;
             let domains = xen::domains(system, toolstack)?;
-            let incoming = domu.incoming();
-            if domains.iter().any(|d| d.id == *id && d.name == incoming) {
+            let incoming = domu.incoming_name();
+            if domains
+                .iter()
+                .any(|domain| domain.id == *id && domain.name == incoming)
+            {
                 xen::rename(system, toolstack, *id, &incoming, domu)?;
             }
-            unpause(system, cause, *id)?;
+            unpause(system, context, *id)?;
         }
-        Action::Resume { called, id } => {
-            let name = called.of(domu);
+        Action::Resume {
+            name_kind: called,
+            id,
+        } => {
+            let name = called.name_for(domu);
             let is_suspended =
                 || is_in_state(system, Toolstack::Xl, *id, DomainState::is_suspended);
             if is_suspended()? {
-                xen::wake(system, *id, &name)?;
+                xen::resume_suspended(system, *id, &name)?;
                 if is_suspended()? {
                     return failed(format!("{name} (id {id}) did not resume"));
                 }
@@ -110,8 +132,8 @@ pub(crate) fn act(system: &dyn System, cause: &Cause, action: &Action) -> Result
                 xen::rename(system, Toolstack::Xl, *id, &name, domu)?;
             }
         }
-        Action::Unpause { id } => unpause(system, cause, *id)?,
-        Action::Send(_) => return failed("xl migrate copies the memory, no single step does"),
+        Action::Unpause { id } => unpause(system, context, *id)?,
+        Action::SendDomu(_) => return failed("xl migrate copies the memory, no single step does"),
     }
     Ok(())
 }
@@ -146,20 +168,20 @@ fn is_in_state(
     Ok(domains.any(|domain| domain.id == id && state(&domain.state)))
 }
 
-fn unpause(system: &dyn System, cause: &Cause, id: u32) -> Result<(), Message> {
-    let toolstack = xen::find(system, cause.toolstack)?;
+fn unpause(system: &dyn System, context: &ActionContext, id: u32) -> Result<(), Message> {
+    let toolstack = xen::detect_toolstack(system, context.toolstack)?;
     let is_paused = || is_in_state(system, toolstack, id, |state| state.paused);
     if is_paused()? {
-        xen::unpause(system, toolstack, id, cause.domu.as_str())?;
+        xen::unpause(system, toolstack, id, context.domu.as_str())?;
         if is_paused()? {
-            return failed(format!("{} is still paused", cause.domu));
+            return failed(format!("{} is still paused", context.domu));
         }
     }
     Ok(())
 }
 
 /// Writes an entry. It keeps its time if state and host stay the same.
-fn put_keeping_time(status_file: &mut StatusFile, entry: &StateEntry) {
+fn put_keeping_time(status_file: &mut StateFile, entry: &StateEntry) {
     let mut entry = entry.clone();
     if let Some(present) = status_file
         .state_entry(&entry.domu)
@@ -167,35 +189,39 @@ fn put_keeping_time(status_file: &mut StatusFile, entry: &StateEntry) {
     {
         entry.since = present.since;
     }
-    status_file.put(entry);
+    status_file.set_entry(entry);
 }
 
 /// Writes an entry, or removes it if the domU is at home and nothing is left to do.
-fn put_or_forget(status_file: &mut StatusFile, entry: StateEntry) {
-    if entry.state == MigrationState::Here && entry.open.is_empty() {
-        status_file.forget(&entry.domu)
+fn put_or_forget(status_file: &mut StateFile, entry: StateEntry) {
+    if entry.state == MigrationState::Here && entry.resources_to_restore.is_empty() {
+        status_file.remove_entry(&entry.domu)
     } else {
-        status_file.put(entry)
+        status_file.set_entry(entry)
     }
 }
 
 /// Notes in the state file that the domU is coming from the peer.
 fn expect_incoming(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     open: &[ResourceName],
     home: &Option<HostName>,
 ) -> Result<(), InspectError> {
     let now = Moment::from(system.now());
     status_file::update(system, |status_file| {
-        let before = status_file.state_entry(&cause.domu);
+        let before = status_file.state_entry(&context.domu);
         // A domU that has migrated from here comes back.
-        let returns = before
-            .is_some_and(|r| matches!(r.state, MigrationState::Away | MigrationState::Returning));
+        let returns = before.is_some_and(|entry| {
+            matches!(
+                entry.state,
+                MigrationState::Away | MigrationState::Returning
+            )
+        });
         // If the domU was forwarded from here before, a failed migration restores that state.
-        let forwarded_to = before.and_then(|r| match r.state {
-            MigrationState::Passed => Some(r.host.clone()),
-            MigrationState::Arriving => r.from.clone(),
+        let forwarded_to = before.and_then(|entry| match entry.state {
+            MigrationState::Passed => Some(entry.host.clone()),
+            MigrationState::Arriving => entry.previous_host.clone(),
             _ => None,
         });
         let state = if returns {
@@ -204,10 +230,10 @@ fn expect_incoming(
             MigrationState::Arriving
         };
         let entry = StateEntry {
-            open: open.to_vec(),
+            resources_to_restore: open.to_vec(),
             home: home.clone().filter(|_| !returns),
-            from: forwarded_to,
-            ..StateEntry::new(&cause.domu, state, &cause.peer, now)
+            previous_host: forwarded_to,
+            ..StateEntry::new(&context.domu, state, &context.peer, now)
         };
         put_keeping_time(status_file, &entry);
     })
@@ -215,48 +241,52 @@ fn expect_incoming(
 
 /// Notes that the domU runs here now. If a failover has started it here, the peer was dead, and has
 /// cleaned up its side now.
-fn arrived(system: &dyn System, cause: &Cause) -> Result<(), InspectError> {
-    let us = &hostname::host(system)?;
+fn update_entry_after_arrival(
+    system: &dyn System,
+    context: &ActionContext,
+) -> Result<(), InspectError> {
+    let this_host = &hostname::host(system)?;
     // A record of a cap from an earlier departure does not describe this domain. Usually there is
     // none.
-    let _ = caps::remove(system, &cause.domu);
-    let drbd = cause.drbd.clone();
-    let drbd = drbd.unwrap_or_else(|| drbd_state(system, us));
+    let _ = caps::remove(system, &context.domu);
+    let drbd = context.drbd.clone();
+    let drbd = drbd.unwrap_or_else(|| drbd_state(system, this_host));
     let now = Moment::from(system.now());
-    let is_in_table = migrate_tab::read(system)?.entry(&cause.domu).is_some();
+    let is_in_table = migrate_tab::read(system)?.entry(&context.domu).is_some();
     status_file::update(system, |status_file| {
-        let entry = status_file.state_entry(&cause.domu);
-        let waits_for_peer =
-            |r: &StateEntry| r.state == MigrationState::Here && r.host.same_host(&cause.peer);
-        let is_pending = |r: &StateEntry| r.is_unfinished() || waits_for_peer(r);
+        let entry = status_file.state_entry(&context.domu);
+        let waits_for_peer = |entry: &StateEntry| {
+            entry.state == MigrationState::Here && entry.host.same_host(&context.peer)
+        };
+        let is_pending = |entry: &StateEntry| entry.is_unfinished() || waits_for_peer(entry);
         let Some(mut entry) = entry.filter(|entry| is_pending(entry)).cloned() else {
             return;
         };
-        entry.open.retain(|name| still_changed(system, &drbd, name));
+        entry
+            .resources_to_restore
+            .retain(|name| options_still_differ(system, &drbd, name));
         // The source says where the domU's home is. An older version does not, and then the table
         // here counts.
-        let home_is_here = matches!(
-            entry.state,
-            MigrationState::Returning | MigrationState::Here
-        ) || entry
-            .home
-            .as_ref()
-            .map_or(is_in_table, |home| home.same_host(us));
+        let home_is_here = match (entry.state, &entry.home) {
+            (MigrationState::Returning | MigrationState::Here, _) => true,
+            (_, Some(home)) => home.same_host(this_host),
+            (_, None) => is_in_table,
+        };
         entry.state = if home_is_here {
             MigrationState::Here
         } else {
             MigrationState::Visiting
         };
-        (entry.since, entry.from) = (now, None);
+        (entry.since, entry.previous_host) = (now, None);
         put_or_forget(status_file, entry);
     })?;
     Ok(())
 }
 
 /// Whether the options differ from drbd.conf. Options that cannot be read count as different.
-fn still_changed(system: &dyn System, drbd: &DrbdState, resource: &ResourceName) -> bool {
-    drbd.replica(system, resource)
-        .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.is_changed())
+fn options_still_differ(system: &dyn System, drbd: &DrbdState, resource: &ResourceName) -> bool {
+    drbd.replica_with_options(system, resource)
+        .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.has_changed_options())
 }
 
 /// Restores the entry after a migration to this host was cancelled.
@@ -267,21 +297,24 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectEr
         let Some(mut entry) = status_file.state_entry(domu).cloned() else {
             return;
         };
-        entry.open.retain(|name| still_changed(system, &drbd, name));
-        match (entry.state, entry.from.take()) {
+        entry
+            .resources_to_restore
+            .retain(|name| options_still_differ(system, &drbd, name));
+        match (entry.state, entry.previous_host.take()) {
             (MigrationState::Returning, from) => {
-                (entry.state, entry.from, entry.never) = (MigrationState::Away, from, false);
+                (entry.state, entry.previous_host, entry.never_ran_here) =
+                    (MigrationState::Away, from, false);
             }
             (MigrationState::Arriving, Some(host)) => {
                 (entry.state, entry.host) = (MigrationState::Passed, host);
-                (entry.since, entry.never) = (now, false);
+                (entry.since, entry.never_ran_here) = (now, false);
             }
             // While its cleanup is pending, this host must not pass for the home.
             (MigrationState::Passed, from) => {
-                (entry.state, entry.from) = (MigrationState::Here, from)
+                (entry.state, entry.previous_host) = (MigrationState::Here, from)
             }
             (MigrationState::Arriving | MigrationState::Visiting, from) => {
-                (entry.state, entry.home, entry.from) = (MigrationState::Here, None, from);
+                (entry.state, entry.home, entry.previous_host) = (MigrationState::Here, None, from);
             }
             _ => return,
         }
@@ -291,7 +324,7 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectEr
 }
 
 /// Restores the options of drbd.conf.
-pub(crate) fn put_options_back(
+pub(crate) fn restore_configured_options(
     system: &dyn System,
     resource: &ResourceName,
 ) -> Result<(), Message> {
@@ -305,48 +338,53 @@ enum WantedOptions<'a> {
     TwoPrimariesWith(&'a HostName),
 }
 
-/// Sets the options, and checks that they are in force. With a [`Cause`] that knows the options
-/// from an earlier inspection, they are not read before.
+/// Sets the options, and checks that they are in force. If the [`ActionContext`] knows the options
+/// from an earlier inspection, they are not read beforehand.
 fn change_options(
     system: &dyn System,
-    cause: Option<&Cause>,
+    context: Option<&ActionContext>,
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
-    let mut drbd = cause.and_then(|cause| cause.drbd.clone());
-    let replicas = cause.map(|cause| &cause.replicas[..]).unwrap_or_default();
+    let mut drbd = context.and_then(|context| context.drbd.clone());
+    let replicas = context
+        .map(|context| &context.replicas[..])
+        .unwrap_or_default();
     // The earlier snapshot serves the first attempt only. A retry reads the options.
     let mut assumed = replicas
         .iter()
-        .find(|r| r.replica.resource == *resource && r.replica.is_up() && r.options.is_some())
+        .find(|known| {
+            known.replica.resource == *resource && known.replica.is_up() && known.options.is_some()
+        })
         // What the peer has changed since is only known for the resource as a whole.
-        .filter(|r| r.connections.is_empty());
+        .filter(|known| known.connections.is_empty());
     let changes_for = |snapshot: &ResourceSnapshot| match wanted {
         WantedOptions::DrbdConf => snapshot.changes_to_restore(),
         WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
     retry(system, Duration::from_secs(20), || {
-        let (drbd, read) = replica(system, drbd.take(), resource, assumed.is_none())?;
+        let (drbd, read) = read_replica(system, drbd.take(), resource, assumed.is_none())?;
         let is_assumed = assumed.is_some();
         let snapshot = assumed.take().cloned().unwrap_or(read);
         let Some(version) = drbd.major_version else {
-            return not_yet("which DRBD this is could not be seen");
+            return retryable_error("which DRBD this is could not be seen");
         };
         // DRBD 8.3 has no options that could be restored.
         if wanted == WantedOptions::DrbdConf && version == DrbdVersion::V83 {
             return Ok(());
         }
         let Some(changes) = changes_for(&snapshot) else {
-            return not_yet(format!("the options of {resource} could not be read"));
+            return retryable_error(format!("the options of {resource} could not be read"));
         };
         if changes.is_empty() && !is_assumed {
             return Ok(());
         }
-        drbd::change_options(system, version, &snapshot.configured, &changes).map_err(refusal)?;
-        let after = drbd.replica(system, resource);
+        drbd::change_options(system, version, &snapshot.configured, &changes)
+            .map_err(attempt_error)?;
+        let after = drbd.replica_with_options(system, resource);
         match after.as_ref().and_then(changes_for).as_deref() {
             Some([]) => Ok(()),
-            _ => not_yet(format!("setting the options of {resource} had no effect")),
+            _ => retryable_error(format!("setting the options of {resource} had no effect")),
         }
     })
 }
@@ -359,8 +397,8 @@ pub(crate) fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), 
             return Ok(());
         };
         match system.signal_lock_holder(&lock, LockSignal::StopPrograms) {
-            Ok(_) => not_yet(format!("{holder} does not end")),
-            Err(why) => not_yet(format!("{holder} could not be ended: {why}")),
+            Ok(_) => retryable_error(format!("{holder} does not end")),
+            Err(why) => retryable_error(format!("{holder} could not be ended: {why}")),
         }
     })
 }
@@ -369,7 +407,7 @@ pub(crate) fn end_receiving(system: &dyn System, domu: &DomuName) -> Result<(), 
 /// refuse at first.
 pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     retry(system, Duration::from_secs(10), || {
-        drbd::promote(system, resource).map_err(refusal)
+        drbd::promote(system, resource).map_err(attempt_error)
     })
 }
 
@@ -379,62 +417,65 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     let mut has_waited = false;
     let mut held_open = None;
-    let ended = retry(system, Duration::from_secs(30), || {
-        let (_, snapshot) = replica(system, None, resource, false)?;
+    let result = retry(system, Duration::from_secs(30), || {
+        let (_, snapshot) = read_replica(system, None, resource, false)?;
         if snapshot.replica.role == Role::Secondary {
             return Ok(());
         }
-        if std::mem::replace(&mut has_waited, true) {
+        let is_first_attempt = !has_waited;
+        has_waited = true;
+        if !is_first_attempt {
             let demoted = drbd::demote(system, resource);
-            let is_open = |error: &&DrbdCommandError| error.why == Why::HeldOpen;
+            let is_open = |error: &&DrbdCommandError| error.kind == DrbdFailureKind::HeldOpen;
             held_open = demoted.as_ref().err().filter(is_open).map(|error| {
                 let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
                 Note::new(error.to_message(), [see])
             });
-            demoted.map_err(refusal)?;
+            demoted.map_err(attempt_error)?;
             // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
-            let (_, after) = replica(system, None, resource, false)?;
+            let (_, after) = read_replica(system, None, resource, false)?;
             if after.replica.role == Role::Secondary {
                 return Ok(());
             }
         }
-        not_yet(format!("{resource} is still {}", snapshot.replica.role))
+        retryable_error(format!("{resource} is still {}", snapshot.replica.role))
     });
     match held_open {
-        Some(note) if ended.is_err() => Err(note.to_message()),
-        _ => ended,
+        Some(note) if result.is_err() => Err(note.to_message()),
+        _ => result,
     }
 }
 
-/// A resource that is up. drbd.conf and the roles are taken from `drbd`, if given.
-pub(super) fn replica(
+/// Reads a resource, and fails unless it is up. drbd.conf and the roles are taken from `drbd`, if
+/// given.
+pub(super) fn read_replica(
     system: &dyn System,
     drbd: Option<DrbdState>,
     resource: &ResourceName,
     with_options: bool,
-) -> Result<(DrbdState, ResourceSnapshot), Refusal> {
+) -> Result<(DrbdState, ResourceSnapshot), AttemptError> {
     let drbd = match drbd {
         Some(drbd) => drbd,
         None => {
-            let us = hostname::host(system).map_err(|why| (why.into(), false))?;
-            drbd_state(system, &us)
+            let this_host = hostname::host(system).map_err(|why| (why.into(), false))?;
+            drbd_state(system, &this_host)
         }
     };
     let snapshot = if with_options {
-        drbd.replica(system, resource)
+        drbd.replica_with_options(system, resource)
     } else {
         drbd.replica_without_options(resource)
     };
     match snapshot {
-        _ if !drbd.read_errors.is_empty() => not_yet(drbd.read_errors.join("; ")),
+        _ if !drbd.read_errors.is_empty() => retryable_error(drbd.read_errors.join("; ")),
         Some(snapshot) if snapshot.replica.is_up() => Ok((drbd, snapshot)),
-        Some(_) => not_yet(format!("{resource} is not up here")),
-        None => not_yet(format!("no resource {resource} in drbd.conf here")),
+        Some(_) => retryable_error(format!("{resource} is not up here")),
+        None => retryable_error(format!("no resource {resource} in drbd.conf here")),
     }
 }
 
 /// A failure after which [`retry`] makes another attempt.
-fn not_yet<T>(why: impl Into<String>) -> Result<T, Refusal> {
+fn retryable_error<T>(why: impl Into<String>) -> Result<T, AttemptError> {
     Err((Message::plain(why), true))
 }
 
@@ -442,7 +483,7 @@ fn not_yet<T>(why: impl Into<String>) -> Result<T, Refusal> {
 fn retry(
     system: &dyn System,
     limit: Duration,
-    mut attempt: impl FnMut() -> Result<(), Refusal>,
+    mut attempt: impl FnMut() -> Result<(), AttemptError>,
 ) -> Result<(), Message> {
     let start = system.clock();
     loop {
@@ -450,7 +491,7 @@ fn retry(
             Err((_, true)) if system.clock().saturating_sub(start) < limit => {
                 system.sleep_uninterrupted(Duration::from_millis(500));
             }
-            ended => return ended.map_err(|(why, _)| why),
+            result => return result.map_err(|(why, _)| why),
         }
     }
 }

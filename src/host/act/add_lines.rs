@@ -25,7 +25,8 @@ pub(crate) fn add_lines(
     if new.is_empty() {
         return Ok(());
     }
-    new.iter()
-        .for_each(|line| text.extend(format!("{line}\n").into_bytes()));
+    for line in new {
+        text.extend(format!("{line}\n").into_bytes());
+    }
     system.replace(path, &text)
 }

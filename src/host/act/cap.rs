@@ -1,4 +1,4 @@
-//! Slows a domU with a cap, and gives it its own cap back.
+//! Slows a domU with a CPU cap during a live migration, and restores its own cap afterwards.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -50,13 +50,14 @@ impl<'a> Throttle<'a> {
         let mut record = match self.record.clone() {
             Some(record) => record,
             None => {
-                let found = scheduler::find(self.system, self.id).map_err(plain)?;
+                let found =
+                    scheduler::scheduler_and_cap(self.system, self.id).map_err(xen_error)?;
                 let (scheduler, own) =
                     found.ok_or_else(|| msg!("its scheduler is neither credit nor credit2"))?;
                 CapRecord {
                     scheduler,
-                    own,
-                    ours: Vec::new(),
+                    original_cap: own,
+                    migration_caps: Vec::new(),
                     id: self.id,
                     is_lifted: false,
                 }
@@ -66,12 +67,12 @@ impl<'a> Throttle<'a> {
         let slowdown = record.slowdown(percent, lowest_cap);
         let cap = slowdown.cap;
         // The record is saved before the cap is set, so that the cap can be lifted after a crash.
-        record.announce(cap);
+        record.note_next_cap(cap);
         caps::write(self.system, &self.domu, &record)
             .map_err(|why| file_error(&self.domu, &why))?;
         let scheduler = self.record.insert(record).scheduler;
         self.last_set = None;
-        scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(plain)?;
+        scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(xen_error)?;
         self.last_set = Some(cap);
         Ok(slowdown)
     }
@@ -88,7 +89,8 @@ impl<'a> Throttle<'a> {
         let Some(record) = &mut self.record else {
             return Ok(());
         };
-        scheduler::set_cap(self.system, record.scheduler, self.id, record.own).map_err(plain)?;
+        scheduler::set_cap(self.system, record.scheduler, self.id, record.original_cap)
+            .map_err(xen_error)?;
         record.is_lifted = true;
         if let Err(why) = caps::write(self.system, &self.domu, record) {
             self.system.log(&file_error(&self.domu, &why).english());
@@ -99,7 +101,7 @@ impl<'a> Throttle<'a> {
 
     /// Removes the record if the guest is seen without our cap, so that a later cap of the operator
     /// is not taken for it. What fails here is left to `xen-migrate`, which reports it.
-    pub(crate) fn end(self) {
+    pub(crate) fn finish(self) {
         if self.record.is_none() {
             let _ = lift_leftover_cap(self.system, &self.domu);
         }
@@ -112,9 +114,9 @@ impl<'a> Throttle<'a> {
         };
         let read = || scheduler::cap(self.system, record.scheduler, self.id);
         // A failed read is tried once more.
-        let cap = read().or_else(|_| read()).map_err(plain)?;
+        let cap = read().or_else(|_| read()).map_err(xen_error)?;
         if cap != last_set {
-            record.own = cap;
+            record.original_cap = cap;
             if let Err(why) = caps::write(self.system, &self.domu, record) {
                 self.system.log(&file_error(&self.domu, &why).english());
             }
@@ -132,22 +134,24 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
         return Ok(false);
     };
     let (mut was_left, mut is_guest_seen) = (false, false);
-    for domain in xen::domains(system, Toolstack::Xl).map_err(plain)? {
-        let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away();
+    for domain in xen::domains(system, Toolstack::Xl).map_err(xen_error)? {
+        let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away_name();
         if !is_of_domu || domain.state.dying {
             continue;
         }
         // A paused domain may still be under construction after a reboot, and gets its cap last
         // (`libxl__build_post`). So it counts as seen only if it has the id in the record, or has
         // our cap already.
-        is_guest_seen |= domain.state.executes() || domain.state.is_suspended();
+        is_guest_seen |= domain.state.is_executing() || domain.state.is_suspended();
         let is_paused = domain.state.paused && domain.state.shutdown.is_none();
         is_guest_seen |= is_paused && record.id == domain.id;
         // It may have been moved to a CPU pool with another scheduler.
-        if let Some((scheduler, cap)) = scheduler::find(system, domain.id).map_err(plain)?
-            && record.is_left(domain.id, cap)
+        if let Some((scheduler, cap)) =
+            scheduler::scheduler_and_cap(system, domain.id).map_err(xen_error)?
+            && record.is_leftover_cap(domain.id, cap)
         {
-            scheduler::set_cap(system, scheduler, domain.id, record.own).map_err(plain)?;
+            scheduler::set_cap(system, scheduler, domain.id, record.original_cap)
+                .map_err(xen_error)?;
             was_left = true;
             is_guest_seen |= is_paused;
         }
@@ -158,7 +162,7 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
     Ok(was_left)
 }
 
-fn plain(why: xen::XenError) -> Message {
+fn xen_error(why: xen::XenError) -> Message {
     Message::plain(why.to_string())
 }
 

@@ -1,6 +1,6 @@
-//! Connects and disconnects single peers of a DRBD resource.
+//! Connects and disconnects single peers of a DRBD resource, as steps of a migration or a recovery.
 
-use crate::core::drbd::connect::{ConnectPermit, Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
 use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
@@ -8,7 +8,7 @@ use crate::core::migration::thirds;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::drbd::PeerConnection;
-use crate::host::act::actions::{self, Cause};
+use crate::host::act::actions::{self, ActionContext};
 use crate::host::observe::hostname;
 use crate::host::peers::Peers;
 use crate::host::store::status_file;
@@ -21,14 +21,14 @@ const CONNECT_ATTEMPTS: u32 = 5;
 /// Disconnects from the third hosts that are absent, for the time of a migration.
 pub(super) fn disconnect_absent_thirds(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    if has_one_peer(cause, resource) {
+    if has_one_peer(context, resource) {
         return Ok(());
     }
     let (_, snapshot) = inspect(system, resource)?;
-    for peer in snapshot.lost_thirds(&cause.peer) {
+    for peer in snapshot.lost_thirds(&context.peer) {
         connection(&snapshot, peer).disconnect(system)?;
     }
     Ok(())
@@ -38,12 +38,12 @@ pub(super) fn disconnect_absent_thirds(
 /// one has come back.
 pub(super) fn disconnect_all_absent_thirds(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    disconnect_absent_thirds(system, cause, resource)?;
+    disconnect_absent_thirds(system, context, resource)?;
     let (_, snapshot) = inspect(system, resource)?;
-    if thirds::are_thirds_disconnected(&snapshot.links(), &cause.peer) {
+    if thirds::are_thirds_disconnected(&snapshot.links(), &context.peer) {
         return Ok(());
     }
     Err(msg!(
@@ -56,18 +56,18 @@ pub(super) fn disconnect_all_absent_thirds(
 /// StandAlone, because no migration begins while a person has disconnected one.
 pub(super) fn reconnect_thirds(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    if has_one_peer(cause, resource) {
+    if has_one_peer(context, resource) {
         return Ok(());
     }
-    let Some(partner) = partner_in_migration(system, cause, resource)? else {
+    let Some(partner) = partner_in_migration(system, context, resource)? else {
         return Ok(());
     };
     let (_, snapshot) = inspect(system, resource)?;
     for peer in snapshot.standalone_thirds(&partner) {
-        connect(system, cause, &snapshot, peer)?;
+        connect(system, context, &snapshot, peer)?;
     }
     Ok(())
 }
@@ -75,54 +75,56 @@ pub(super) fn reconnect_thirds(
 /// The other host of the unfinished migration that has changed the resource.
 fn partner_in_migration(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<Option<HostName>, Message> {
     let file = status_file::read(system, &hostname::host(system)?)?;
     let entry = file
-        .state_entry(&cause.domu)
-        .filter(|entry| entry.open.contains(resource));
+        .state_entry(&context.domu)
+        .filter(|entry| entry.resources_to_restore.contains(resource));
     Ok(entry.map(|entry| entry.host.clone()))
 }
 
 /// Connects each peer that is StandAlone. One that fails does not keep the others from connecting.
 pub(super) fn connect_all(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<(), Message> {
     let (_, snapshot) = inspect(system, resource)?;
-    let mut ended = Ok(());
+    let mut result = Ok(());
     for peer in &snapshot.replica.peers {
-        ended = ended.and(connect(system, cause, &snapshot, peer));
+        result = result.and(connect(system, context, &snapshot, peer));
     }
-    ended
+    result
 }
 
 pub(super) fn connect_to(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
     let (_, observed) = inspect(system, resource)?;
-    connect(system, cause, &observed, peer_on(&observed, host)?)
+    connect(system, context, &observed, peer_on(&observed, host)?)
 }
 
 fn connect(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceSnapshot,
     peer: &Peer,
 ) -> Result<(), Message> {
     if peer.connection != Connection::StandAlone {
         return Ok(());
     }
-    let intent = match partner_in_migration(system, cause, &resource.replica.resource)? {
-        Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => Intent::CallAgain,
-        _ => Intent::Join,
+    let intent = match partner_in_migration(system, context, &resource.replica.resource)? {
+        Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => {
+            ConnectIntent::ResumeConnecting
+        }
+        _ => ConnectIntent::KeepBothSides,
     };
-    let permit = permit(system, cause, resource, peer, intent)?;
+    let permit = connect_permit(system, context, resource, peer, intent)?;
     Ok(connection(resource, peer).connect(system, permit)?)
 }
 
@@ -130,7 +132,7 @@ fn connect(
 /// written. A promotion after that check makes DRBD drop `--discard-my-data`.
 pub(super) fn take_data_of(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
@@ -139,7 +141,13 @@ pub(super) fn take_data_of(
     if peer.connection == Connection::Connected {
         return Ok(());
     }
-    let permit = permit(system, cause, &observed, peer, Intent::TakeData)?;
+    let permit = connect_permit(
+        system,
+        context,
+        &observed,
+        peer,
+        ConnectIntent::DiscardUnchanged,
+    )?;
     let connection = connection(&observed, peer);
     if peer.connection != Connection::StandAlone {
         connection.disconnect(system)?;
@@ -150,20 +158,20 @@ pub(super) fn take_data_of(
 /// Decides whether the connect may be made. That is done here at the last moment, whoever has asked
 /// for it, because an older peer checks nothing. The other host is asked only if its state can
 /// matter.
-pub(super) fn permit(
+pub(super) fn connect_permit(
     system: &dyn System,
-    cause: &Cause,
+    context: &ActionContext,
     resource: &ResourceSnapshot,
     peer: &Peer,
-    intent: Intent,
+    intent: ConnectIntent,
 ) -> Result<ConnectPermit, Message> {
-    let (us, name) = (hostname::host(system)?, &resource.replica.resource);
-    let mut ours = LinkEnd::from_snapshot(&us, resource, Some(peer));
+    let (this_host, name) = (hostname::host(system)?, &resource.replica.resource);
+    let mut local_end = LinkEnd::from_snapshot(&this_host, resource, Some(peer));
     // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says. So the options in
     // force are read too.
     if peer.is_named() {
-        let (drbd, mut in_force) =
-            actions::replica(system, cause.drbd.clone(), name, true).map_err(|(why, _)| why)?;
+        let (drbd, mut in_force) = actions::read_replica(system, context.drbd.clone(), name, true)
+            .map_err(|(why, _)| why)?;
         if in_force.options.is_none() {
             return Err(msg!("cannot read the DRBD options of {}", name));
         }
@@ -171,36 +179,41 @@ pub(super) fn permit(
         if resource.configured.quorum {
             drbd.add_generations(system, [&mut in_force.replica]);
         }
-        ours = LinkEnd::from_snapshot(&us, &in_force, Some(peer)).with_policies_of(resource);
+        local_end =
+            LinkEnd::from_snapshot(&this_host, &in_force, Some(peer)).with_policies_of(resource);
     }
     let link = DrbdLink::of(peer, Some(&resource.configured));
-    let mut theirs = LinkEnd::behind(name, &link);
-    let may_lack_quorum =
-        resource.configured.quorum && !link.is_diskless && intent != Intent::CallAgain;
+    let mut peer_end = LinkEnd::far_end_of(name, &link);
+    let may_lack_quorum = resource.configured.quorum
+        && !link.is_diskless
+        && intent != ConnectIntent::ResumeConnecting;
     if may_lack_quorum
-        || may_connect(&ours, &theirs, Intent::Join).is_err_and(|refusal| refusal.is_by_policy())
+        || may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides)
+            .is_err_and(|refusal| refusal.is_by_policy())
     {
-        let only_peer = (resource.replica.peers.len() == 1).then_some(&cause.peer);
+        let only_peer = (resource.replica.peers.len() == 1).then_some(&context.peer);
         if let Some(host) = link.host().or(only_peer)
-            && let Some(there) = ask(system, cause, &us, host, name)
+            && let Some(there) = ask(system, context, &this_host, host, name)
         {
-            theirs = LinkEnd::of(&there, name, &us);
+            peer_end = LinkEnd::of(&there, name, &this_host);
         }
     }
-    may_connect(&ours, &theirs, intent).map_err(|refusal| refusal.what())
+    may_connect(&local_end, &peer_end, intent).map_err(|refusal| refusal.message())
 }
 
 /// What another host shows of the resource, if it answers.
 fn ask(
     system: &dyn System,
-    cause: &Cause,
-    us: &HostName,
+    context: &ActionContext,
+    this_host: &HostName,
     host: &HostName,
     resource: &ResourceName,
 ) -> Option<DomuSnapshot> {
-    let wanted = [(cause.domu.clone(), vec![resource.clone()])];
+    let wanted = [(context.domu.clone(), vec![resource.clone()])];
     let hosts = std::slice::from_ref(host);
-    Peers::new(system, us).ask_all(system, hosts, &wanted).pop()
+    Peers::new(system, this_host)
+        .ask_all(system, hosts, &wanted)
+        .pop()
 }
 
 /// Ends a working connection and begins it again, so that DRBD compares the two disks anew.
@@ -209,14 +222,16 @@ pub(crate) fn reconnect(
     resource: &ResourceName,
     name: &str,
 ) -> Result<(), Message> {
-    let (_, snapshot) = actions::replica(system, None, resource, true).map_err(|(why, _)| why)?;
+    let (_, snapshot) =
+        actions::read_replica(system, None, resource, true).map_err(|(why, _)| why)?;
     let mut peers = snapshot.replica.peers.iter();
     let peer = peers
         .find(|peer| peer.name == name && peer.role == Role::Secondary)
         .ok_or_else(|| msg!("DRBD has changed meanwhile"))?;
-    let ours = LinkEnd::from_snapshot(&hostname::host(system)?, &snapshot, Some(peer));
-    let theirs = LinkEnd::connected_secondary(resource, peer);
-    let permit = may_connect(&ours, &theirs, Intent::Join).map_err(|refusal| refusal.what())?;
+    let local_end = LinkEnd::from_snapshot(&hostname::host(system)?, &snapshot, Some(peer));
+    let peer_end = LinkEnd::connected_secondary(resource, peer);
+    let permit = may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides)
+        .map_err(|refusal| refusal.message())?;
     let connection = connection(&snapshot, peer);
     connection.disconnect(system)?;
     // Nothing else would connect it again, so the connect is tried several times.
@@ -237,7 +252,7 @@ pub(super) fn resync(
 ) -> Result<(), Message> {
     let (_, snapshot) = inspect(system, resource)?;
     let peer = peer_on(&snapshot, host)?;
-    if !snapshot.replica.may_be_newest() || !peer.is_in_step() || peer.role != Role::Secondary {
+    if !snapshot.replica.may_be_newest() || !peer.is_in_sync() || peer.role != Role::Secondary {
         return Err(msg!("DRBD has changed meanwhile"));
     }
     Ok(connection(&snapshot, peer).resync(system)?)
@@ -250,8 +265,11 @@ fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnect
 
 /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
 /// and DRBD need not be asked.
-fn has_one_peer(cause: &Cause, resource: &ResourceName) -> bool {
-    let file = cause.drbd.as_ref().and_then(|drbd| drbd.file(resource));
+fn has_one_peer(context: &ActionContext, resource: &ResourceName) -> bool {
+    let file = context
+        .drbd
+        .as_ref()
+        .and_then(|drbd| drbd.configured_resource(resource));
     file.is_some_and(|file| file.peers.len() < 2)
 }
 
@@ -260,7 +278,7 @@ fn inspect(
     resource: &ResourceName,
 ) -> Result<(DrbdVersion, ResourceSnapshot), Message> {
     let (drbd, snapshot) =
-        actions::replica(system, None, resource, false).map_err(|(why, _)| why)?;
+        actions::read_replica(system, None, resource, false).map_err(|(why, _)| why)?;
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
     Ok((version, snapshot))

@@ -18,8 +18,11 @@ pub(crate) fn spawn(
 /// Starts a task that demotes the domU's `phy:` disks once it has left. `xl migrate` goes on if
 /// this process is killed, and no script would demote them then. If the task cannot be started,
 /// that is only logged, and the migration goes ahead.
-pub(crate) fn watch_migration(context: Context<'_>, here: &DomuSnapshot) {
-    let phy = here.disks.iter().filter(|d| d.promoter != Promoter::Script);
+pub(crate) fn spawn_demote_after_migration(context: Context<'_>, here: &DomuSnapshot) {
+    let phy = here
+        .disks
+        .iter()
+        .filter(|disk| disk.promoter != Promoter::HotplugScript);
     let resources = resources_of(phy);
     if resources.is_empty() {
         return;

@@ -7,7 +7,7 @@
 
 use crate::core::names::{DomuName, join};
 use crate::core::xen::Domain;
-use crate::host::observe::login_sessions::{is_in_login, monitors};
+use crate::host::observe::login_sessions::{is_in_login_session, monitor_pids_in_login_session};
 use crate::system::{Call, System};
 use crate::xen;
 use std::time::Duration;
@@ -24,16 +24,20 @@ const STOPPED_FIRST: [&str; 4] = [
 const MOVING_TIME: Duration = Duration::from_secs(5);
 
 /// Moves this process out of a login session, before it starts an `xl` that creates a domain.
-pub(crate) fn leave(system: &dyn System) {
-    if is_in_login(system, "self") {
+pub(crate) fn leave_login_session(system: &dyn System) {
+    if is_in_login_session(system, "self") {
         move_to_new_scope(system, &[std::process::id()], "domUs started by xen-drbd");
     }
 }
 
 /// Moves the processes of a domU that has arrived without `migrate2`, or that `xl create` has
 /// started.
-pub(crate) fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
-    let mut pids = monitors(system, domain);
+pub(crate) fn move_domu_out_of_login_session(
+    system: &dyn System,
+    domu: &DomuName,
+    domain: &Domain,
+) {
+    let mut pids = monitor_pids_in_login_session(system, domain);
     if !pids.is_empty() {
         pids.extend(xen::qemu_pid(system, domain.id));
         move_to_new_scope(system, &pids, &format!("domU {domu}"));
@@ -43,7 +47,7 @@ pub(crate) fn take_out(system: &dyn System, domu: &DomuName, domain: &Domain) {
 /// Moves processes to a scope of their own. A failure is only logged: the domU runs all the same.
 fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
     let failure = match system.run(&start_scope(pids, description)) {
-        Ok(output) if output.ok() => None,
+        Ok(output) if output.is_success() => None,
         Ok(output) => Some(output.stderr.trim().to_string()),
         Err(why) => Some(why.to_string()),
     };
@@ -53,7 +57,7 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
         return;
     }
     let until = system.clock() + MOVING_TIME;
-    while is_in_login(system, &pids[0].to_string()) && system.clock() < until {
+    while is_in_login_session(system, &pids[0].to_string()) && system.clock() < until {
         system.sleep_uninterrupted(Duration::from_millis(10));
     }
 }
@@ -82,7 +86,7 @@ fn start_scope(pids: &[u32], description: &str) -> Call {
     words.extend(array("Before", "as", &STOPPED_FIRST));
     // No further units.
     words.push("0".to_string());
-    Call::new("busctl", words).within(Duration::from_secs(10))
+    Call::new("busctl", words).with_time_limit(Duration::from_secs(10))
 }
 
 fn array<T: ToString>(name: &str, kind: &str, values: &[T]) -> Vec<String> {
@@ -107,9 +111,9 @@ mod tests {
             ("0::/system.slice/ssh.service\n", false),
         ] {
             let system = FakeSystem::new().file("/proc/self/cgroup", groups);
-            assert_eq!(is_in_login(&system, "self"), is_moved, "{groups}");
+            assert_eq!(is_in_login_session(&system, "self"), is_moved, "{groups}");
         }
-        assert!(!is_in_login(&FakeSystem::new(), "self"));
+        assert!(!is_in_login_session(&FakeSystem::new(), "self"));
     }
 
     #[test]

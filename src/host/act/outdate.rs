@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// How long to wait until DRBD here notices the lost connection. That may be later than on the
 /// peer.
-const PATIENCE: Duration = Duration::from_secs(15);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Marks the data as outdated once DRBD here has lost its connection to `asker`, and returns its
 /// state afterwards. Only data that is [`DataState::Good`] is marked.
@@ -22,17 +22,17 @@ pub(crate) fn outdate(
     resource: &ResourceName,
     asker: &HostName,
 ) -> Result<DataState, Message> {
-    let us = hostname::host(system)?;
-    let until = system.clock() + PATIENCE;
+    let this_host = hostname::host(system)?;
+    let until = system.clock() + DISCONNECT_TIMEOUT;
     loop {
-        let drbd_here = drbd_state(system, &us);
-        let file = drbd_here.file(resource);
+        let drbd_here = drbd_state(system, &this_host);
+        let file = drbd_here.configured_resource(resource);
         let file = file.ok_or_else(|| msg!("no resource {} in drbd.conf here", resource))?;
         // Only a host of the resource may ask. If a peer has no name, it may be any host.
         if !file.peers.iter().any(|peer| peer.hosts.is_empty()) && !file.has_host(asker) {
             return Err(msg!("{} has no disk of DRBD {}", asker, resource));
         }
-        let replica = drbd_here.shown(resource);
+        let replica = drbd_here.kernel_replica(resource);
         let replica = replica.ok_or_else(|| msg!("DRBD {} is down", resource))?;
         let state = data_state(replica, Some(file), asker);
         if state != DataState::Good {
@@ -44,7 +44,7 @@ pub(crate) fn outdate(
         }
         // The next pass reads the result, or waits for DRBD to notice the lost connection.
         let pause = Duration::from_secs(1);
-        if system.clock() + pause > until || system.sleep(pause) == SleepEnd::Stopped {
+        if system.clock() + pause > until || system.sleep(pause) == SleepEnd::Interrupted {
             return Ok(state);
         }
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// How long a domain may linger. One that was powered off and is still there after this time is
 /// kept by its config (`on_poweroff = "preserve"`), or has lost its monitor.
-const LINGERING: Duration = Duration::from_secs(10);
+const POWERED_OFF_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What SIGINT or SIGTERM does while the guest shuts down, which cannot be called off.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,9 +30,9 @@ pub(crate) fn shut_down(
     timeout: Duration,
     on_signal: OnSignal,
 ) -> Result<(), Message> {
-    if end_guest(context, here, timeout, on_signal)? {
+    if shut_down_guest(context, here, timeout, on_signal)? {
         for resource in &here.replicas {
-            outlived_disks::note(
+            outlived_disks::record_failed_peer_disk(
                 context.system,
                 here.major_version,
                 &resource.configured,
@@ -45,7 +45,7 @@ pub(crate) fn shut_down(
 }
 
 /// Asks the guest to shut down, and waits until its domain is gone. False: there was none.
-pub(crate) fn end_guest(
+pub(crate) fn shut_down_guest(
     context: Context<'_>,
     here: &DomuSnapshot,
     timeout: Duration,
@@ -67,14 +67,14 @@ pub(crate) fn end_guest(
         match domains.iter().find(|domain| domain.name == domu.as_str()) {
             None if !is_rebooting => break,
             // A guest that has rebooted has a new id, and has not heard the request.
-            Some(domain) if domain.state.executes() && asked_id != Some(domain.id) => {
+            Some(domain) if domain.state.is_executing() && asked_id != Some(domain.id) => {
                 xen::shut_down(system, toolstack, domain.id, &domain.name)?;
                 asked_id = Some(domain.id);
                 continue;
             }
             Some(domain) if domain.state.shutdown == Some(ShutdownReason::Poweroff) => {
                 let since = *powered_off_at.get_or_insert(system.clock());
-                if system.clock() > since + LINGERING {
+                if system.clock() > since + POWERED_OFF_TIMEOUT {
                     actions::destroy(system, toolstack, domain.id, &domain.name)?;
                     continue;
                 }
@@ -84,19 +84,22 @@ pub(crate) fn end_guest(
             }
             _ => {}
         }
-        if on_signal == OnSignal::GiveUp && context.stopping() {
+        if on_signal == OnSignal::GiveUp && context.should_stop() {
             return Err(msg!("cancelled"));
         }
         system.sleep_uninterrupted(Duration::from_secs(1));
     }
-    Ok(asked_id.is_some() || !here.copies.is_empty())
+    Ok(asked_id.is_some() || !here.domains.is_empty())
 }
 
 /// Demotes the resources that no other domU here uses.
 pub(crate) fn release_disks(context: Context<'_>, here: &DomuSnapshot) -> Result<(), Message> {
     for resource in &here.replicas {
         let name = &resource.replica.resource;
-        let is_shared = here.shared.iter().any(|(shared, _)| shared == name);
+        let is_shared = here
+            .resources_used_by_others
+            .iter()
+            .any(|(shared, _)| shared == name);
         if resource.replica.role == Role::Primary && !is_shared {
             actions::demote(context.system, name)?;
         }

@@ -4,8 +4,8 @@
 use crate::core::absence::AbsentPeer;
 use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
 use crate::core::drbd::generation::VolumeUuids;
-use crate::core::drbd::{Configured, Disk, DrbdVersion, Peer, Role};
-use crate::core::fleet::{DrbdLink, connected_to, links};
+use crate::core::drbd::{Disk, DrbdVersion, Peer, ResourceConfig, Role};
+use crate::core::fleet::{DrbdLink, links, resource_connected_to};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::status_file::StateEntry;
 use crate::drbd::{DrbdError, get_gi};
@@ -19,15 +19,16 @@ use std::collections::BTreeMap;
 
 impl DrbdState {
     /// The hosts that were declared dead here, and that DRBD does not show to be up.
-    pub(crate) fn called_dead(&self, system: &dyn System) -> Vec<DeadHost> {
+    pub(crate) fn declared_dead_hosts(&self, system: &dyn System) -> Vec<DeadHost> {
         let mut declared = dead_hosts::read(system);
         declared.retain(|dead| self.sign_of_life(system, dead).is_none());
         declared
     }
 
-    /// How DRBD shows that it has met a host that was declared dead.
+    /// Describes the evidence in DRBD that a host which was declared dead has been up, if any.
     pub(crate) fn sign_of_life(&self, system: &dyn System, dead: &DeadHost) -> Option<String> {
-        if let Some(name) = connected_to(&self.replicas, &self.files.resources, &dead.host) {
+        if let Some(name) = resource_connected_to(&self.replicas, &self.conf.resources, &dead.host)
+        {
             return Some(format!("DRBD {name} is connected to it"));
         }
         let name = self.failed_handshake(system, dead)?;
@@ -46,29 +47,35 @@ impl DrbdState {
     ) -> Option<&'a ResourceName> {
         let is_cut = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
         let name = dead.disks.keys().find(|name| {
-            self.shown(name)
+            self.kernel_replica(name)
                 .is_some_and(|replica| replica.role == Role::Primary)
                 && self.absent_links(name).iter().any(is_cut)
         })?;
         let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
         let is_migrating =
             file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
-        (!is_migrating).then_some(name)
+        if is_migrating {
+            return None;
+        }
+        Some(name)
     }
 
     /// The hosts that were declared dead, each with those of the wanted disks for which the
     /// declaration still counts. A host is left out if it counts for none of them any more.
-    pub(crate) fn still_dead(
+    pub(crate) fn valid_dead_declarations(
         &self,
         system: &dyn System,
         is_wanted: impl Fn(&ResourceName) -> bool,
     ) -> Vec<DeadHost> {
         let mut found = Vec::new();
-        for mut dead in self.called_dead(system) {
+        for mut dead in self.declared_dead_hosts(system) {
             dead.disks.retain(|name, _| is_wanted(name));
             let names: Vec<&ResourceName> = dead.disks.keys().collect();
             let peers = self.dead_peers(system, std::slice::from_ref(&dead), &names);
-            for peer in peers.iter().filter(|peer| peer.check().is_err()) {
+            for peer in peers
+                .iter()
+                .filter(|peer| peer.check_still_counts().is_err())
+            {
                 dead.disks.remove(&peer.resource);
             }
             if peers.is_empty() || !dead.disks.is_empty() {
@@ -92,8 +99,8 @@ impl DrbdState {
                     peers.push(DeadPeer {
                         resource: name.clone(),
                         host: dead.host.clone(),
-                        then: then.clone(),
-                        now: self.bitmap_uuids(system, name, &dead.host),
+                        uuids_at_declaration: then.clone(),
+                        uuids_now: self.bitmap_uuids(system, name, &dead.host),
                     });
                 }
             }
@@ -103,10 +110,10 @@ impl DrbdState {
 
     /// The links to hosts that have a disk of the resource and are not connected.
     pub(crate) fn absent_links(&self, name: &ResourceName) -> Vec<DrbdLink<'_>> {
-        let Some(replica) = self.shown(name) else {
+        let Some(replica) = self.kernel_replica(name) else {
             return Vec::new();
         };
-        let mut absent = links(replica, self.file(name));
+        let mut absent = links(replica, self.configured_resource(name));
         absent.retain(|link| !link.is_connected() && !link.is_diskless);
         absent
     }
@@ -119,7 +126,7 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<BitmapUuids> {
-        self.absent_peer(system, name, host)?.since()
+        self.absent_peer(system, name, host)?.away_since()
     }
 
     /// Like `bitmap_uuids`, for several resources side by side. Those without any are left out.
@@ -137,14 +144,14 @@ impl DrbdState {
         let mut found = BTreeMap::new();
         for ((file, _), answer) in wanted.iter().zip(answers) {
             let peer = absent_peer_from(system, &file.resource, host, answer);
-            if let Some(uuids) = peer.and_then(|peer| peer.since()) {
+            if let Some(uuids) = peer.and_then(|peer| peer.away_since()) {
                 found.insert(file.resource.clone(), uuids);
             }
         }
         found
     }
 
-    /// What the metadata has about each host with a disk that DRBD tries in vain to reach.
+    /// What the metadata has about each host with a disk that DRBD is trying to connect to.
     pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
         self.absent_links(name)
             .iter()
@@ -169,13 +176,13 @@ impl DrbdState {
         &self,
         name: &ResourceName,
         host: &HostName,
-    ) -> Option<(&Configured, &Peer)> {
+    ) -> Option<(&ResourceConfig, &Peer)> {
         if !matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
         // For a disk that is detached, drbdadm prints what it last had.
         if self
-            .shown(name)?
+            .kernel_replica(name)?
             .volumes
             .iter()
             .any(|volume| volume.disk.is_lost())
@@ -185,16 +192,20 @@ impl DrbdState {
         let absent = self.absent_links(name);
         let link = absent
             .iter()
-            .find(|link| link.leads_only_to(host) && link.is_lost())?;
-        Some((self.file(name)?, link.peer?))
+            .find(|link| link.leads_only_to(host) && link.is_trying_to_connect())?;
+        Some((self.configured_resource(name)?, link.peer?))
     }
 
     /// Whether the disk has gone on without each absent host, although DRBD calls it only
     /// Consistent, as after a boot without a peer. This does not prove that it is the newest: in a
     /// split brain it is true of both sides.
-    pub(crate) fn is_ahead(&self, system: &dyn System, name: &ResourceName) -> bool {
+    pub(crate) fn is_ahead_of_absent_peers(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+    ) -> bool {
         let mut volumes = self
-            .shown(name)
+            .kernel_replica(name)
             .into_iter()
             .flat_map(|replica| &replica.volumes);
         if !volumes
@@ -210,15 +221,15 @@ impl DrbdState {
 
     /// Whether the disk is ahead of the absent hosts, and each of them was declared dead and has
     /// not been connected since. Only then are the data here known to be the ones that count.
-    pub(crate) fn is_newest(&self, system: &dyn System, name: &ResourceName) -> bool {
-        if !self.is_ahead(system, name) {
+    pub(crate) fn has_newest_data(&self, system: &dyn System, name: &ResourceName) -> bool {
+        if !self.is_ahead_of_absent_peers(system, name) {
             return false;
         }
-        let peers = self.dead_peers(system, &self.called_dead(system), &[name]);
+        let peers = self.dead_peers(system, &self.declared_dead_hosts(system), &[name]);
         self.absent_links(name).iter().all(|link| {
             peers
                 .iter()
-                .any(|dead| link.leads_only_to(&dead.host) && dead.check().is_ok())
+                .any(|dead| link.leads_only_to(&dead.host) && dead.check_still_counts().is_ok())
         })
     }
 
@@ -248,6 +259,6 @@ fn absent_peer_from(
         resource: name.clone(),
         host: host.clone(),
         volumes,
-        rewritten: rewritten_uuids::find(system, name, host),
+        rewritten_uuids: rewritten_uuids::find(system, name, host),
     })
 }

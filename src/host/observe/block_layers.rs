@@ -9,7 +9,7 @@ const BLOCK: &str = "/sys/class/block";
 
 /// How many layers are followed. Real stacks have less than half as many layers. An image that was
 /// replaced could lead in a circle.
-const DEEPEST: usize = 16;
+const MAX_DEPTH: usize = 16;
 
 /// An offset, and the bytes that are expected there.
 type Signature<'a> = (u64, &'a [u8]);
@@ -28,30 +28,30 @@ const LVM_METADATA: u64 = 4096;
 const LVM_TEXT_OFFSET: u64 = LVM_METADATA + 40;
 
 /// The layers below a path. What cannot be read further down ends in a layer that is not DRBD.
-pub(super) fn below(system: &dyn System, path: &str) -> io::Result<Layer> {
-    at_path(system, path, 0)
+pub(super) fn layers_below(system: &dyn System, path: &str) -> io::Result<Layer> {
+    layer_at_path(system, path, 0)
 }
 
-/// Like `below`, but without touching a file system that may never answer: one on the network, or
-/// one on these suspended DRBD devices. There the path is taken as it is written.
-pub(super) fn below_without_waiting(
+/// Like `layers_below`, but without touching a file system that may never answer: one on the
+/// network, or one on these suspended DRBD devices. There the path is taken as it is written.
+pub(super) fn layers_below_without_blocking(
     system: &dyn System,
     path: &str,
     suspended: &[u32],
 ) -> io::Result<Layer> {
     if !path.starts_with("/dev/") {
-        let as_written = file(system, path, 0);
+        let as_written = file_layer(system, path, 0);
         if as_written.is_on_network() || suspended.iter().any(|minor| as_written.has_minor(*minor))
         {
             return Ok(as_written);
         }
     }
-    below(system, path)
+    layers_below(system, path)
 }
 
 /// The path of another volume in the volume group of `path`. `None` for an image: the files beside
 /// it tell nothing, because they may lie in a mount point on which nothing is mounted.
-pub(super) fn neighbour(system: &dyn System, path: &str) -> Option<String> {
+pub(super) fn other_volume_in_group(system: &dyn System, path: &str) -> Option<String> {
     let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
     let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;
     match folder {
@@ -82,7 +82,7 @@ fn mapped_group(name: &str) -> Option<String> {
 }
 
 /// Whether a volume on this DRBD device is active, or a file system on it is mounted.
-pub(super) fn is_built_on(system: &dyn System, minor: u32) -> bool {
+pub(super) fn has_active_volume_or_mount(system: &dyn System, minor: u32) -> bool {
     let is_on_it = |mount: &Mount| {
         let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
         let device = source.and_then(|source| system.resolve(Path::new(source)).ok());
@@ -95,7 +95,7 @@ pub(super) fn is_built_on(system: &dyn System, minor: u32) -> bool {
 pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String, String)> {
     let mut volumes = Vec::new();
     for holder in holders(system, minor) {
-        if let Some(uuid) = device(system, &holder, 0).lvm_uuid() {
+        if let Some(uuid) = device_layer(system, &holder, 0).lvm_uuid() {
             let name = attribute(system, &holder, "dm/name");
             volumes.push((uuid.to_string(), name.unwrap_or(holder)));
         }
@@ -108,9 +108,10 @@ fn holders(system: &dyn System, minor: u32) -> Vec<String> {
     system.list(Path::new(&folder)).unwrap_or_default()
 }
 
-/// Whether the disk `path` may lie on `lower`: that has its volume group, or for an image any
-/// cluster file system. `lower` is the disk below DRBD, which can be read in any role.
-pub(super) fn may_hold(system: &dyn System, lower: &str, path: &str) -> bool {
+/// Whether the disk `path` may lie on `lower`. For a logical volume, `lower` must have its volume
+/// group, and for an image any cluster file system. `lower` is the disk below DRBD, which can be
+/// read in any role.
+pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> bool {
     if !lower.starts_with('/') {
         return false;
     }
@@ -147,14 +148,14 @@ fn has_signature(system: &dyn System, path: &str, (offset, signature): Signature
     found.is_ok_and(|bytes| bytes == signature)
 }
 
-fn at_path(system: &dyn System, path: &str, depth: usize) -> io::Result<Layer> {
+fn layer_at_path(system: &dyn System, path: &str, depth: usize) -> io::Result<Layer> {
     let path = system.resolve(Path::new(path))?;
-    if depth > DEEPEST {
-        return Ok(unknown(&path));
+    if depth > MAX_DEPTH {
+        return Ok(unknown_layer(&path));
     }
     Ok(match device_name(system, &path) {
-        Some(name) => device(system, &name, depth),
-        None => file(system, &path, depth),
+        Some(name) => device_layer(system, &name, depth),
+        None => file_layer(system, &path, depth),
     })
 }
 
@@ -172,17 +173,17 @@ fn device_name(system: &dyn System, path: &str) -> Option<String> {
 }
 
 /// The layer of a block device, with all layers below it.
-fn device(system: &dyn System, name: &str, depth: usize) -> Layer {
+fn device_layer(system: &dyn System, name: &str, depth: usize) -> Layer {
     let sectors = attribute(system, name, "size").and_then(|size| size.parse().ok());
     let (kind, lower) = if let Some(minor) = drbd_minor(name) {
         (LayerKind::Drbd { minor }, Vec::new())
     } else if let Some(number) =
         attribute(system, name, "partition").and_then(|text| text.parse().ok())
     {
-        let whole = whole_device(system, name).map(|name| device(system, &name, depth + 1));
+        let whole = whole_device(system, name).map(|name| device_layer(system, &name, depth + 1));
         (LayerKind::Partition { number }, Vec::from_iter(whole))
     } else if let Some(image) = attribute(system, name, "loop/backing_file") {
-        let image = at_path(system, &image, depth + 1).ok();
+        let image = layer_at_path(system, &image, depth + 1).ok();
         (LayerKind::Loop, Vec::from_iter(image))
     } else {
         let kind = match attribute(system, name, "dm/uuid") {
@@ -194,7 +195,7 @@ fn device(system: &dyn System, name: &str, depth: usize) -> Layer {
         };
         let slaves = system.list(Path::new(&format!("{BLOCK}/{name}/slaves")));
         let slaves = slaves.unwrap_or_default().into_iter();
-        let lower = slaves.map(|name| device(system, &name, depth + 1));
+        let lower = slaves.map(|name| device_layer(system, &name, depth + 1));
         (kind, lower.collect())
     };
     Layer {
@@ -229,15 +230,15 @@ fn mounts(system: &dyn System) -> Vec<Mount> {
 }
 
 /// The layer of a file, with the device of its file system below it.
-fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
+fn file_layer(system: &dyn System, path: &str, depth: usize) -> Layer {
     let mounts = mounts(system);
     let Some(mount) = mount_of(&mounts, Path::new(path)) else {
-        return unknown(path);
+        return unknown_layer(path);
     };
-    let inside = Path::new(path).strip_prefix(&mount.at);
+    let inside = Path::new(path).strip_prefix(&mount.mount_point);
     let inside = inside.unwrap_or(Path::new(path));
     let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
-    let lower = source.and_then(|source| at_path(system, source, depth + 1).ok());
+    let lower = source.and_then(|source| layer_at_path(system, source, depth + 1).ok());
     let path = Path::new(&mount.root).join(inside);
     Layer {
         kind: LayerKind::File {
@@ -252,13 +253,13 @@ fn file(system: &dyn System, path: &str, depth: usize) -> Layer {
 /// The mount that has this path. Follows the path from the root, as the kernel does. The order of
 /// the table does not tell which mount hides another.
 fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
-    let mut mount = mounts.iter().find(|mount| mount.at == "/")?;
+    let mut mount = mounts.iter().find(|mount| mount.mount_point == "/")?;
     // Each step goes one mount deeper, so there are at most as many steps as mounts.
     for _ in mounts {
         let children = mounts.iter().filter(|child| {
-            child.parent == mount.id && child.id != mount.id && path.starts_with(&child.at)
+            child.parent == mount.id && child.id != mount.id && path.starts_with(&child.mount_point)
         });
-        match children.min_by_key(|child| child.at.len()) {
+        match children.min_by_key(|child| child.mount_point.len()) {
             Some(child) => mount = child,
             None => break,
         }
@@ -266,7 +267,7 @@ fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
     Some(mount)
 }
 
-fn unknown(path: &str) -> Layer {
+fn unknown_layer(path: &str) -> Layer {
     Layer {
         kind: LayerKind::Other(path.to_string()),
         sectors: None,
@@ -280,7 +281,7 @@ struct Mount {
     parent: u64,
     /// The folder of the file system that is mounted: `/`, unless it is a bind mount.
     root: String,
-    at: String,
+    mount_point: String,
     file_system: String,
     source: String,
 }
@@ -293,7 +294,7 @@ impl Mount {
             id: before.next()?.parse().ok()?,
             parent: before.next()?.parse().ok()?,
             root: unescaped(before.nth(1)?),
-            at: unescaped(before.next()?),
+            mount_point: unescaped(before.next()?),
             file_system: after.next()?.to_string(),
             source: unescaped(after.next()?),
         })
@@ -391,9 +392,9 @@ mod tests {
                 "partition 2 < loop < ocfs2 /guests/web.img < drbd 0",
             ),
         ] {
-            assert_eq!(describe(&below(&system, path).unwrap()), layers);
+            assert_eq!(describe(&layers_below(&system, path).unwrap()), layers);
         }
-        let missing = below(&system, "/dev/guests/mail").unwrap_err();
+        let missing = layers_below(&system, "/dev/guests/mail").unwrap_err();
         assert_eq!(missing.kind(), io::ErrorKind::NotFound);
     }
 
@@ -402,7 +403,7 @@ mod tests {
         let root = host();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         // Only reading the file system could tell that these do not exist.
-        let found = |path, suspended| below_without_waiting(&system, path, suspended).ok();
+        let found = |path, suspended| layers_below_without_blocking(&system, path, suspended).ok();
         assert!(found("/nas/none.img", &[]).unwrap().is_on_network());
         assert!(found("/srv/none.img", &[0]).unwrap().has_drbd());
         assert_eq!(found("/srv/none.img", &[1]), None);
@@ -414,19 +415,19 @@ mod tests {
         let backing_file = root.path().join("sys/devices/loop0/loop/backing_file");
         fs::write(backing_file, "/dev/loop0\n").unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
-        assert!(!below(&system, "/dev/loop0").unwrap().has_drbd());
+        assert!(!layers_below(&system, "/dev/loop0").unwrap().has_drbd());
     }
 
     #[test]
     fn a_device_is_built_on_by_a_holder_or_a_mount() {
         let root = host();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
-        assert!(is_built_on(&system, 1));
+        assert!(has_active_volume_or_mount(&system, 1));
         fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
         fs::create_dir_all(root.path().join("sys/devices/drbd0/holders/dm-3")).unwrap();
         fs::create_dir_all(root.path().join("sys/devices/drbd1/holders")).unwrap();
-        assert!(is_built_on(&system, 0));
-        assert!(!is_built_on(&system, 1));
+        assert!(has_active_volume_or_mount(&system, 0));
+        assert!(!has_active_volume_or_mount(&system, 1));
     }
 
     #[test]

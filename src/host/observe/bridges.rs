@@ -1,4 +1,5 @@
-//! Reads the Linux bridges of this host from sysfs, down to the network cards below them.
+//! Reads the Linux bridges of this host from sysfs, down to the network cards below them. They go
+//! into snapshots and the inventory, to tell whether a domU would have a network here.
 
 use crate::core::network::{Bridge, Bridges, Interface};
 use crate::system::System;
@@ -7,7 +8,7 @@ use std::path::Path;
 pub(super) const FOLDER: &str = "/sys/class/net";
 
 /// How deep the kernel stacks interfaces (`MAX_NEST_DEV`).
-const DEEPEST: usize = 8;
+const MAX_NESTING_DEPTH: usize = 8;
 
 /// `IFF_NOARP`, in the file `flags`.
 const NO_ARP: u32 = 0x80;
@@ -21,7 +22,7 @@ pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
         }
         let bridge = Bridge {
             uplink: interface(system, name, 0).uplink(),
-            mtu: number(system, name, "mtu"),
+            mtu: read_numeric_attribute(system, name, "mtu"),
             stp_delay: stp_delay(system, name),
         };
         bridges.insert(name.clone(), bridge);
@@ -34,7 +35,7 @@ fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     if is_named_by_xen(name) || is_xen_backend(system, name) {
         return Interface::Internal;
     }
-    if depth > DEEPEST {
+    if depth > MAX_NESTING_DEPTH {
         return Interface::Card { has_link: None };
     }
     let entries = entries(system, name);
@@ -66,13 +67,14 @@ fn is_named_by_xen(name: &str) -> bool {
 
 /// Whether the interface is the port of a guest, which can have any name with `vifname=`.
 fn is_xen_backend(system: &dyn System, name: &str) -> bool {
-    text(system, name, "device/nodename").is_some_and(|node| node.starts_with("backend/vif/"))
+    read_attribute(system, name, "device/nodename")
+        .is_some_and(|node| node.starts_with("backend/vif/"))
 }
 
 /// Whether a network card has a link. A driver that does not report its link, such as that of a
 /// tunnel, says `unknown`.
 fn has_link(system: &dyn System, name: &str) -> Option<bool> {
-    match text(system, name, "operstate")?.as_str() {
+    match read_attribute(system, name, "operstate")?.as_str() {
         "up" | "unknown" => Some(true),
         "down" | "lowerlayerdown" | "notpresent" | "dormant" | "testing" => Some(false),
         _ => None,
@@ -80,7 +82,7 @@ fn has_link(system: &dyn System, name: &str) -> Option<bool> {
 }
 
 fn has_no_arp(system: &dyn System, name: &str) -> bool {
-    let flags = text(system, name, "flags").unwrap_or_default();
+    let flags = read_attribute(system, name, "flags").unwrap_or_default();
     u32::from_str_radix(flags.trim_start_matches("0x"), 16).is_ok_and(|flags| flags & NO_ARP != 0)
 }
 
@@ -88,10 +90,11 @@ fn has_no_arp(system: &dyn System, name: &str) -> bool {
 /// and then learns, each for the forward delay. That is in hundredths of a second. A daemon's STP
 /// (state 2) has rules of its own.
 fn stp_delay(system: &dyn System, name: &str) -> u32 {
-    if number(system, name, "bridge/stp_state") != Some(1) {
+    if read_numeric_attribute(system, name, "bridge/stp_state") != Some(1) {
         return 0;
     }
-    number(system, name, "bridge/forward_delay").map_or(0, |delay| delay / 50)
+    // Twice the delay, divided by 100.
+    read_numeric_attribute(system, name, "bridge/forward_delay").map_or(0, |delay| delay / 50)
 }
 
 fn entries(system: &dyn System, name: &str) -> Vec<String> {
@@ -103,13 +106,13 @@ fn has_entry(entries: &[String], wanted: &str) -> bool {
     entries.iter().any(|entry| entry == wanted)
 }
 
-fn text(system: &dyn System, name: &str, file: &str) -> Option<String> {
+fn read_attribute(system: &dyn System, name: &str, file: &str) -> Option<String> {
     let bytes = system.read(&Path::new(FOLDER).join(name).join(file)).ok()?;
     Some(String::from_utf8_lossy(&bytes).trim().to_string())
 }
 
-fn number(system: &dyn System, name: &str, file: &str) -> Option<u32> {
-    text(system, name, file)?.parse().ok()
+fn read_numeric_attribute(system: &dyn System, name: &str, file: &str) -> Option<u32> {
+    read_attribute(system, name, file)?.parse().ok()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Finds out this host's [`StartCapacity`]. It runs `xl info`, and `xl cpupool-list` if a config
-//! names a pool.
+//! Finds out this host's [`StartCapacity`]: its free memory, and what each domU would need to start
+//! here. It runs `xl info`, and `xl cpupool-list` if a config names a pool.
 
-use crate::core::capacity::{BootOutlook, StartCapacity};
+use crate::core::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::inventory::Inventory;
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -9,7 +9,7 @@ use crate::core::needs::Needs;
 use crate::core::settings::SettingsFile;
 use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, Promoter};
 use crate::core::standby::volumes;
-use crate::core::storage::why_left_out;
+use crate::core::storage::why_unmanaged;
 use crate::host::observe::details;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
@@ -32,13 +32,13 @@ impl HostState {
             .map(|config| &config.domu)
             .collect();
         // The inventory leaves out a config with an error, so the domUs of the lists are added.
-        for list in inventory.lists.values() {
-            domus.extend(list.all_kept().map(|(domu, _)| domu));
+        for list in inventory.received_lists.values() {
+            domus.extend(list.current_records().map(|(domu, _)| domu));
         }
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
         let pools = OnceCell::new();
         let mut configs = BTreeMap::new();
-        for snapshot in &inventory.ends {
+        for snapshot in &inventory.snapshots {
             if let Some(config) = snapshot.config.found() {
                 let outlook = self.boot_outlook(system, &snapshot.domu, config, &pools);
                 configs.insert(snapshot.domu.clone(), outlook);
@@ -46,7 +46,7 @@ impl HostState {
             domus.remove(&snapshot.domu);
         }
         for domu in domus {
-            if let (Some(config), _) = self.config(system, domu) {
+            if let (Some(config), _) = self.find_config(system, domu) {
                 let outlook = self.boot_outlook(system, domu, &config, &pools);
                 configs.insert(domu.clone(), outlook);
             }
@@ -61,7 +61,8 @@ impl HostState {
         }
         StartCapacity {
             free_memory: memory.and_then(Result::ok),
-            accepts_low_memory: settings::peek(system, SettingsFile::Migrate).accepts_low_memory,
+            accepts_low_memory: settings::read_without_warnings(system, SettingsFile::Migrate)
+                .accepts_low_memory,
             interfaces: self.interfaces.clone(),
             configs,
         }
@@ -74,18 +75,18 @@ impl HostState {
         domu: &DomuName,
         config: &ConfigSnapshot,
         pools: &CpuPools,
-    ) -> BootOutlook {
-        let Some(boot) = &config.boot else {
-            return BootOutlook {
+    ) -> DomuStartNeeds {
+        let Some(boot) = &config.requirements else {
+            return DomuStartNeeds {
                 obstacle: Some(msg!("{} has an error", config.path)),
-                ..BootOutlook::default()
+                ..DomuStartNeeds::default()
             };
         };
         let mut obstacle = boot.obstacle.as_ref().map(Message::plain);
         let needs_script = boot
             .disks
             .iter()
-            .any(|disk| disk.promoter == Promoter::Script);
+            .any(|disk| disk.promoter == Promoter::HotplugScript);
         if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
             obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
         }
@@ -95,41 +96,48 @@ impl HostState {
             self.placement(system, domu, Some(&config.path))
                 .may_fail_over_onto_local_disks()
         };
-        let xen = self.info.get().map_or("", |info| &info.xen);
+        let xen = self.info.get().map_or("", |info| &info.xen_version);
         let memory = config
             .settings
             .as_ref()
             .and_then(|settings| settings.memory());
-        BootOutlook {
-            memory: memory.map(|memory| boot.needs.with_overhead(memory, xen)),
+        DomuStartNeeds {
+            memory: memory.map(|memory| boot.needs.memory_with_overhead(memory, xen)),
             bridges: boot.bridges.clone(),
-            volumes: volumes::of_disks(&boot.disks),
-            obstacle: obstacle.or_else(|| self.missing_cpus(system, &boot.needs, pools)),
-            local_disk: local_disk
+            volumes: volumes::written_shared_volumes(&boot.disks),
+            obstacle: obstacle.or_else(|| self.why_no_usable_cpu(system, &boot.needs, pools)),
+            local_disk_refusal: local_disk
                 .filter(|_| !may_fail_over())
                 .map(DiskSnapshot::why_local),
             ignores_disks: self.entry_ignores_disks(domu),
             has_qemu: boot.needs.qemu.then(|| details::has_qemu(system)),
-            is_left_out: why_left_out(&boot.disks).is_some(),
+            stays_on_its_host: why_unmanaged(&boot.disks).is_some(),
         }
     }
 
     /// Why Xen would find no CPU for the domU.
-    fn missing_cpus(
+    fn why_no_usable_cpu(
         &self,
         system: &dyn System,
         needs: &Needs,
         pools: &CpuPools,
     ) -> Option<Message> {
         if let Some(pool) = &needs.pool {
-            let Some(pools) = pools.get_or_init(|| details::pools(system)) else {
+            let Some(pools) = pools.get_or_init(|| details::cpu_pool_names(system)) else {
                 return Some(msg!("the CPU pools cannot be read"));
             };
             if !pools.contains(pool) {
                 return Some(msg!("there is no CPU pool {}", pool));
             }
         }
-        let (highest, first) = (self.info.get()?.highest_cpu?, needs.pinned_from);
-        (highest < first).then(|| msg!("it is pinned to CPU {}, which is not there", first))
+        // If the number of CPUs is unknown, the pinning is not checked.
+        let highest_cpu = self.info.get()?.highest_cpu?;
+        if highest_cpu < needs.needed_cpu_number {
+            return Some(msg!(
+                "it is pinned to CPU {}, which is not there",
+                needs.needed_cpu_number
+            ));
+        }
+        None
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the domUs in the configuration of Pacemaker, the CIB.
+//! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts` uses that to keep our
+//! commands and Pacemaker from starting or moving the same domU.
 
 use crate::system::{Call, CallError, System};
 use roxmltree::{Document, Node};
@@ -20,7 +21,7 @@ pub(super) struct PacemakerResource {
     pub agent: String,
     /// The words by which the domU can be recognised: its name, or that of its config file. If the
     /// resource has neither, its id.
-    pub words: Vec<String>,
+    pub domu_identifiers: Vec<String>,
 }
 
 /// The domUs that Pacemaker starts and stops, with any agent. Pacemaker itself is asked only if
@@ -30,9 +31,9 @@ pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'sta
         Ok(resources) => return Ok(resources),
         Err(error) => error,
     };
-    let query = Call::new("cibadmin", ["--query"]).within(Duration::from_secs(10));
+    let query = Call::new("cibadmin", ["--query"]).with_time_limit(Duration::from_secs(10));
     match system.run(&query) {
-        Ok(output) if output.ok() => resources(&output.stdout).or(Err(error)),
+        Ok(output) if output.is_success() => resources(&output.stdout).or(Err(error)),
         // The file is left over from a Pacemaker that was removed.
         Err(CallError::NotFound(_)) => Ok(vec![]),
         _ => Err(error),
@@ -78,13 +79,14 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
     let runs_domus = provider == "xen-drbd"
         || kind.to_ascii_lowercase().contains("xen")
         || kind == "VirtualDomain";
-    let is_managed = values(&nodes, "meta_attributes", &["is-managed"]).first() != Some(&"false");
+    let is_managed =
+        nvpair_values(&nodes, "meta_attributes", &["is-managed"]).first() != Some(&"false");
     if !runs_domus || !is_managed {
         return None;
     }
     let id = primitive.attribute("id").unwrap_or_default();
     let names = ["domu", "name", "xmfile", "config"];
-    let mut words = values(&nodes, "instance_attributes", &names);
+    let mut words = nvpair_values(&nodes, "instance_attributes", &names);
     if words.is_empty() {
         words.push(id);
     }
@@ -94,12 +96,12 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
     Some(PacemakerResource {
         id: id.to_string(),
         agent: agent.join(":"),
-        words: words.into_iter().map(file_name).collect(),
+        domu_identifiers: words.into_iter().map(file_name).collect(),
     })
 }
 
-/// The values with these names in the sets with this tag.
-fn values<'a>(nodes: &[Node<'a, '_>], tag: &str, names: &[&str]) -> Vec<&'a str> {
+/// The values of the `nvpair`s with these names, in the attribute sets with this tag.
+fn nvpair_values<'a>(nodes: &[Node<'a, '_>], tag: &str, names: &[&str]) -> Vec<&'a str> {
     let sets = nodes.iter().flat_map(|node| node.children());
     let sets = sets.filter(|node| node.has_tag_name(tag));
     let pairs = sets.flat_map(|set| set.children());

@@ -1,7 +1,11 @@
 //! Finds the config files of domUs on this host.
+//!
+//! A file need not be named after the domU that it defines, so the folders have to be searched.
+//! `find_config` does that for one domU. `all_configs` reads every file once, for commands that
+//! deal with many domUs.
 
 use crate::core::domu_config::{self, BOOT_FOLDER, DomuConfig};
-use crate::core::inventory::Config;
+use crate::core::inventory::ConfigSummary;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::plain_text;
@@ -18,7 +22,7 @@ use std::path::Path;
 /// The config file of a domU, and the disks in it.
 type FoundConfig = (ConfigSnapshot, Vec<DiskSnapshot>);
 
-const ENDINGS: [&str; 3] = ["", ".cfg", ".conf"];
+const CONFIG_EXTENSIONS: [&str; 3] = ["", ".cfg", ".conf"];
 
 /// Whether a file has the domU's name: `web.cfg`, or `10-web.cfg` for its place in the order of the
 /// boot.
@@ -30,26 +34,26 @@ pub(crate) fn is_named_after(path: &str, domu: &DomuName) -> bool {
 impl HostState {
     /// The config file of a domU, and the disks in it. A file that the toolstack does not accept
     /// counts only if it is named like the domU.
-    pub(crate) fn config(
+    pub(crate) fn find_config(
         &self,
         system: &dyn System,
         domu: &DomuName,
     ) -> (Option<ConfigSnapshot>, Vec<DiskSnapshot>) {
-        if let Some((config, disks)) = self.config_read_before(system, domu) {
+        if let Some((config, disks)) = self.config_from_cache(system, domu) {
             return (Some(config), disks);
         }
         let mut broken: Option<ConfigSnapshot> = None;
         for path in self.paths_to_search(system, domu) {
             let is_for_boot = path.starts_with(BOOT_FOLDER);
-            match self.config_in(system, &path, domu) {
+            match self.read_as_config_of(system, &path, domu) {
                 Ok(Some((config, disks))) => return (Some(config), disks),
                 Err(why) if broken.is_none() && is_named_after(&path, domu) => {
                     broken = Some(ConfigSnapshot {
                         path,
                         digest: String::new(),
-                        trouble: Some(why),
+                        read_error: Some(why),
                         settings: None,
-                        boot: None,
+                        requirements: None,
                     });
                     // The boot reads this file, so no other one may stand in for it unnoticed.
                     if is_for_boot {
@@ -75,11 +79,11 @@ impl HostState {
                 .read(Path::new(path))
                 .is_err_and(|why| why.kind() == ErrorKind::NotFound)
         };
-        let is_named = FOLDERS
+        let has_file_with_its_name = FOLDERS
             .iter()
-            .flat_map(|folder| ENDINGS.map(|end| format!("{folder}/{domu}{end}")))
+            .flat_map(|folder| CONFIG_EXTENSIONS.map(|end| format!("{folder}/{domu}{end}")))
             .any(|path| !is_missing(&path));
-        if is_named {
+        if has_file_with_its_name {
             config_paths(system, &[domu])
         } else {
             Vec::new()
@@ -87,19 +91,23 @@ impl HostState {
     }
 
     /// The config file that is named like the domU, if the toolstack has yet to parse it.
-    pub(super) fn likely_config(&self, system: &dyn System, domu: &DomuName) -> Option<ConfigText> {
+    pub(super) fn unparsed_config_named_after(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+    ) -> Option<ConfigText> {
         if self.toolstack == Toolstack::Xm || self.all_configs.get().is_some() {
             return None;
         }
         let paths = config_paths(system, &[domu]);
         let path = paths.iter().find(|path| stem(path) == domu.as_str())?;
         let file = ConfigText::open(system, path).ok()?;
-        (!self.configs.has(&file)).then_some(file)
+        (!self.config_reader.is_cached(&file)).then_some(file)
     }
 
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking
     /// at 1,000 domUs would open 1,000 files for each of them.
-    fn config_read_before(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
+    fn config_from_cache(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
         let configs = self.all_configs.get()?;
         let path = &configs.iter().find(|config| &config.domu == domu)?.path;
         // `/etc/xen/DOMU` takes precedence over some other files, but `all_configs` reads it only
@@ -113,7 +121,7 @@ impl HostState {
         if self.has_other_file_for_boot(system, domu, path) {
             return None;
         }
-        self.config_in(system, path, domu).ok()?
+        self.read_as_config_of(system, path, domu).ok()?
     }
 
     fn has_other_file_for_boot(&self, system: &dyn System, domu: &DomuName, path: &str) -> bool {
@@ -126,7 +134,7 @@ impl HostState {
     }
 
     /// Reads one file as the domU's config. `None` if it defines another domU.
-    fn config_in(
+    fn read_as_config_of(
         &self,
         system: &dyn System,
         path: &str,
@@ -134,12 +142,12 @@ impl HostState {
     ) -> Result<Option<FoundConfig>, String> {
         let file = ConfigText::open(system, path)?;
         // Only a file that mentions the domU is parsed, because that runs the toolstack.
-        let may_define =
-            stem(path) == domu.as_str() || plain_text::read(&file.bytes).contains(domu.as_str());
+        let may_define = stem(path) == domu.as_str()
+            || plain_text::normalized_text(&file.bytes).contains(domu.as_str());
         if !may_define {
             return Ok(None);
         }
-        let mut read = self.configs.read(system, self.toolstack, vec![file]);
+        let mut read = self.config_reader.read(system, self.toolstack, vec![file]);
         let Some((file, config)) = read.pop() else {
             return Ok(None);
         };
@@ -150,8 +158,8 @@ impl HostState {
         let observed = ConfigSnapshot {
             path: file.path.clone(),
             digest: file.digest(),
-            trouble: None,
-            boot: Some(self.boot_snapshot(system, &config)),
+            read_error: None,
+            requirements: Some(self.boot_snapshot(system, &config)),
             settings: Some(config.settings),
         };
         Ok(Some((
@@ -162,68 +170,82 @@ impl HostState {
 
     /// Every domU that a config file defines, without the files that the toolstack does not accept.
     /// The files are read once.
-    pub(crate) fn all_configs(&self, system: &dyn System) -> &[Config] {
+    pub(crate) fn all_configs(&self, system: &dyn System) -> &[ConfigSummary] {
         self.all_configs.get_or_init(|| self.read_configs(system))
     }
 
     /// The files that the toolstack accepts, in the order in which they count.
     pub(super) fn parsed_configs(&self, system: &dyn System) -> Vec<(ConfigText, DomuConfig)> {
-        let listed = self.table.entries.iter().map(|entry| &entry.domu);
-        let recorded = self
+        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
+        let in_state_file = self
             .status_file
             .state_entries
             .iter()
             .map(|state_entry| &state_entry.domu);
-        let known: Vec<&DomuName> = listed.chain(recorded).collect();
+        let known: Vec<&DomuName> = in_table.chain(in_state_file).collect();
         let files = config_paths(system, &known)
             .iter()
             .filter_map(|path| ConfigText::open(system, path).ok())
             .collect();
-        let read = self.configs.read(system, self.toolstack, files).into_iter();
+        let read = self
+            .config_reader
+            .read(system, self.toolstack, files)
+            .into_iter();
         read.filter_map(|(file, config)| Some((file, config.ok()?)))
             .collect()
     }
 
     /// Reads all configs, and returns one for each domU.
-    fn read_configs(&self, system: &dyn System) -> Vec<Config> {
-        let mut found: Vec<Config> = Vec::new();
-        let mut absent = Vec::new();
+    fn read_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
+        let mut found: Vec<ConfigSummary> = Vec::new();
+        let mut absent_disks = Vec::new();
         for (file, config) in self.parsed_configs(system) {
             let Ok(domu) = config.name.parse() else {
                 continue;
             };
             if let Some(first) = found.iter_mut().find(|first| first.domu == domu) {
-                let is_copy = file.path.starts_with(domu_config::COPIES);
-                first.also.extend((!is_copy).then_some(file.path));
+                let is_copy = file.path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
+                if !is_copy {
+                    first.other_paths.push(file.path);
+                }
                 continue;
             }
             let disks = self.present_disks(system, &config.disks);
-            for disk in disks.iter().filter(|disk| self.is_absent(system, disk)) {
-                absent.push((found.len(), disk.clone()));
+            for disk in disks
+                .iter()
+                .filter(|disk| self.is_absent_disk(system, disk))
+            {
+                absent_disks.push((found.len(), disk.clone()));
             }
             let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
             let written = resources_of(disks.iter().filter(|disk| disk.writable));
             let mut read_only = resources.clone();
             read_only.retain(|name| !written.contains(&name));
-            found.push(Config {
+            found.push(ConfigSummary {
                 domu,
                 path: file.path,
                 resources,
                 read_only,
-                shared: shared_resources_of(&disks).into_iter().cloned().collect(),
+                shared_resources: shared_resources_of(&disks).into_iter().cloned().collect(),
                 missing_disk: None,
                 one_host_disk: disks
                     .iter()
                     .find(|disk| self.is_tied_to_one_primary(disk))
                     .cloned(),
-                also: Vec::new(),
+                other_paths: Vec::new(),
             });
         }
         // Where an absent disk may appear depends on all configs, so that is filled in last.
-        for (at, mut disk) in absent {
+        for (config_index, mut disk) in absent_disks {
             disk.may_be_on = self.resources_for_absent_disk(system, &disk, &found);
-            let config = &mut found[at];
-            config.shared = unique(config.shared.iter().chain(&disk.may_be_on).cloned());
+            let config = &mut found[config_index];
+            config.shared_resources = unique(
+                config
+                    .shared_resources
+                    .iter()
+                    .chain(&disk.may_be_on)
+                    .cloned(),
+            );
             if disk.is_missing() {
                 config.missing_disk.get_or_insert(disk);
             }
@@ -235,17 +257,20 @@ impl HostState {
     pub(crate) fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let mut paths = config_paths(system, &[domu]);
         paths.retain(|path| {
-            let defines = match self.config_in(system, path, domu) {
+            let defines = match self.read_as_config_of(system, path, domu) {
                 Ok(found) => found.is_some(),
                 Err(_) => is_named_after(path, domu),
             };
-            defines && !path.starts_with(domu_config::COPIES)
+            defines && !path.starts_with(domu_config::CONFIG_COPIES_FOLDER)
         });
         paths
     }
 
     /// The domUs that do not run here, each with what keeps it from using a shared resource.
-    pub(crate) fn domus_without_disk(&self, system: &dyn System) -> Vec<(&DomuName, Message)> {
+    pub(crate) fn domus_with_unusable_disk(
+        &self,
+        system: &dyn System,
+    ) -> Vec<(&DomuName, Message)> {
         let mut found = Vec::new();
         for config in self.all_configs(system) {
             let why = match (&config.missing_disk, &config.one_host_disk) {
@@ -260,15 +285,18 @@ impl HostState {
     }
 
     /// The domUs whose configs have a disk on a shared resource.
-    pub(crate) fn sharers(&self, system: &dyn System) -> impl Iterator<Item = &DomuName> {
+    pub(crate) fn domus_on_shared_resources(
+        &self,
+        system: &dyn System,
+    ) -> impl Iterator<Item = &DomuName> {
         let configs = self.all_configs(system).iter();
-        let configs = configs.filter(|config| !config.shared.is_empty());
+        let configs = configs.filter(|config| !config.shared_resources.is_empty());
         configs.map(|config| &config.domu)
     }
 
     /// Each DRBD resource that a config uses, with its domU.
-    pub(crate) fn owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
-        let owned = |config: &Config| {
+    pub(crate) fn resource_owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
+        let owned = |config: &ConfigSummary| {
             let names = config.resources.clone().into_iter();
             let domu = config.domu.clone();
             names.map(move |name| (name, domu.clone()))

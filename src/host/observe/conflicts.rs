@@ -1,5 +1,6 @@
-//! Other services that start or stop domUs: xendomains, Pacemaker, libvirt-guests. None of them
-//! checks both the DRBD roles and the state file.
+//! Finds the other services that start or stop domUs: xendomains, Pacemaker and libvirt-guests.
+//! None of them checks both the DRBD roles and the state file. So the operator is warned of them,
+//! and our commands refuse a domU that Pacemaker or libvirt runs.
 //!
 //! They are found by their files, so that a host without them runs no program for it.
 
@@ -17,88 +18,113 @@ use crate::system::{System, quoted};
 use std::path::Path;
 
 /// The folder with a link for each service that systemd starts at boot.
-const ENABLED: &str = "/etc/systemd/system/multi-user.target.wants";
+const SYSTEMD_WANTS_FOLDER: &str = "/etc/systemd/system/multi-user.target.wants";
 
 /// The folder in which libvirt keeps `NAME.xml` as long as it runs that domain (`LIBXL_STATE_DIR`).
 const LIBVIRT_RUNNING: &str = "/run/libvirt/libxl";
 
 /// What these services do on this host.
 #[derive(Debug, Default)]
-pub(crate) struct Foreign {
+pub(crate) struct ConflictingServices {
     xendomains: Xendomains,
     /// The text of each config that xendomains starts.
-    auto_texts: Vec<Vec<u8>>,
+    xendomains_config_texts: Vec<Vec<u8>>,
     /// The domUs that Pacemaker runs, with any agent.
     resources: Vec<PacemakerResource>,
     /// Notes that concern all domUs.
     general_notes: Vec<Note>,
 }
 
-impl Foreign {
+impl ConflictingServices {
     /// Finds the other services on this host that start or stop domUs.
-    pub(crate) fn inspect(system: &dyn System) -> Foreign {
-        let mut foreign = Foreign {
+    pub(crate) fn inspect(system: &dyn System) -> ConflictingServices {
+        let mut services = ConflictingServices {
             xendomains: Xendomains::inspect(system),
-            ..Foreign::default()
+            ..ConflictingServices::default()
         };
-        for path in &foreign.xendomains.configs {
+        for path in &services.xendomains.configs {
             let bytes = system.read(Path::new(path)).unwrap_or_default();
-            foreign.auto_texts.push(bytes);
+            services.xendomains_config_texts.push(bytes);
         }
         match cib::read(system) {
-            Ok(resources) => foreign.resources = resources,
+            Ok(resources) => services.resources = resources,
             Err((path, why)) => {
                 let what = unreadable_cib(path, why);
-                foreign.general_notes.push(fix(what, "crm_resource --list"));
+                services
+                    .general_notes
+                    .push(note_with_fix(what, "crm_resource --list"));
             }
         }
         if starts_at_boot(system, &["libvirt-guests"]) == Some(true) {
             // The advice has no `--now`, which would stop the domUs.
             let what = msg!("libvirt-guests starts domUs without checking DRBD");
             let disable = "systemctl disable libvirt-guests";
-            foreign.general_notes.push(fix(what, disable));
+            services.general_notes.push(note_with_fix(what, disable));
         }
-        if starts_at_boot(system, &BRINGS_UP_DRBD) == Some(false) {
+        if starts_at_boot(system, &DRBD_BOOT_SERVICES) == Some(false) {
             let what = msg!("DRBD is not started at boot, so no domU on it is");
-            foreign
+            services
                 .general_notes
-                .push(fix(what, "systemctl enable drbd"));
+                .push(note_with_fix(what, "systemctl enable drbd"));
         }
         if let Some(pid) = waiting_drbdadm(system) {
             let what = msg!("DRBD is waiting for its peer, no domU starts before that");
-            foreign
+            services
                 .general_notes
-                .push(fix(what, &format!("kill {pid}")));
+                .push(note_with_fix(what, &format!("kill {pid}")));
         }
-        foreign
+        services
     }
 
     /// The notes for one domU. `file`: the name of its config.
-    pub(crate) fn of(&self, system: &dyn System, file: &str, domu: Option<&str>) -> Vec<Note> {
+    pub(crate) fn notes_for_domu(
+        &self,
+        system: &dyn System,
+        file: &str,
+        domu: Option<&str>,
+    ) -> Vec<Note> {
         let path = format!("{}/{file}", autostart_files::FOLDER);
         let bytes = system.read(Path::new(&path)).ok();
-        let names_it = |word: &str| {
+        let refers_to_domu = |word: &str| {
             word == file
                 || stem(word) == stem(file)
                 || Some(stem(word)) == domu
                 || Some(word) == domu
         };
         let mut notes = Vec::new();
-        for (auto, auto_text) in self.xendomains.configs.iter().zip(&self.auto_texts) {
-            if names_it(file_name(auto)) || bytes.as_ref().is_some_and(|bytes| bytes == auto_text) {
+        for (xendomains_config, auto_text) in self
+            .xendomains
+            .configs
+            .iter()
+            .zip(&self.xendomains_config_texts)
+        {
+            if refers_to_domu(file_name(xendomains_config))
+                || bytes.as_ref().is_some_and(|bytes| bytes == auto_text)
+            {
                 let what = msg!("xendomains starts it as well, without checking DRBD");
                 let boot = bytes.is_some().then_some(path.as_str());
-                let advice = self.xendomains.fix(system, auto, boot).advice();
+                let advice = self
+                    .xendomains
+                    .how_to_stop_autostart(system, xendomains_config, boot)
+                    .advice();
                 notes.push(Note::new(what, Some(advice)));
             }
         }
         let saved = self.xendomains.images.iter();
         for path in saved.filter(|path| Some(file_name(path)) == domu) {
             let what = msg!("xendomains restores it from {}, older than its disks", path);
-            notes.push(fix(what, &format!("mv -i {} /root/", quoted(path))));
+            notes.push(note_with_fix(
+                what,
+                &format!("mv -i {} /root/", quoted(path)),
+            ));
         }
-        for PacemakerResource { id, agent, words } in &self.resources {
-            if words.iter().any(|word| names_it(word)) {
+        for PacemakerResource {
+            id,
+            agent,
+            domu_identifiers: words,
+        } in &self.resources
+        {
+            if words.iter().any(|word| refers_to_domu(word)) {
                 let what = msg!(
                     "Pacemaker starts and stops it as well, as {} ({})",
                     id,
@@ -107,14 +133,14 @@ impl Foreign {
                 let unmanage = format!(
                     "crm_resource --resource {id} --meta --set-parameter is-managed --parameter-value false"
                 );
-                notes.push(fix(what, &unmanage));
+                notes.push(note_with_fix(what, &unmanage));
             }
         }
         notes
     }
 
     /// The notes that concern all domUs.
-    pub(crate) fn of_all(&self) -> &[Note] {
+    pub(crate) fn notes_for_all_domus(&self) -> &[Note] {
         &self.general_notes
     }
 }
@@ -122,7 +148,7 @@ impl Foreign {
 /// The domUs that Pacemaker runs with the agent `ocf:xen-drbd:domu`, or libvirt. Only their manager
 /// may start and move them.
 #[derive(Default)]
-pub(crate) struct ClusterDomus {
+pub(crate) struct ExternallyManagedDomus {
     resources: Vec<PacemakerResource>,
     /// Why the CIB cannot be read. Then any domU may be Pacemaker's.
     cib_error: Option<Message>,
@@ -130,17 +156,17 @@ pub(crate) struct ClusterDomus {
     libvirt_files: Vec<String>,
 }
 
-impl ClusterDomus {
-    pub(crate) fn read(system: &dyn System) -> ClusterDomus {
+impl ExternallyManagedDomus {
+    pub(crate) fn read(system: &dyn System) -> ExternallyManagedDomus {
         let libvirt_files = system.list(Path::new(LIBVIRT_RUNNING)).unwrap_or_default();
-        ClusterDomus {
+        ExternallyManagedDomus {
             libvirt_files,
-            ..ClusterDomus::of_pacemaker(system)
+            ..ExternallyManagedDomus::of_pacemaker(system)
         }
     }
 
-    fn of_pacemaker(system: &dyn System) -> ClusterDomus {
-        let mut domus = ClusterDomus::default();
+    fn of_pacemaker(system: &dyn System) -> ExternallyManagedDomus {
+        let mut domus = ExternallyManagedDomus::default();
         match cib::read(system) {
             Ok(resources) => domus.resources = resources,
             Err((path, why)) => domus.cib_error = Some(unreadable_cib(path, why)),
@@ -153,32 +179,37 @@ impl ClusterDomus {
 
     /// The domUs that Pacemaker starts when their host was fenced. While it is down, there are
     /// none: then only the operator can start them.
-    pub(crate) fn started_after_fencing(system: &dyn System) -> ClusterDomus {
-        let domus = ClusterDomus::of_pacemaker(system);
+    pub(crate) fn started_after_fencing(system: &dyn System) -> ExternallyManagedDomus {
+        let domus = ExternallyManagedDomus::of_pacemaker(system);
         let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();
         if may_have_some && cluster_status::is_running(system) {
             domus
         } else {
-            ClusterDomus::default()
+            ExternallyManagedDomus::default()
         }
     }
 
     /// Whether Pacemaker or libvirt runs the domU. True for every domU if the CIB cannot be read.
-    pub(crate) fn has(&self, domu: &DomuName) -> bool {
+    pub(crate) fn contains(&self, domu: &DomuName) -> bool {
         self.refusal(domu).is_some()
     }
 
     /// The name of the Pacemaker resource that runs the domU.
-    fn resource(&self, domu: &DomuName) -> Option<&str> {
+    fn pacemaker_resource_id(&self, domu: &DomuName) -> Option<&str> {
         self.resources
             .iter()
-            .find(|resource| resource.words.iter().any(|word| word == domu.as_str()))
+            .find(|resource| {
+                resource
+                    .domu_identifiers
+                    .iter()
+                    .any(|word| word == domu.as_str())
+            })
             .map(|resource| resource.id.as_str())
     }
 
     /// Why a domU is not migrated, and how a person moves it.
     pub(crate) fn refusal(&self, domu: &DomuName) -> Option<(Message, Advice)> {
-        if let Some(id) = self.resource(domu) {
+        if let Some(id) = self.pacemaker_resource_id(domu) {
             let command = format!("crm_resource --resource {id} --move --node HOST");
             let advice = Advice::Do(msg!("To move it: {}", command));
             return Some((msg!("Pacemaker runs {}.", domu), advice));
@@ -194,10 +225,10 @@ impl ClusterDomus {
         Some((why, Advice::Do(advice)))
     }
 
-    /// [`ClusterDomus::refusal`], for a line that begins with the name of the domU.
-    pub(crate) fn objection(&self, domu: &DomuName) -> Option<(Message, Advice)> {
+    /// Like [`ExternallyManagedDomus::refusal`], for a line that begins with the name of the domU.
+    pub(crate) fn short_refusal(&self, domu: &DomuName) -> Option<(Message, Advice)> {
         let (why, advice) = self.refusal(domu)?;
-        if self.resource(domu).is_some() {
+        if self.pacemaker_resource_id(domu).is_some() {
             return Some((msg!("Pacemaker runs it"), advice));
         }
         Some((why, advice))
@@ -212,30 +243,34 @@ fn unreadable_cib(path: &str, why: String) -> Message {
     )
 }
 
-/// The name of the resource with which Pacemaker runs a domU. For several domUs: [`ClusterDomus`].
+/// The name of the resource with which Pacemaker runs a domU. This reads the CIB, so for several
+/// domUs use [`ExternallyManagedDomus`].
 pub(crate) fn cluster_resource(system: &dyn System, domu: &DomuName) -> Option<String> {
-    let domus = ClusterDomus::of_pacemaker(system);
-    domus.resource(domu).map(String::from)
+    let domus = ExternallyManagedDomus::of_pacemaker(system);
+    domus.pacemaker_resource_id(domu).map(String::from)
 }
 
 /// Refuses to start or move a domU that Pacemaker or libvirt runs.
-pub(crate) fn refuse_where_clustered(system: &dyn System, domu: &DomuName) -> Result<(), Failure> {
-    let cluster = ClusterDomus::read(system);
+pub(crate) fn refuse_if_externally_managed(
+    system: &dyn System,
+    domu: &DomuName,
+) -> Result<(), Failure> {
+    let cluster = ExternallyManagedDomus::read(system);
     let Some((why, to_move)) = cluster.refusal(domu) else {
         return Ok(());
     };
     let mut failure = Failure::new(Exit::Refused, why);
-    if let Some(id) = cluster.resource(domu) {
+    if let Some(id) = cluster.pacemaker_resource_id(domu) {
         let start = format!("crm_resource -r {id} --meta -p target-role -v Started");
-        failure = failure.advise(Advice::Do(msg!("To start it: {}", start)));
+        failure = failure.with_advice(Advice::Do(msg!("To start it: {}", start)));
     }
-    Err(failure.advise(to_move))
+    Err(failure.with_advice(to_move))
 }
 
 /// Whether systemd starts a service at boot whose name begins with one of these. `None` without
 /// systemd.
 pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<bool> {
-    let enabled = system.list(Path::new(ENABLED)).ok()?;
+    let enabled = system.list(Path::new(SYSTEMD_WANTS_FOLDER)).ok()?;
     let is_wanted = |name: &String| services.iter().any(|service| name.starts_with(service));
     Some(enabled.iter().any(is_wanted))
 }
@@ -261,12 +296,12 @@ fn waiting_drbdadm(system: &dyn System) -> Option<String> {
     pids.find(|pid| says(pid, "comm", "drbdadm") && says(pid, "cmdline", "wait-con-int"))
 }
 
-fn fix(what: Message, command: &str) -> Note {
+fn note_with_fix(what: Message, command: &str) -> Note {
     Note::new(what, Some(Advice::Fix(command.to_string())))
 }
 
 /// The services that bring up DRBD resources at boot, by the beginning of their names.
-pub(crate) const BRINGS_UP_DRBD: [&str; 3] = ["drbd", "pacemaker", "linstor"];
+pub(crate) const DRBD_BOOT_SERVICES: [&str; 3] = ["drbd", "pacemaker", "linstor"];
 
 fn text(system: &dyn System, path: &str) -> Option<String> {
     let bytes = system.read(Path::new(path)).ok()?;
@@ -297,11 +332,11 @@ mod tests {
     </resources></configuration></cib>"#;
 
     fn notes(file: &str, domu: &str) -> String {
-        let foreign = Foreign {
+        let foreign = ConflictingServices {
             resources: cib::resources(CIB).unwrap(),
-            ..Foreign::default()
+            ..ConflictingServices::default()
         };
-        let notes = foreign.of(&FakeSystem::new(), file, Some(domu));
+        let notes = foreign.notes_for_domu(&FakeSystem::new(), file, Some(domu));
         serde_json::to_string(&notes).unwrap_or_default()
     }
 

@@ -1,4 +1,5 @@
-//! The damaged files of this host.
+//! Describes the files of xen-drbd on this host that cannot be read, so that they can be reported
+//! to the operator. `store::audit` finds them.
 
 use crate::core::damage::DamagedFile;
 use crate::core::names::DomuName;
@@ -8,10 +9,14 @@ use crate::system::System;
 
 impl HostState {
     pub(crate) fn damaged_files(&self, system: &dyn System) -> Vec<DamagedFile> {
-        let has_config = |domu: &DomuName| self.config(system, domu).0.is_some();
+        let has_config = |domu: &DomuName| self.find_config(system, domu).0.is_some();
         let mut damaged = Vec::new();
-        for failed in audit::all(system) {
-            damaged.push(failed.file.damaged(failed.path, &failed.why, has_config));
+        for failed in audit::damaged_files(system) {
+            damaged.push(
+                failed
+                    .file
+                    .describe_damage(failed.path, &failed.why, has_config),
+            );
         }
         damaged
     }

@@ -1,5 +1,8 @@
-//! Finds out what a host offers a domU: what every snapshot has, and the answers to an
-//! [`Inquiry`], here or from a peer.
+//! Finds out what a host offers a domU, for the checks before a migration.
+//!
+//! Facts that are cheap to read are in every snapshot, as [`Offers`]. The others, such as CPUID
+//! policies or whether some file exists, are looked up only when an [`Inquiry`] asks for them. This
+//! module answers inquiries about this host, and sends them to peers.
 
 use crate::core::cpu::{Cpuid, HostCpuid};
 use crate::core::migration::is_older_xen;
@@ -33,9 +36,9 @@ const QEMU: [&str; 7] = [
 ];
 
 /// How many `xen-cpuid` run at the same time.
-const AT_ONCE: usize = 8;
+const MAX_PARALLEL_CALLS: usize = 8;
 
-/// The part of [`Offers`] that files tell.
+/// The part of [`Offers`] that can be read from files, without running a program.
 pub(super) fn offers(system: &dyn System) -> Offers {
     Offers {
         cpu_digest: cpu_digest(system),
@@ -85,7 +88,7 @@ fn exists(system: &dyn System, path: &str) -> Option<bool> {
 }
 
 /// Answers an inquiry of `asker` about this host.
-pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
+pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
     let mut details = Details::default();
     for path in &inquiry.files {
         if let Some(exists) = exists(system, path) {
@@ -101,7 +104,7 @@ pub(crate) fn answer(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -
         };
     }
     if inquiry.pools {
-        details.pools = pools(system);
+        details.pools = cpu_pool_names(system);
     }
     if inquiry.root_ssh {
         details.root_ssh = can_log_in(system, asker);
@@ -121,7 +124,7 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     let mut mappings = MappingCheck::new(system);
     for path in &inquiry.disks {
         let mut disk = DiskAtPath::default();
-        let found = block_layers::below(system, path);
+        let found = block_layers::layers_below(system, path);
         if let Ok(top) = &found {
             disk.is_on_network = top.is_on_network();
             disk.lvm_uuid = top.lvm_uuid().map(str::to_string);
@@ -130,12 +133,12 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
             Ok(top) if top.has_drbd() => {
                 let Some(drbd) = &*drbd else { continue };
                 disk.exists = true;
-                disk.stack = top.stack(&drbd.files.resources);
+                disk.stack = top.stack(&drbd.conf.resources);
                 if let Some(stack) = &disk.stack
                     && stack.exclusive.is_none()
                     && !drbd.is_suspended(stack)
                 {
-                    disk.mapping_fault = mappings.fault(&top);
+                    disk.mapping_fault = mappings.first_fault(&top);
                 }
                 for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
                     if details
@@ -171,15 +174,15 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
         host.as_str(),
         "true",
     ];
-    match system.run(&Call::new("ssh", words).within(Duration::from_secs(20))) {
-        Ok(output) if output.ok() => Some(true),
+    match system.run(&Call::new("ssh", words).with_time_limit(Duration::from_secs(20))) {
+        Ok(output) if output.is_success() => Some(true),
         Ok(output) if ssh::may_be_overload(&output.stderr) => None,
         Ok(_) | Err(CallError::NotFound(_)) => Some(false),
         Err(_) => None,
     }
 }
 
-pub(super) fn pools(system: &dyn System) -> Option<Vec<String>> {
+pub(super) fn cpu_pool_names(system: &dyn System) -> Option<Vec<String>> {
     let text = output(system, &Call::new("xl", ["cpupool-list"]))?;
     let names = text
         .lines()
@@ -208,7 +211,10 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
         .map(|(_, id)| Call::new("xen-cpuid", ["-p", &id.to_string()]))
         .collect();
     let mut found = BTreeMap::new();
-    for ((domu, id), answer) in running.into_iter().zip(system.run_all(&calls, AT_ONCE)) {
+    for ((domu, id), answer) in running
+        .into_iter()
+        .zip(system.run_all(&calls, MAX_PARALLEL_CALLS))
+    {
         let text = answer.map(|output| output.stdout).unwrap_or_default();
         found.extend(policy(&text, &format!("Domain {id}")).map(|cpuid| (domu, cpuid)));
     }
@@ -216,13 +222,15 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
 }
 
 fn output(system: &dyn System, call: &Call) -> Option<String> {
-    let output = system.run(call).ok().filter(|output| output.ok())?;
+    let output = system.run(call).ok().filter(|output| output.is_success())?;
     Some(output.stdout)
 }
 
-/// The inquiries for some migrations, so that each host is asked once. The key is the name that a
-/// host has for itself. Beside its inquiry is the peer of the migration: the name under which that
-/// host is reached, or for this host the one on whose behalf it answers.
+/// The inquiries for some migrations, collected so that each host is asked only once.
+///
+/// The key is the host's own name. The value has its inquiry, and the peer of the migration. For
+/// another host, that is the name under which it is reached. For this host, it is the peer on whose
+/// behalf it answers.
 #[derive(Default)]
 pub(crate) struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
 
@@ -232,11 +240,13 @@ pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
 impl Inquiries {
     /// Adds a migration between this host and `peer`, in either direction.
     pub(crate) fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
-        self.of(source, peer).add_for_source(source, target);
-        self.of(target, peer).add_for_target(source, target);
+        self.inquiry_for(source, peer)
+            .add_for_source(source, target);
+        self.inquiry_for(target, peer)
+            .add_for_target(source, target);
     }
 
-    fn of(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
+    fn inquiry_for(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
         let entry = self.0.entry(snapshot.host.clone());
         &mut entry
             .or_insert_with(|| (peer.clone(), Inquiry::default()))
@@ -255,7 +265,7 @@ impl Inquiries {
             let details = if inquiry.is_empty() {
                 continue;
             } else if host == *us {
-                answer(system, &inquiry, &peer)
+                answer_inquiry(system, &inquiry, &peer)
             } else if let Some(connected) = connected.filter(|remote| remote.host == peer) {
                 connected.details(&inquiry)
             } else {
@@ -269,7 +279,7 @@ impl Inquiries {
 
 impl InquiryAnswers {
     /// Adds the answers to the two snapshots of a migration.
-    pub(crate) fn fill(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
+    pub(crate) fn add_to_snapshots(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {
             source.needs.cpuid = details.domus.get(&source.domu).cloned();
             let disks = details.disks_of(source);
@@ -285,7 +295,7 @@ impl InquiryAnswers {
 }
 
 /// Completes the snapshots of one migration between this host and `peer`.
-pub(crate) fn complete(
+pub(crate) fn add_to_snapshots(
     system: &dyn System,
     us: &HostName,
     peer: &RemoteHost<'_>,
@@ -294,5 +304,7 @@ pub(crate) fn complete(
 ) {
     let mut inquiries = Inquiries::default();
     inquiries.add(source, target, &peer.host);
-    inquiries.ask(system, us, Some(peer)).fill(source, target);
+    inquiries
+        .ask(system, us, Some(peer))
+        .add_to_snapshots(source, target);
 }

@@ -1,14 +1,16 @@
-//! Which domUs here write to which parts of the resources that another host may be using.
+//! Finds out which domUs on this host write to which parts of the resources that allow two
+//! Primaries. DRBD does not keep two guests from writing to the same volume there, so starts and
+//! cold moves check that with these facts.
 
 use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::domu_of;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot};
-use crate::core::storage::{DiskExtent, DiskKind, DiskUse, DiskUser, written_on_drbd};
+use crate::core::storage::{DiskExtent, DiskKind, DiskUse, DiskUser, writable_drbd_disks};
 use crate::core::xen::is_stub_domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
-use crate::host::observe::shared_resources::writer;
+use crate::host::observe::shared_resources::writing_domu;
 use crate::host::store::domu_lock;
 use crate::system::System;
 use crate::xen;
@@ -30,55 +32,62 @@ impl HostState {
         if !self.may_share_a_resource() || !self.drbd.replicas.iter().any(may_have_two_primaries) {
             return;
         }
-        snapshot.disk_users = self.present_and_coming_users(system);
+        snapshot.disk_users = self.current_and_imminent_disk_users(system);
         // A guest whose disks the toolstack has not shown may be using any of them.
-        let read = self.domains_with_disks(system);
-        let read: Vec<u32> = read.map(|(domain, _)| domain.id).collect();
+        let with_disks = self.domains_with_disks(system);
+        let ids_with_disks: Vec<u32> = with_disks.map(|(domain, _)| domain.id).collect();
         let mut guests = self
             .domains
             .iter()
             .filter(|domain| domain.is_guest(&self.domains));
         snapshot.has_unread_disks = guests.any(|domain| {
-            writer(domain).is_some() && domain.name != XENSTORE && !read.contains(&domain.id)
+            writing_domu(domain).is_some()
+                && domain.name != XENSTORE
+                && !ids_with_disks.contains(&domain.id)
         });
     }
 
     /// The other domUs here that would keep this one from starting, which a cold move must know
     /// beforehand.
-    pub(super) fn rivals(&self, system: &dyn System, snapshot: &DomuSnapshot) -> Vec<DiskUser> {
+    pub(super) fn conflicting_disk_users(
+        &self,
+        system: &dyn System,
+        snapshot: &DomuSnapshot,
+    ) -> Vec<DiskUser> {
         let disks = snapshot
-            .boot()
+            .config_requirements()
             .map_or(snapshot.disks.iter().as_slice(), |boot| &boot.disks);
         // Without a config, any volume may be one of its disks.
-        let is_unknown = disks.is_empty() && self.has_shared_guests(system);
-        if snapshot.shared_replicas.is_empty() && !is_unknown {
+        let are_disks_unknown = disks.is_empty() && self.has_shared_guests(system);
+        if snapshot.shared_replicas.is_empty() && !are_disks_unknown {
             return Vec::new();
         }
         let mut users = self.disk_users(system).to_vec();
         users.retain(|user| {
-            user.domu != snapshot.domu && (is_unknown || user.first_excluded_disk(disks).is_some())
+            user.domu != snapshot.domu
+                && (are_disks_unknown || user.first_blocked_disk(disks).is_some())
         });
         users
     }
 
-    /// What the domUs here write to, but for the resources that each has to itself.
+    /// What the running domUs here write to, except for the resources that a domU has to itself.
     pub(crate) fn disk_users(&self, system: &dyn System) -> &[DiskUser] {
         self.disk_users.get_or_init(|| self.running_users(system))
     }
 
     /// The guests that use disks here, and those that are about to. This reads all configs, so only
     /// a start asks for it.
-    pub(crate) fn present_and_coming_users(&self, system: &dyn System) -> Vec<DiskUser> {
+    pub(crate) fn current_and_imminent_disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = self.disk_users(system).to_vec();
         let running: HashSet<DomuName> = users.iter().map(|user| user.domu.clone()).collect();
         for config in self.all_configs(system) {
             let domu = &config.domu;
-            let is_stacked = !config.shared.is_empty() || config.one_host_disk.is_some();
+            let is_stacked = !config.shared_resources.is_empty() || config.one_host_disk.is_some();
             if is_stacked
                 && !running.contains(domu)
-                && let Some(how) = self.coming_use(system, domu)
+                && let Some(how) = self.imminent_disk_use(system, domu)
             {
-                let (_, disks) = self.config(system, domu);
+                let (_, disks) = self.find_config(system, domu);
                 users.extend(self.users_of(system, domu, &disks, how));
             }
         }
@@ -89,7 +98,7 @@ impl HostState {
         let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
             let is_stub = is_stub_domain(&domain.name, &self.domains);
-            if let Some(domu) = writer(domain).filter(|_| !is_stub) {
+            if let Some(domu) = writing_domu(domain).filter(|_| !is_stub) {
                 users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
             }
         }
@@ -97,12 +106,12 @@ impl HostState {
     }
 
     /// How a domU is about to use its disks, while the toolstack shows none of them.
-    fn coming_use(&self, system: &dyn System, domu: &DomuName) -> Option<DiskUse> {
+    fn imminent_disk_use(&self, system: &dyn System, domu: &DomuName) -> Option<DiskUse> {
         let mut names = self.domains.iter().map(|domain| domu_of(&domain.name));
         let is_held = |lock: String| system.lock_holder(&lock).is_some();
         if names.any(|name| name.as_ref() == Some(domu))
             || xen::is_restarting(system, domu.as_str())
-            || xen::is_watched(system, domu.as_str())
+            || xen::has_waiting_monitor(system, domu.as_str())
         {
             Some(DiskUse::BetweenDomains)
         } else if is_held(domu_lock::lock_name(domu)) || is_held(domu_lock::receive_lock_name(domu))
@@ -121,14 +130,14 @@ impl HostState {
         how: DiskUse,
     ) -> Vec<DiskUser> {
         let mut users = Vec::new();
-        for (disk, is_first) in written_on_drbd(disks) {
+        for (disk, is_first) in writable_drbd_disks(disks) {
             for extent in self.shareable_extents(system, disk) {
                 users.push(DiskUser {
                     domu: domu.clone(),
                     extent,
-                    is_first,
-                    is_own: matches!(disk.kind(), DiskKind::Own(_)),
-                    how,
+                    is_first_disk: is_first,
+                    is_own_resource: matches!(disk.kind(), DiskKind::OwnResource(_)),
+                    usage: how,
                 });
             }
         }
@@ -137,8 +146,12 @@ impl HostState {
 
     /// The logical volumes that are active on this resource, and that no config or domain here
     /// names.
-    pub(crate) fn unnamed_volumes(&self, system: &dyn System, name: &ResourceName) -> Vec<String> {
-        let configured = &self.drbd.files.resources;
+    pub(crate) fn unreferenced_logical_volumes(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+    ) -> Vec<String> {
+        let configured = &self.drbd.conf.resources;
         let mut named = HashSet::new();
         for top in self.layers_of_all_disks(system) {
             let extent = top.extent(configured);
@@ -146,7 +159,12 @@ impl HostState {
             named.extend(extent.within);
         }
         let mut names = Vec::new();
-        for volume in self.drbd.file(name).iter().flat_map(|file| &file.volumes) {
+        for volume in self
+            .drbd
+            .configured_resource(name)
+            .iter()
+            .flat_map(|file| &file.volumes)
+        {
             for (uuid, name) in block_layers::logical_volumes_on(system, volume.minor) {
                 if !named.contains(&uuid) {
                     names.push(name);
@@ -161,15 +179,18 @@ impl HostState {
         if let Some(stack) = &disk.stack {
             return vec![stack.extent.clone()];
         }
-        let file = disk.resource.as_ref().and_then(|name| self.drbd.file(name));
+        let file = disk
+            .resource
+            .as_ref()
+            .and_then(|name| self.drbd.configured_resource(name));
         let Some(file) = file.filter(|file| file.options.two_primaries) else {
             return Vec::new();
         };
         if file.volumes.len() > 1
             && disk.target.starts_with('/')
-            && let Ok(top) = self.below(system, &disk.target)
+            && let Ok(top) = self.layers_below_path(system, &disk.target)
         {
-            return vec![top.extent(&self.drbd.files.resources)];
+            return vec![top.extent(&self.drbd.conf.resources)];
         }
         file.volumes
             .iter()

@@ -1,6 +1,6 @@
 //! Reads the config files of domUs, with the toolstack that would start them.
 
-use crate::core::domu_config::{COPIES, DomuConfig};
+use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
 use crate::core::plain_text;
 use crate::core::protocol::hex;
 use crate::core::xen::Toolstack;
@@ -15,10 +15,15 @@ use std::path::Path;
 use std::rc::Rc;
 
 /// The directories with config files. If two files define a domU, the first one counts.
-pub(crate) const FOLDERS: [&str; 4] = ["/etc/xen/drbd-auto", "/etc/xen/auto", "/etc/xen", COPIES];
+pub(crate) const FOLDERS: [&str; 4] = [
+    "/etc/xen/drbd-auto",
+    "/etc/xen/auto",
+    "/etc/xen",
+    CONFIG_COPIES_FOLDER,
+];
 
 /// How many processes of the toolstack run at the same time.
-const AT_ONCE: usize = 8;
+const MAX_PARALLEL_CALLS: usize = 8;
 
 /// The path and the bytes of a config file.
 #[derive(Debug, Clone)]
@@ -40,7 +45,7 @@ impl ConfigText {
     }
 
     /// The command with which the toolstack parses the file.
-    pub(super) fn dry_run(&self, system: &dyn System, toolstack: Toolstack) -> Call {
+    pub(super) fn dry_run_call(&self, system: &dyn System, toolstack: Toolstack) -> Call {
         xen::argv::create_dry_run(toolstack, &system.real_path(&self.path))
     }
 
@@ -68,7 +73,7 @@ impl ConfigReader {
     ) -> Vec<(ConfigText, Result<DomuConfig, ConfigError>)> {
         if toolstack == Toolstack::Xm {
             let read = |file: ConfigText| {
-                let config = xm_config::config(&plain_text::read(&file.bytes));
+                let config = xm_config::config(&plain_text::normalized_text(&file.bytes));
                 let config = config.ok_or_else(|| {
                     ConfigError::refused(&file.path, "there is no line like name = \"web\" in it")
                 });
@@ -78,27 +83,27 @@ impl ConfigReader {
         }
         self.0.borrow_mut().retain(|_, config| config.is_ok());
         // Files with the same contents are read once.
-        let mut asked = HashSet::new();
-        let new: Vec<&ConfigText> = files
+        let mut seen_digests = HashSet::new();
+        let unparsed: Vec<&ConfigText> = files
             .iter()
-            .filter(|file| !self.has(file) && asked.insert(file.digest()))
+            .filter(|file| !self.is_cached(file) && seen_digests.insert(file.digest()))
             .collect();
-        let call = |file: &&ConfigText| file.dry_run(system, toolstack);
-        let calls: Vec<Call> = new.iter().map(call).collect();
-        let answers = system.run_all(&calls, AT_ONCE);
-        for (file, answer) in new.into_iter().zip(answers) {
-            self.learn(toolstack, file, answer);
+        let call = |file: &&ConfigText| file.dry_run_call(system, toolstack);
+        let calls: Vec<Call> = unparsed.iter().map(call).collect();
+        let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);
+        for (file, answer) in unparsed.into_iter().zip(answers) {
+            self.cache_dry_run_output(toolstack, file, answer);
         }
-        let known = self.0.borrow();
+        let cache = self.0.borrow();
         let read = |file: ConfigText| {
-            let config = known[&file.digest()].clone();
+            let config = cache[&file.digest()].clone();
             (file, config)
         };
         files.into_iter().map(read).collect()
     }
 
     /// Everything that the toolstack has accepted so far.
-    pub(crate) fn parsed(&self) -> ParsedConfigs {
+    pub(crate) fn export_cache(&self) -> ParsedConfigs {
         let mut parsed = ParsedConfigs::new();
         for (digest, config) in self.0.borrow().iter() {
             if let Ok(config) = config {
@@ -109,25 +114,26 @@ impl ConfigReader {
     }
 
     /// Adds the results of another process.
-    pub(crate) fn adopt(&self, parsed: ParsedConfigs) {
+    pub(crate) fn import_cache(&self, parsed: ParsedConfigs) {
         for (digest, config) in parsed {
             self.0.borrow_mut().insert(digest, Ok(config));
         }
     }
 
-    pub(super) fn has(&self, file: &ConfigText) -> bool {
+    pub(super) fn is_cached(&self, file: &ConfigText) -> bool {
         self.0.borrow().contains_key(&file.digest())
     }
 
-    /// Keeps the output of [`ConfigText::dry_run`].
-    pub(super) fn learn(
+    /// Keeps the output of [`ConfigText::dry_run_call`].
+    pub(super) fn cache_dry_run_output(
         &self,
         toolstack: Toolstack,
         file: &ConfigText,
         answer: Result<Output, CallError>,
     ) {
         let config = xen::parse_config_output(toolstack, &file.path, answer);
-        let config = config.map_err(|error| error.explained(&file.path, &file.bytes));
+        let config =
+            config.map_err(|error| error.with_cause_and_no_secrets(&file.path, &file.bytes));
         self.0.borrow_mut().insert(file.digest(), config);
     }
 }

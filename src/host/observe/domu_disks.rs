@@ -1,11 +1,13 @@
-//! The disks of a domU, and the DRBD resource behind each.
+//! Finds the DRBD resource behind each disk of a running domain or of a config, and describes the
+//! disk as a [`DiskSnapshot`]. If the disk does not name its resource, the kernel's block layers
+//! below it are searched.
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::DrbdVersion;
-use crate::core::inventory::Config;
+use crate::core::inventory::ConfigSummary;
 use crate::core::names::ResourceName;
-use crate::core::snapshot::BootSnapshot;
+use crate::core::snapshot::ConfigRequirements;
 use crate::core::snapshot::{DiskSnapshot, Promoter};
 use crate::core::storage::{DiskKind, Layer};
 use crate::core::xen::DomainDisk;
@@ -39,9 +41,9 @@ impl HostState {
                 }
                 None
             });
-            let observed = self.disk(system, disk, resource);
-            if observed.kind() == DiskKind::Outside
-                && let Some(why) = self.why_not_outside(system, disk)
+            let observed = self.disk_snapshot(system, disk, resource);
+            if observed.kind() == DiskKind::NotOnDrbd
+                && let Some(why) = self.why_possibly_on_drbd(system, disk)
             {
                 note_error(disk, why);
             }
@@ -51,14 +53,14 @@ impl HostState {
     }
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
-    /// started: see [`HostState::planned_disk`].
+    /// started: see [`HostState::check_disk_for_start`].
     pub(crate) fn disks_of_config(
         &self,
         system: &dyn System,
         disks: &[DomainDisk],
     ) -> Vec<DiskSnapshot> {
         let mut disks = self.present_disks(system, disks);
-        self.mark_missing(system, &mut disks);
+        self.note_resources_of_absent_disks(system, &mut disks);
         disks
     }
 
@@ -70,17 +72,21 @@ impl HostState {
     ) -> Vec<DiskSnapshot> {
         let observed = |disk: &DomainDisk| {
             let used = disk.drbd_use().ok()?;
-            let resource = domu_config::resolve(&used, &self.drbd.files.resources);
-            Some(self.disk(system, disk, resource.unwrap_or_default()))
+            let resource = domu_config::resolve_resource(&used, &self.drbd.conf.resources);
+            Some(self.disk_snapshot(system, disk, resource.unwrap_or_default()))
         };
         disks.iter().filter_map(observed).collect()
     }
 
     /// Notes for each disk that is not there on which shared resources it may appear. A volume that
     /// is not active does not show what it lies on, and the domU may have to wait for it.
-    pub(crate) fn mark_missing(&self, system: &dyn System, disks: &mut [DiskSnapshot]) {
+    pub(crate) fn note_resources_of_absent_disks(
+        &self,
+        system: &dyn System,
+        disks: &mut [DiskSnapshot],
+    ) {
         for disk in disks {
-            if self.is_absent(system, disk) {
+            if self.is_absent_disk(system, disk) {
                 disk.may_be_on =
                     self.resources_for_absent_disk(system, disk, self.all_configs(system));
             }
@@ -88,13 +94,13 @@ impl HostState {
     }
 
     /// Whether the disk is not there, on a host that may have a shared resource.
-    pub(super) fn is_absent(&self, system: &dyn System, disk: &DiskSnapshot) -> bool {
+    pub(super) fn is_absent_disk(&self, system: &dyn System, disk: &DiskSnapshot) -> bool {
         self.may_share_a_resource()
-            && disk.is_written()
-            && disk.kind() == DiskKind::Outside
+            && disk.is_writable_disk()
+            && disk.kind() == DiskKind::NotOnDrbd
             && disk.target.starts_with('/')
             && self
-                .below(system, &disk.target)
+                .layers_below_path(system, &disk.target)
                 .is_err_and(|why| why.kind() == ErrorKind::NotFound)
     }
 
@@ -104,26 +110,30 @@ impl HostState {
         &self,
         system: &dyn System,
         disk: &DiskSnapshot,
-        configs: &[Config],
+        configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
         if !disk.target.starts_with("/dev/") && !block_layers::has_cluster_tools(system) {
             return Vec::new();
         }
-        let neighbour = block_layers::neighbour(system, &disk.target);
-        let Some(Ok(top)) = neighbour.map(|path| self.below(system, &path)) else {
+        let neighbour = block_layers::other_volume_in_group(system, &disk.target);
+        let Some(Ok(top)) = neighbour.map(|path| self.layers_below_path(system, &path)) else {
             return self.shareable_resources(system, &disk.target, configs);
         };
-        let stack = top.stack(&self.drbd.files.resources);
+        let stack = top.stack(&self.drbd.conf.resources);
         let mut names = stack.map(|stack| stack.resources).unwrap_or_default();
         names.retain(|name| self.allows_two_primaries(name));
         names
     }
 
     /// What a start from this config would use here, without the state of its resources.
-    pub(super) fn boot_snapshot(&self, system: &dyn System, config: &DomuConfig) -> BootSnapshot {
+    pub(super) fn boot_snapshot(
+        &self,
+        system: &dyn System,
+        config: &DomuConfig,
+    ) -> ConfigRequirements {
         let mut obstacles = Vec::new();
         for disk in &config.disks {
-            if let Err(why) = self.planned_disk(system, disk) {
+            if let Err(why) = self.check_disk_for_start(system, disk) {
                 obstacles.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
             }
         }
@@ -135,7 +145,7 @@ impl HostState {
                 obstacles.push(format!("there is no {path}"));
             }
         }
-        BootSnapshot {
+        ConfigRequirements {
             disks: self.disks_of_config(system, &config.disks),
             other_replicas: Vec::new(),
             bridges: config.bridges.clone(),
@@ -145,7 +155,7 @@ impl HostState {
     }
 
     /// A disk of a domU that is to be started. The error says why it would not start.
-    pub(crate) fn planned_disk(
+    pub(crate) fn check_disk_for_start(
         &self,
         system: &dyn System,
         disk: &DomainDisk,
@@ -162,67 +172,78 @@ impl HostState {
                 .list(Path::new(&disk.target))
                 .is_ok_and(|volumes| !volumes.is_empty())
         {
-            return Err(domu_config::is_directory(resource));
+            return Err(domu_config::by_res_directory_error(resource));
         }
-        let objection = self.drbd.major_version.and_then(|g| used.objection(g));
+        let objection = self
+            .drbd
+            .major_version
+            .and_then(|version| used.old_script_failure(version));
         // The objection is to the `block-drbd` of drbd-utils, and does not hold with ours.
         if let Some(why) = objection
-            && hotplug_script::is_ours(system) != Some(true)
+            && hotplug_script::is_from_xen_drbd(system) != Some(true)
         {
             return Err(why);
         }
-        Ok(self.disk(system, disk, resource))
+        Ok(self.disk_snapshot(system, disk, resource))
     }
 
     /// The resource behind a disk, `None` for a disk that is not on DRBD.
     fn resource(&self, used: &DrbdUse) -> Result<Option<ResourceName>, String> {
-        domu_config::resolve(used, &self.drbd.files.resources).map_err(|why| {
-            match domu_config::left_out(used, &self.drbd.files.left_out) {
+        domu_config::resolve_resource(used, &self.drbd.conf.resources).map_err(|why| {
+            match domu_config::find_unusable_resource(used, &self.drbd.conf.unusable_resources) {
                 Some(left_out) => left_out.to_string(),
                 // The host was renamed, perhaps.
-                None if self.drbd.files.resources.is_empty() => "host not in drbd.conf".to_string(),
+                None if self.drbd.conf.resources.is_empty() => "host not in drbd.conf".to_string(),
                 None => why,
             }
         })
     }
 
     /// The layers below a path, without touching a file system that may hang.
-    pub(crate) fn below(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
+    pub(crate) fn layers_below_path(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
         let replicas = self.drbd.replicas.iter();
         let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
-        let files = suspended.filter_map(|replica| self.drbd.file(&replica.resource));
+        let files =
+            suspended.filter_map(|replica| self.drbd.configured_resource(&replica.resource));
         let minors: Vec<u32> = files
             .flat_map(|file| &file.volumes)
             .map(|volume| volume.minor)
             .collect();
-        block_layers::below_without_waiting(system, path, &minors)
+        block_layers::layers_below_without_blocking(system, path, &minors)
     }
 
     /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
     pub(super) fn layers_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
         let configs = self.parsed_configs(system);
         let of_configs = configs.iter().flat_map(|(_, config)| &config.disks);
-        let of_domains = self.longs(system).iter().flat_map(|long| &long.disks);
+        let of_domains = self
+            .details_of_all_domains(system)
+            .iter()
+            .flat_map(|domain| &domain.disks);
         let disks = of_configs.chain(of_domains);
         disks
-            .filter_map(|disk| self.layers(system, disk)?.ok())
+            .filter_map(|disk| self.layers_below_disk(system, disk)?.ok())
             .collect()
     }
 
     /// What the kernel shows below a disk that does not name DRBD. `None`: it is a CD, or has no
     /// path.
-    fn layers(&self, system: &dyn System, disk: &DomainDisk) -> Option<io::Result<Layer>> {
+    fn layers_below_disk(
+        &self,
+        system: &dyn System,
+        disk: &DomainDisk,
+    ) -> Option<io::Result<Layer>> {
         match disk.drbd_use() {
             Ok(DrbdUse::Plain(path)) if !disk.cdrom && path.starts_with('/') => {
-                Some(self.below(system, &path))
+                Some(self.layers_below_path(system, &path))
             }
             _ => None,
         }
     }
 
     /// Why a disk may be on DRBD although no resource was found below it.
-    fn why_not_outside(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
-        match self.layers(system, disk)? {
+    fn why_possibly_on_drbd(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
+        match self.layers_below_disk(system, disk)? {
             Ok(top) if top.has_drbd() && self.drbd.read_errors.is_empty() => {
                 Some("its DRBD device is not in drbd.conf".to_string())
             }
@@ -235,29 +256,29 @@ impl HostState {
 
     /// The snapshot of a disk. `resource` is the one that its name gives; only a disk without one
     /// is looked up in the kernel.
-    fn disk(
+    fn disk_snapshot(
         &self,
         system: &dyn System,
         disk: &DomainDisk,
         mut resource: Option<ResourceName>,
     ) -> DiskSnapshot {
-        let configured = &self.drbd.files.resources;
+        let configured = &self.drbd.conf.resources;
         let mut stack = None;
         if resource.is_none()
-            && let Some(Ok(top)) = self.layers(system, disk)
+            && let Some(Ok(top)) = self.layers_below_disk(system, disk)
         {
             resource = top.resource(configured).cloned();
             stack = top.stack(configured);
         }
         // A device of a shared resource is not the domU's own resource.
         if let Some(name) = &resource
-            && let Some(part) = self.part_of_shared(system, disk, name)
+            && let Some(part) = self.stack_if_part_of_shared_resource(system, disk, name)
         {
             (resource, stack) = (None, Some(part));
         }
         let promoter = match disk.has_block_drbd() {
-            true => Promoter::Script,
-            false if self.promotes_itself(resource.as_ref()) => Promoter::Opening,
+            true => Promoter::HotplugScript,
+            false if self.has_auto_promote(resource.as_ref()) => Promoter::AutoPromote,
             false => Promoter::Nobody,
         };
         DiskSnapshot {
@@ -274,8 +295,8 @@ impl HostState {
 
     /// Whether DRBD 9 promotes the resource when its device is opened, as it does unless drbd.conf
     /// forbids it.
-    fn promotes_itself(&self, resource: Option<&ResourceName>) -> bool {
-        let file = resource.and_then(|name| self.drbd.file(name));
+    fn has_auto_promote(&self, resource: Option<&ResourceName>) -> bool {
+        let file = resource.and_then(|name| self.drbd.configured_resource(name));
         self.drbd.major_version == Some(DrbdVersion::V9)
             && file.is_some_and(|file| file.auto_promote)
     }

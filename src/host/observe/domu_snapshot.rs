@@ -1,14 +1,16 @@
-//! Takes the [`DomuSnapshot`] of one domU on this host.
+//! Takes the [`DomuSnapshot`] of one domU on this host: its domains, config, disks and replicas.
+//! Migrations and starts decide by these snapshots, and peers ask for them.
 
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::drbd::{DrbdVersion, Role};
-use crate::core::migrate_options::{self, Checked};
+use crate::core::migrate_options::{self, CheckedOptions};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::needs::Needs;
 use crate::core::snapshot::DiskSnapshot;
 use crate::core::snapshot::resources_of;
 use crate::core::snapshot::{
-    CopyName, Crash, DomainSnapshot, DomuSnapshot, PROTOCOL, ResourceSnapshot, copy_name,
+    Crash, DomainNameKind, DomainSnapshot, DomuSnapshot, PROTOCOL, ResourceSnapshot,
+    domain_name_kind,
 };
 use crate::core::wire::WireAbilities;
 use crate::core::xen::{Domain, Toolstack};
@@ -28,7 +30,7 @@ use std::path::Path;
 
 /// What a snapshot is for. Programs that this does not need are not run.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum SnapshotPurpose {
     General,
     /// This process holds the lock of the domU, and migrates it to another host. Then the free
     /// memory of this host does not matter, nor do the block devices, which only a peer needs.
@@ -42,56 +44,60 @@ fn has_third_host(resource: &ResourceSnapshot) -> bool {
 }
 
 impl HostState {
-    /// The full snapshot of one domU. `known` has the resources that another host says the domU
-    /// has.
+    /// The full snapshot of one domU. `known_resources` are the resources that another host says
+    /// the domU has.
     pub(crate) fn snapshot(
         &self,
         system: &dyn System,
         domu: &DomuName,
-        known: &[ResourceName],
-        purpose: Purpose,
+        known_resources: &[ResourceName],
+        purpose: SnapshotPurpose,
     ) -> Result<DomuSnapshot, InspectError> {
-        let mut snapshot = self.snapshot_to_permit(system, domu, known);
-        let has_domain = !snapshot.copies.is_empty();
-        self.read_together(system, domu, has_domain, purpose)?;
-        if purpose == Purpose::Sending {
+        let mut snapshot = self.minimal_snapshot(system, domu, known_resources);
+        let has_domain = !snapshot.domains.is_empty();
+        self.prefetch_in_parallel(system, domu, has_domain, purpose)?;
+        if purpose == SnapshotPurpose::Sending {
             // The holder of the lock is this process itself.
-            snapshot.busy = None;
+            snapshot.locked_by = None;
         }
-        if purpose != Purpose::Arrival {
-            let info = self.info.get().map(|info| info.xen.clone());
+        if purpose != SnapshotPurpose::Arrival {
+            let info = self.info.get().map(|info| info.xen_version.clone());
             let version = info.or_else(|| xen::version(system));
-            snapshot.xen = version.unwrap_or_default();
+            snapshot.xen_version = version.unwrap_or_default();
         }
         self.inspect_domain_details(system, purpose, &mut snapshot);
-        let mut copies = snapshot.copies.iter();
-        if purpose == Purpose::Sending && copies.any(|copy| copy.kind.as_deref() == Some("pv")) {
+        let mut domains = snapshot.domains.iter();
+        let is_pv = domains.any(|domain| domain.guest_type.as_deref() == Some("pv"));
+        if purpose == SnapshotPurpose::Sending && is_pv {
             // Only `xl info` says whether it can be migrated live.
             self.info(system)?;
         }
-        if purpose != Purpose::Arrival {
-            let (config, disks) = self.config(system, domu);
-            snapshot.config = Asked::Yes(config);
+        if purpose != SnapshotPurpose::Arrival {
+            let (config, disks) = self.find_config(system, domu);
+            snapshot.config = IfRequested::Known(config);
             if !has_domain {
-                snapshot.disks = Asked::Yes(disks);
+                snapshot.disks = IfRequested::Known(disks);
             }
         }
         // The resources: those of its disks, those whose options a migration has changed, and the
-        // `known` ones.
-        let open = snapshot.state_entry.iter().flat_map(|entry| &entry.open);
+        // `known_resources`.
+        let in_dual_primary = snapshot
+            .state_entry
+            .iter()
+            .flat_map(|entry| &entry.resources_to_restore);
         let of_disks = snapshot
             .disks
             .iter()
             .filter_map(|disk| disk.resource.as_ref());
-        let names = unique(of_disks.chain(open).chain(known)).into_iter();
+        let names = unique(of_disks.chain(in_dual_primary).chain(known_resources)).into_iter();
         let replicas = names.filter_map(|name| {
             self.drbd
-                .replica_with_options_from(system, name, self.options.get())
+                .replica_with_options_from(system, name, self.drbd_options.get())
         });
         snapshot.replicas = replicas.collect();
         // The config may name resources that the running domain does not use.
-        if let Asked::Yes(Some(config)) = &mut snapshot.config
-            && let Some(boot) = &mut config.boot
+        if let IfRequested::Known(Some(config)) = &mut snapshot.config
+            && let Some(boot) = &mut config.requirements
         {
             for name in resources_of(&boot.disks) {
                 if !snapshot
@@ -104,14 +110,17 @@ impl HostState {
                 }
             }
         }
-        let of_config = snapshot.boot().into_iter().flat_map(|boot| &boot.disks);
+        let of_config = snapshot
+            .config_requirements()
+            .into_iter()
+            .flat_map(|boot| &boot.disks);
         snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
-        if purpose != Purpose::Arrival {
-            snapshot.disk_users = self.rivals(system, &snapshot);
+        if purpose != SnapshotPurpose::Arrival {
+            snapshot.disk_users = self.conflicting_disk_users(system, &snapshot);
         }
         snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
             snapshot.shared_replica(name).is_some()
-                || snapshot.replica(name).is_some() && self.is_below_a_guest(system, name)
+                || snapshot.replica(name).is_some() && self.has_guest_on_top(system, name)
         });
         let with_thirds = snapshot
             .all_replicas()
@@ -119,43 +128,48 @@ impl HostState {
         let with_thirds: Vec<_> = with_thirds
             .map(|resource| resource.replica.resource.clone())
             .collect();
-        if purpose != Purpose::Arrival && !with_thirds.is_empty() {
+        if purpose != SnapshotPurpose::Arrival && !with_thirds.is_empty() {
             snapshot.dead_hosts = self
                 .drbd
-                .still_dead(system, |name| with_thirds.contains(name));
+                .valid_dead_declarations(system, |name| with_thirds.contains(name));
             for name in &with_thirds {
                 let hosts = self.drbd.hosts_behind(system, name).into_iter();
                 snapshot
-                    .ahead_of
+                    .ahead_of_absent_hosts
                     .extend(hosts.map(|host| (name.clone(), host)));
             }
         }
         // For many domUs, a caller that needs the data generations reads them all together.
-        if purpose != Purpose::Arrival && !self.is_for_many {
+        if purpose != SnapshotPurpose::Arrival && !self.is_for_many_domus {
             self.drbd
                 .add_generations(system, generations::replicas_of(&mut snapshot));
         }
-        if snapshot.shows_no_trace() && snapshot.busy.is_none() {
+        if snapshot.seems_stopped_everywhere() && snapshot.locked_by.is_none() {
             snapshot.old_data = generations::old_data_of_domu(system, &snapshot);
         }
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl
-            && snapshot.running().is_none()
-            && (xen::is_restarting(system, domu.as_str()) || self.is_back(system, &snapshot));
-        if snapshot.state_entry.is_none() && snapshot.is_at_home() && snapshot.shows_no_trace() {
+            && snapshot.running_domain().is_none()
+            && (xen::is_restarting(system, domu.as_str())
+                || self.has_just_rebooted(system, &snapshot));
+        if snapshot.state_entry.is_none()
+            && snapshot.is_at_home()
+            && snapshot.seems_stopped_everywhere()
+        {
             let boot_state = autostart_files::try_boot_state(system);
             snapshot.was_shut_down =
                 boot_state.is_ok_and(|boot_state| boot_state.has_run_here(domu));
         }
         // If the domU migrated, another domU here would lose these resources. Without a domain here
         // there is nothing to migrate.
-        if has_domain && purpose != Purpose::Arrival || self.is_for_many {
-            snapshot.shared = Asked::Yes(self.shared(system, domu, &snapshot.replicas));
+        if has_domain && purpose != SnapshotPurpose::Arrival || self.is_for_many_domus {
+            snapshot.resources_used_by_others =
+                IfRequested::Known(self.other_users_of_resources(system, domu, &snapshot.replicas));
         }
         let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
         offers.bridges.clone_from(self.bridges(system));
         if let Some(info) = self.info.get() {
             let caps = info.virt_caps.as_ref();
-            snapshot.pv_live = caps.map(|caps| caps.iter().any(|c| c == "shadow"));
+            snapshot.can_live_migrate_pv = caps.map(|caps| caps.iter().any(|c| c == "shadow"));
             snapshot.free_memory = info.free_memory_mib.unwrap_or(0);
             offers.balloon = self.balloon(system, info);
             offers.highest_cpu = info.highest_cpu;
@@ -170,7 +184,7 @@ impl HostState {
     pub(crate) fn snapshot_of_domains(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
         DomuSnapshot {
             crash: self.last_crash(system, domu),
-            ..self.snapshot_to_permit(system, domu, &[])
+            ..self.minimal_snapshot(system, domu, &[])
         }
     }
 
@@ -181,80 +195,89 @@ impl HostState {
         }
     }
 
-    /// Runs the programs that a snapshot needs beside each other, unless their answers are known.
-    fn read_together(
+    /// Runs the programs that a snapshot needs in parallel, and caches their answers. A program
+    /// whose answer is cached already is not run.
+    fn prefetch_in_parallel(
         &self,
         system: &dyn System,
         domu: &DomuName,
         has_domain: bool,
-        purpose: Purpose,
+        purpose: SnapshotPurpose,
     ) -> Result<(), InspectError> {
-        let ts = self.toolstack;
-        let has_arrived = purpose == Purpose::Arrival;
+        let toolstack = self.toolstack;
+        let has_arrived = purpose == SnapshotPurpose::Arrival;
         let wants_info = !has_arrived
             && self.info.get().is_none()
-            && (purpose == Purpose::General || xen::version(system).is_none());
-        let wants_longs = has_domain && !has_arrived && self.longs.get().is_none();
+            && (purpose == SnapshotPurpose::General || xen::version(system).is_none());
+        let wants_domain_details =
+            has_domain && !has_arrived && self.domain_details.get().is_none();
         let version = self.drbd.major_version;
-        let wants_options = self.options.get().is_none()
+        let wants_options = self.drbd_options.get().is_none()
             && matches!(version, Some(DrbdVersion::V84 | DrbdVersion::V9));
         let config = if has_arrived {
             None
         } else {
-            self.likely_config(system, domu)
+            self.unparsed_config_named_after(system, domu)
         };
         let wanted = [
-            wants_info.then(|| xen::argv::info(ts)),
-            wants_longs.then(|| xen::argv::list_long(ts, None)),
+            wants_info.then(|| xen::argv::info(toolstack)),
+            wants_domain_details.then(|| xen::argv::list_long(toolstack, None)),
             wants_options.then(drbd::argv::show_all),
-            config.as_ref().map(|file| file.dry_run(system, ts)),
+            config
+                .as_ref()
+                .map(|file| file.dry_run_call(system, toolstack)),
         ];
         let calls: Vec<Call> = wanted.into_iter().flatten().collect();
         let mut answers = system.run_all(&calls, calls.len()).into_iter();
         // The answers come in the order of `wanted`, and only for the calls that were made.
-        let mut next = |is_wanted: bool| answers.by_ref().take(usize::from(is_wanted)).next();
-        if let Some(info) = next(wants_info) {
-            let _ = self.info.set(xen::parse_info(ts, info)?);
+        let mut next_answer_if =
+            |is_wanted: bool| answers.by_ref().take(usize::from(is_wanted)).next();
+        if let Some(info) = next_answer_if(wants_info) {
+            let _ = self.info.set(xen::parse_info(toolstack, info)?);
         }
-        if let Some(longs) = next(wants_longs) {
-            let longs = xen::parse_all_longs(ts, longs);
-            let _ = self.longs.set(longs.unwrap_or_default());
+        if let Some(domain_details) = next_answer_if(wants_domain_details) {
+            let domain_details = xen::parse_all_stored_configs(toolstack, domain_details);
+            let _ = self.domain_details.set(domain_details.unwrap_or_default());
         }
-        if let Some(options) = next(wants_options) {
-            let _ = self.options.set(drbd::shown(options));
+        if let Some(options) = next_answer_if(wants_options) {
+            let _ = self.drbd_options.set(drbd::parse_show_all(options));
         }
-        if let (Some(file), Some(answer)) = (&config, next(config.is_some())) {
-            self.configs.learn(ts, file, answer);
+        if let (Some(file), Some(answer)) = (&config, next_answer_if(config.is_some())) {
+            self.config_reader
+                .cache_dry_run_output(toolstack, file, answer);
         }
         Ok(())
     }
 
-    /// What [`crate::core::migration::authorize`] needs to judge the request of a peer: without
-    /// disks, options and config. No program is run for it.
-    pub(crate) fn snapshot_to_permit(
+    /// A snapshot without disks, DRBD's options and the config, for which neither Xen's nor DRBD's
+    /// tools are run. It is enough for [`crate::core::migration::authorize`] to judge the request
+    /// of a peer.
+    pub(crate) fn minimal_snapshot(
         &self,
         system: &dyn System,
         domu: &DomuName,
-        known: &[ResourceName],
+        known_resources: &[ResourceName],
     ) -> DomuSnapshot {
         let state_entry = self.status_file.state_entry(domu).cloned();
-        let copy = |domain: &Domain| {
+        let snapshot_of_domain = |domain: &Domain| {
             Some(DomainSnapshot {
-                called: copy_name(domu, &domain.name)?,
+                name_kind: domain_name_kind(domu, &domain.name)?,
                 domain: domain.clone(),
-                blocks: None,
-                kind: None,
-                unwatched: false,
-                slowed: false,
+                block_devices: None,
+                guest_type: None,
+                has_lost_xl_monitor: false,
+                has_migration_cap: false,
             })
         };
-        let open = state_entry.iter().flat_map(|state_entry| &state_entry.open);
-        let names: BTreeSet<&ResourceName> = open.chain(known).collect();
+        let in_dual_primary = state_entry
+            .iter()
+            .flat_map(|state_entry| &state_entry.resources_to_restore);
+        let names: BTreeSet<&ResourceName> = in_dual_primary.chain(known_resources).collect();
         let replicas = names
             .into_iter()
             .filter_map(|name| self.drbd.replica_without_options(name));
         let options = self.entry_options(domu);
-        let ignored = options.iter().flat_map(|options| &options.ignored);
+        let ignored = options.iter().flat_map(|options| &options.ignored_checks);
         DomuSnapshot {
             protocol: PROTOCOL,
             version: env!("CARGO_PKG_VERSION").to_string(),
@@ -265,12 +288,13 @@ impl HostState {
                 .clone(),
             domu: domu.clone(),
             toolstack: self.toolstack,
-            xen: String::new(),
-            pv_live: None,
+            xen_version: String::new(),
+            can_live_migrate_pv: None,
             free_memory: 0,
-            copies: self.domains.iter().filter_map(copy).collect(),
-            nameless: self.domains.iter().filter(|d| d.name == "(null)").count() as u32,
-            disks: Asked::No,
+            domains: self.domains.iter().filter_map(snapshot_of_domain).collect(),
+            nameless_domain_count: self.domains.iter().filter(|d| d.name == "(null)").count()
+                as u32,
+            disks: IfRequested::NotRequested,
             replicas: replicas.collect(),
             shared_replicas: Vec::new(),
             guests_while_disconnected: BTreeMap::new(),
@@ -278,33 +302,33 @@ impl HostState {
             has_unread_disks: false,
             differing_replicas: Vec::new(),
             major_version: self.drbd.major_version,
-            config: Asked::No,
-            shared: Asked::No,
-            bridges_used: Asked::No,
+            config: IfRequested::NotRequested,
+            resources_used_by_others: IfRequested::NotRequested,
+            bridges_used: IfRequested::NotRequested,
             interfaces: self.interfaces.clone(),
             no_block_drbd: system.access(Path::new(inventory::BLOCK_DRBD)).is_err(),
             shutting_down: shutdown_mark::why_shutting_down(system).is_some(),
             may_go_down: shutdown_mark::may_go_down(system),
             was_just_emptied: shutdown_mark::was_just_emptied(system),
-            listed: self.table.entry(domu).map(|e| e.hosts.clone()),
-            busy: system.lock_holder(&lock_name(domu)),
-            receiving: system.lock_holder(&receive_lock_name(domu)),
+            table_hosts: self.table.entry(domu).map(|e| e.hosts.clone()),
+            locked_by: system.lock_holder(&lock_name(domu)),
+            receive_lock_holder: system.lock_holder(&receive_lock_name(domu)),
             read_errors: self.drbd.read_errors.clone(),
-            maintenance: maintenance::mark(system),
+            maintenance: maintenance::description(system),
             notes: Some(domu_notes::read(system, domu).unwrap_or_default()),
             old_data: Vec::new(),
             was_shut_down: false,
             has_no_key: !ssh::has_key(system, &self.host),
             dead_hosts: Vec::new(),
-            ahead_of: Vec::new(),
-            wire: Some(WireAbilities {
+            ahead_of_absent_hosts: Vec::new(),
+            wire_abilities: Some(WireAbilities {
                 frames: true,
                 aes: system.has_aes(),
                 zstd: true,
             }),
             needs: Needs::default(),
             offers: None,
-            ignored: ignored.map(ToString::to_string).collect(),
+            ignored_checks: ignored.map(ToString::to_string).collect(),
             max_pause: self
                 .table
                 .entry(domu)
@@ -316,8 +340,8 @@ impl HostState {
         }
     }
 
-    /// Like `snapshot_to_permit`, with the resources of these disks.
-    pub(crate) fn snapshot_with_disks(
+    /// Like `minimal_snapshot`, with the resources of these disks.
+    pub(crate) fn minimal_snapshot_for_disks(
         &self,
         system: &dyn System,
         domu: &DomuName,
@@ -326,12 +350,12 @@ impl HostState {
         let own: Vec<_> = resources_of(disks).into_iter().cloned().collect();
         DomuSnapshot {
             shared_replicas: self.shared_replicas(disks),
-            ..self.snapshot_to_permit(system, domu, &own)
+            ..self.minimal_snapshot(system, domu, &own)
         }
     }
 
     /// The options of the domU's entry in the table. An entry with an error has none.
-    fn entry_options(&self, domu: &DomuName) -> Option<Checked> {
+    fn entry_options(&self, domu: &DomuName) -> Option<CheckedOptions> {
         migrate_options::check(self.toolstack, &self.table.entry(domu)?.options).ok()
     }
 
@@ -339,51 +363,56 @@ impl HostState {
     fn inspect_domain_details(
         &self,
         system: &dyn System,
-        purpose: Purpose,
+        purpose: SnapshotPurpose,
         snapshot: &mut DomuSnapshot,
     ) {
         let is_primary = snapshot
             .replicas
             .iter()
             .all(|r| r.replica.role == Role::Primary);
-        for copy in &mut snapshot.copies {
-            let (ts, id) = (self.toolstack, copy.domain.id);
-            let is_plain = copy.called == CopyName::Plain;
-            if purpose != Purpose::Sending && !self.is_for_many {
-                let blocks = xen::block_devices(system, ts, id);
+        for observed in &mut snapshot.domains {
+            let (toolstack, id) = (self.toolstack, observed.domain.id);
+            let has_plain_name = observed.name_kind == DomainNameKind::Plain;
+            if purpose != SnapshotPurpose::Sending && !self.is_for_many_domus {
+                let blocks = xen::block_devices(system, toolstack, id);
                 if let Err(error) = &blocks
-                    && is_plain
+                    && has_plain_name
                     && !matches!(error, XenError::UnknownDomain(_))
                 {
                     snapshot.read_errors.push(error.to_string());
                 }
-                copy.blocks = blocks.ok();
+                observed.block_devices = blocks.ok();
             }
-            copy.unwatched = ts == Toolstack::Xl && xen::is_unwatched(system, &copy.domain);
-            copy.slowed = caps::is_set(system, &snapshot.domu, copy.domain.id);
+            observed.has_lost_xl_monitor =
+                toolstack == Toolstack::Xl && xen::has_lost_monitor(system, &observed.domain);
+            observed.has_migration_cap = caps::is_set(system, &snapshot.domu, observed.domain.id);
             // After an arrival, the details below only serve to explain a block device that is not
             // connected (state 4) or a resource that is not Primary. An HVM guest need not connect
             // its block devices, and the domU may not use that resource.
-            let mut blocks = copy.blocks.iter().flatten();
-            if purpose == Purpose::Arrival && is_primary && blocks.all(|block| block.state == 4) {
+            let mut blocks = observed.block_devices.iter().flatten();
+            if purpose == SnapshotPurpose::Arrival
+                && is_primary
+                && blocks.all(|block| block.state == 4)
+            {
                 continue;
             }
-            match self.long(system, id) {
-                Ok(long) => {
-                    copy.domain.uuid = xen::uuid(system, ts, &snapshot.xen, &long);
-                    copy.kind = long.kind;
+            match self.details_of_domain(system, id) {
+                Ok(stored) => {
+                    observed.domain.uuid =
+                        xen::uuid(system, toolstack, &snapshot.xen_version, &stored);
+                    observed.guest_type = stored.kind;
                     if snapshot.disks.known().is_none_or(Vec::is_empty) {
                         let disks =
-                            self.running_disks(system, &long.disks, &mut snapshot.read_errors);
-                        snapshot.disks = Asked::Yes(disks);
+                            self.running_disks(system, &stored.disks, &mut snapshot.read_errors);
+                        snapshot.disks = IfRequested::Known(disks);
                     }
-                    snapshot.bridges_used = Asked::Yes(long.bridges);
-                    snapshot.needs = long.needs;
+                    snapshot.bridges_used = IfRequested::Known(stored.bridges);
+                    snapshot.needs = stored.needs;
                     // A boot file that is missing here too is not required of another host.
                     let exists = |path: &String| system.access(Path::new(path)).is_ok();
                     snapshot.needs.boot_files.retain(exists);
                 }
-                Err(error) if is_plain && copy.domain.state.executes() => {
+                Err(error) if has_plain_name && observed.domain.state.is_executing() => {
                     snapshot.read_errors.push(error.to_string());
                 }
                 Err(_) => {}
@@ -392,7 +421,7 @@ impl HostState {
     }
 
     /// The other domUs that run here and use these resources.
-    fn shared(
+    fn other_users_of_resources(
         &self,
         system: &dyn System,
         domu: &DomuName,
@@ -400,7 +429,7 @@ impl HostState {
     ) -> Vec<(ResourceName, DomuName)> {
         let mut shared = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
-            let is_other = copy_name(domu, &domain.name).is_none();
+            let is_other = domain_name_kind(domu, &domain.name).is_none();
             let Some(user) = domain.name.parse::<DomuName>().ok().filter(|_| is_other) else {
                 continue;
             };
@@ -420,13 +449,16 @@ impl HostState {
         system: &dyn System,
     ) -> impl Iterator<Item = (&Domain, &[DiskSnapshot])> {
         let all = self.domain_disks.get_or_init(|| {
-            let read = |long: &xen::Long| {
+            let read = |stored: &xen::StoredDomainConfig| {
                 Some(DisksOfDomain {
-                    id: long.id?,
-                    disks: self.present_disks(system, &long.disks),
+                    id: stored.id?,
+                    disks: self.present_disks(system, &stored.disks),
                 })
             };
-            self.longs(system).iter().filter_map(read).collect()
+            self.details_of_all_domains(system)
+                .iter()
+                .filter_map(read)
+                .collect()
         });
         all.iter().filter_map(|of_domain| {
             let domain = self
@@ -438,20 +470,25 @@ impl HostState {
     }
 
     /// What the toolstack has stored of a domain.
-    fn long(&self, system: &dyn System, id: u32) -> Result<xen::Long, XenError> {
-        let mut longs = self.longs(system).iter();
+    fn details_of_domain(
+        &self,
+        system: &dyn System,
+        id: u32,
+    ) -> Result<xen::StoredDomainConfig, XenError> {
+        let mut all_domains = self.details_of_all_domains(system).iter();
         // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
         // why.
-        match longs.find(|long| long.id == Some(id)) {
-            Some(long) => Ok(long.clone()),
-            None => xen::long(system, self.toolstack, id),
+        match all_domains.find(|stored| stored.id == Some(id)) {
+            Some(stored) => Ok(stored.clone()),
+            None => xen::stored_config(system, self.toolstack, id),
         }
     }
 
     /// What the toolstack has stored of all domains (`xl list -l`). Empty if that cannot be read.
-    pub(super) fn longs(&self, system: &dyn System) -> &[xen::Long] {
+    pub(super) fn details_of_all_domains(&self, system: &dyn System) -> &[xen::StoredDomainConfig] {
         let call = xen::argv::list_long(self.toolstack, None);
-        let read = || xen::parse_all_longs(self.toolstack, system.run(&call)).unwrap_or_default();
-        self.longs.get_or_init(read)
+        let read =
+            || xen::parse_all_stored_configs(self.toolstack, system.run(&call)).unwrap_or_default();
+        self.domain_details.get_or_init(read)
     }
 }

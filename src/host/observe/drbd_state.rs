@@ -1,10 +1,11 @@
-//! What drbd.conf and the kernel say of all DRBD resources of this host.
+//! Reads what drbd.conf and the kernel say of all DRBD resources of this host. A failure is noted
+//! in [`DrbdState::read_errors`], so that the rest of the host can still be inspected.
 
-use crate::core::drbd::{Configured, DrbdVersion, Replica};
+use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::drbd::{self, Configuration, DrbdError, Shown};
-use crate::host::store::arrival::Prepared;
+use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
+use crate::host::store::arrival::CachedDrbdConf;
 use crate::system::{CallError, Output, System};
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ pub(crate) struct DrbdState {
     /// `None` if the kernel module is not loaded.
     pub major_version: Option<DrbdVersion>,
     /// The parsed drbd.conf.
-    pub files: Configuration,
+    pub conf: ParsedDrbdConf,
     /// The resources in the kernel.
     pub replicas: Vec<Replica>,
     /// What could not be read, and why.
@@ -23,16 +24,16 @@ pub(crate) struct DrbdState {
 
 /// Reads drbd.conf and asks the kernel.
 pub(crate) fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
-    drbd_files(system, host).with_replicas(system)
+    read_drbd_conf(system, host).with_replicas(system)
 }
 
-/// Reads drbd.conf alone; [`DrbdState::replicas_now`] asks the kernel.
-pub(crate) fn drbd_files(system: &dyn System, host: &HostName) -> DrbdState {
-    parse_drbd_files(system, host, system.run(&drbd::argv::dump_xml()))
+/// Reads drbd.conf alone; [`DrbdState::query_replicas`] asks the kernel.
+pub(crate) fn read_drbd_conf(system: &dyn System, host: &HostName) -> DrbdState {
+    parse_drbd_conf(system, host, system.run(&drbd::argv::dump_xml()))
 }
 
 /// Reads drbd.conf from the output of [`drbd::argv::dump_xml`].
-pub(super) fn parse_drbd_files(
+pub(super) fn parse_drbd_conf(
     system: &dyn System,
     host: &HostName,
     dump: Result<Output, CallError>,
@@ -44,7 +45,7 @@ pub(super) fn parse_drbd_files(
     });
     let mut files = drbd::configuration(dump, host.as_str()).unwrap_or_else(|error| {
         read_errors.push(format!("drbd.conf: {error}"));
-        Configuration::default()
+        ParsedDrbdConf::default()
     });
     if major_version == Some(DrbdVersion::V9) {
         let without_auto_promote = drbd::minors_in_84_mode(system);
@@ -55,7 +56,7 @@ pub(super) fn parse_drbd_files(
     }
     DrbdState {
         major_version,
-        files,
+        conf: files,
         replicas: vec![],
         read_errors,
     }
@@ -72,12 +73,12 @@ impl DrbdState {
     }
 
     /// Takes drbd.conf as `migrate2` has read it, and asks the kernel.
-    pub(crate) fn from_prepared(system: &dyn System, prepared: Prepared) -> DrbdState {
+    pub(crate) fn from_cached_conf(system: &dyn System, prepared: CachedDrbdConf) -> DrbdState {
         let files = DrbdState {
             major_version: Some(prepared.major_version),
-            files: Configuration {
+            conf: ParsedDrbdConf {
                 resources: prepared.resources,
-                ..Configuration::default()
+                ..ParsedDrbdConf::default()
             },
             ..DrbdState::default()
         };
@@ -86,7 +87,7 @@ impl DrbdState {
 
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
     pub(crate) fn with_replicas(mut self, system: &dyn System) -> DrbdState {
-        match self.replicas_now(system) {
+        match self.query_replicas(system) {
             Ok(replicas) => self.replicas = replicas,
             Err(why) => {
                 self.replicas.clear();
@@ -97,15 +98,15 @@ impl DrbdState {
     }
 
     /// Asks the kernel again. drbd.conf is not read again.
-    pub(crate) fn replicas_now(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
+    pub(crate) fn query_replicas(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
         match self.major_version {
-            Some(version) => drbd::replicas(system, version, &self.files.resources),
+            Some(version) => drbd::replicas(system, version, &self.conf.resources),
             None => Ok(vec![]),
         }
     }
 
     /// A resource with the options in force; `None` if drbd.conf does not have it.
-    pub(crate) fn replica(
+    pub(crate) fn replica_with_options(
         &self,
         system: &dyn System,
         name: &ResourceName,
@@ -113,17 +114,18 @@ impl DrbdState {
         self.replica_with_options_from(system, name, None)
     }
 
-    /// Like `replica`. `shown`: the options of all resources, where they were read together.
+    /// Like `replica_with_options`. `all_options` has the options of all resources, if they were
+    /// read together.
     pub(super) fn replica_with_options_from(
         &self,
         system: &dyn System,
         name: &ResourceName,
-        shown: Option<&Shown>,
+        all_options: Option<&ShowOutput>,
     ) -> Option<ResourceSnapshot> {
         let resource = self.replica_without_options(name)?;
         let version = self.major_version.filter(|_| resource.replica.is_up());
         let running = version.and_then(|version| {
-            drbd::running_options(system, version, &resource.configured, shown)
+            drbd::running_options(system, version, &resource.configured, all_options)
         });
         let Some(running) = running else {
             return Some(resource);
@@ -138,10 +140,10 @@ impl DrbdState {
 
     /// A resource as it was read, without the options in force. No program is run for it.
     pub(crate) fn replica_without_options(&self, name: &ResourceName) -> Option<ResourceSnapshot> {
-        let shown = self.shown(name).cloned();
+        let in_kernel = self.kernel_replica(name).cloned();
         Some(ResourceSnapshot {
-            configured: self.file(name)?.clone(),
-            replica: shown.unwrap_or_else(|| Replica::unknown(name)),
+            configured: self.configured_resource(name)?.clone(),
+            replica: in_kernel.unwrap_or_else(|| Replica::unknown(name)),
             options: None,
             connections: BTreeMap::new(),
             policies: Vec::new(),
@@ -150,14 +152,14 @@ impl DrbdState {
 
     /// The read errors, if they may be the reason why drbd.conf shows no resource. Then the
     /// resource behind a disk is unknown.
-    pub(crate) fn files_read_error(&self) -> Option<String> {
-        let is_unseen = self.files.resources.is_empty() && !self.read_errors.is_empty();
-        is_unseen.then(|| self.read_errors.join("; "))
+    pub(crate) fn conf_read_error(&self) -> Option<String> {
+        let may_be_unread = self.conf.resources.is_empty() && !self.read_errors.is_empty();
+        may_be_unread.then(|| self.read_errors.join("; "))
     }
 
     /// The names of the other hosts that have disks in drbd.conf. A tiebreaker need not be a Dom0.
     pub(crate) fn peer_names(&self) -> impl Iterator<Item = &String> {
-        self.files
+        self.conf
             .resources
             .iter()
             .flat_map(|file| &file.peers)
@@ -166,12 +168,12 @@ impl DrbdState {
     }
 
     /// A resource in drbd.conf.
-    pub(crate) fn file(&self, name: &ResourceName) -> Option<&Configured> {
-        self.files.resources.iter().find(|c| &c.resource == name)
+    pub(crate) fn configured_resource(&self, name: &ResourceName) -> Option<&ResourceConfig> {
+        self.conf.resources.iter().find(|c| &c.resource == name)
     }
 
     /// A resource in the kernel.
-    pub(crate) fn shown(&self, name: &ResourceName) -> Option<&Replica> {
+    pub(crate) fn kernel_replica(&self, name: &ResourceName) -> Option<&Replica> {
         self.replicas.iter().find(|r| r.resource == *name)
     }
 }

@@ -1,6 +1,7 @@
-//! Reads data generations, to compare three or more disks and to recognise old data.
+//! Reads the UUIDs by which DRBD tells generations of data apart. They are needed to compare three
+//! or more disks, and to recognise old data that a failover has left behind.
 
-use crate::core::drbd::{Configured, Replica};
+use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::lifecycle::notes::AbandonedData;
 use crate::core::names::unique;
 use crate::core::snapshot::DomuSnapshot;
@@ -16,7 +17,7 @@ impl DrbdState {
         replicas: impl IntoIterator<Item = &'a mut Replica>,
     ) {
         let mut wanted: Vec<&mut Replica> = replicas.into_iter().collect();
-        wanted.retain(|replica| self.is_compared(replica));
+        wanted.retain(|replica| self.needs_data_generation(replica));
         let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
         let generations = get_gi::generations(system, &names);
         for replica in wanted {
@@ -25,18 +26,18 @@ impl DrbdState {
     }
 
     /// Whether the replica is to have a [`Replica::data_generation`].
-    pub(crate) fn is_compared(&self, replica: &Replica) -> bool {
-        self.file(&replica.resource)
-            .is_some_and(|file| replica.needs_comparing(file))
+    pub(crate) fn needs_data_generation(&self, replica: &Replica) -> bool {
+        self.configured_resource(&replica.resource)
+            .is_some_and(|file| replica.may_have_hidden_mismatch(file))
     }
 }
 
 /// The note among `noted` whose abandoned data the replica has as its current data. No program is
 /// run unless there is a note for its resource.
-pub(crate) fn old_data<'a>(
+pub(crate) fn find_abandoned_data<'a>(
     system: &dyn System,
     replica: &Replica,
-    file: &Configured,
+    file: &ResourceConfig,
     noted: &'a [AbandonedData],
 ) -> Result<Option<&'a AbandonedData>, DrbdError> {
     let is_for_replica = |old: &&AbandonedData| old.resource == replica.resource;
@@ -60,7 +61,7 @@ pub(super) fn old_data_of_domu(system: &dyn System, snapshot: &DomuSnapshot) -> 
     let noted = snapshot.abandoned_data();
     let mut found = Vec::new();
     for resource in snapshot.all_replicas() {
-        let old = old_data(system, &resource.replica, &resource.configured, noted);
+        let old = find_abandoned_data(system, &resource.replica, &resource.configured, noted);
         found.extend(old.unwrap_or_default().cloned());
     }
     found

@@ -1,7 +1,8 @@
-//! Whether anything shuts the domUs down with this host. That is the job of xendomains.
+//! Finds out whether anything shuts the domUs down when this host shuts down, so that `check` can
+//! warn if nothing does. Normally that is the job of xendomains.
 
 use crate::core::settings::shell_value;
-use crate::core::xendomains::{NoShutdown, OPENRC_LOCAL, SHUTDOWN_ALL, StopSettings};
+use crate::core::xendomains::{NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL, StopSettings};
 use crate::host::observe::conflicts::starts_at_boot;
 use crate::host::observe::xendomains::SETTINGS_FILES;
 use crate::system::System;
@@ -13,28 +14,28 @@ const SERVICE: &str = "xendomains";
 const DEBIAN_HELPER: &str = "xen-init-list";
 
 /// Why nothing shuts the domUs down. `None`: something does, or this host does not show how.
-pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdown> {
+pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     // Pacemaker stops its own domUs.
     if starts_at_boot(system, &["pacemaker"]) == Some(true) {
         return None;
     }
     let script = text(system, "/etc/init.d/xendomains").unwrap_or_default();
     if script.starts_with("#!/sbin/openrc-run") || script.starts_with("#!/sbin/runscript") {
-        return (!has_local_shutdown(system)).then_some(NoShutdown::OpenRc);
+        return (!has_local_shutdown(system)).then_some(NoShutdownReason::OpenRc);
     }
     let (file, settings) = SETTINGS_FILES
         .into_iter()
         .find_map(|file| Some((file, text(system, file)?)))?;
     if let Some(command) = command_to_enable(system) {
-        return Some(NoShutdown::Disabled(command));
+        return Some(NoShutdownReason::Disabled(command));
     }
     let stop = StopSettings {
         auto_only: shell_value(&settings, "XENDOMAINS_AUTO_ONLY"),
         shutdown: shell_value(&settings, "XENDOMAINS_SHUTDOWN"),
         shutdown_all: shell_value(&settings, SHUTDOWN_ALL),
     };
-    if stop.leave_domus_out() && !script.contains(DEBIAN_HELPER) {
-        return Some(NoShutdown::Settings(file.to_string()));
+    if stop.leave_domus_running() && !script.contains(DEBIAN_HELPER) {
+        return Some(NoShutdownReason::Settings(file.to_string()));
     }
     None
 }

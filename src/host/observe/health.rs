@@ -1,6 +1,7 @@
-//! What `check` needs to know of this host, besides its domUs.
+//! Gathers the [`Health`] of this host: what `check` needs to know beyond the usual inventory, such
+//! as DRBD's module parameters and the services that start at boot.
 
-use crate::core::inventory::{Config, Health, Scope};
+use crate::core::inventory::{ConfigSummary, Health, InventoryScope};
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::names::{HostName, ResourceName};
 use crate::core::network::Bridges;
@@ -8,7 +9,7 @@ use crate::core::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::details;
-use crate::host::observe::inspect::{HostState, InspectError, Purpose};
+use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{conflicts, hotplug_script, login_sessions};
 use crate::host::store::autostart_files;
@@ -18,82 +19,94 @@ use std::path::Path;
 use std::time::Duration;
 
 /// A boolean parameter of the module: `Y` or `N`.
-const SENDPAGE: &str = "/sys/module/drbd/parameters/disable_sendpage";
+const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters/disable_sendpage";
 
-const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";
+const USERMODE_HELPER_PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
 /// Gathers the facts for `check`. `scope` has the domUs that are checked.
 pub(super) fn inspect(
     context: Context<'_>,
     host_state: &HostState,
-    scope: &Scope,
-    configs: &[Config],
+    scope: &InventoryScope,
+    configs: &[ConfigSummary],
     asker: Option<&HostName>,
 ) -> Result<Health, InspectError> {
     let system = context.system;
     let drbd = &host_state.drbd;
-    let mut ends = Vec::new();
+    let mut snapshots = Vec::new();
     for (domu, known) in &scope.domus {
-        ends.push(host_state.snapshot(system, domu, known, Purpose::General)?);
+        snapshots.push(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
     }
     let mut names: Vec<&ResourceName> = configs.iter().flat_map(|c| &c.resources).collect();
     names.extend(scope.domus.iter().flat_map(|(_, known)| known));
     names.sort_unstable();
     names.dedup();
-    let in_a_snapshot =
-        |name: &ResourceName| ends.iter().find_map(|end| end.replica(name)).cloned();
+    let in_a_snapshot = |name: &ResourceName| {
+        snapshots
+            .iter()
+            .find_map(|snapshot| snapshot.replica(name))
+            .cloned()
+    };
     let resources = names
         .iter()
-        .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica(system, name)))
+        .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica_with_options(system, name)))
         .collect();
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
-    let other_names = if drbd.files.resources.is_empty() && drbd.read_errors.is_empty() {
-        drbd.files.hosts.clone()
+    let other_names = if drbd.conf.resources.is_empty() && drbd.read_errors.is_empty() {
+        drbd.conf.hosts.clone()
     } else {
         vec![]
     };
-    let block_drbd_is_ours = hotplug_script::is_ours(system);
-    let way_back = asker.and_then(|asker| no_way_back(system, host_state, asker));
+    let block_drbd_is_ours = hotplug_script::is_from_xen_drbd(system);
+    let reverse_ssh_error =
+        asker.and_then(|asker| why_asker_is_unreachable(system, host_state, asker));
     Ok(Health {
-        read_only: is_read_only(system, "/etc/xen"),
-        full: is_full(system, "/etc/xen"),
-        drbd_disabled: conflicts::starts_at_boot(system, &conflicts::BRINGS_UP_DRBD) == Some(false),
+        is_etc_xen_read_only: is_read_only(system, "/etc/xen"),
+        is_etc_xen_full: is_full(system, "/etc/xen"),
+        drbd_disabled: conflicts::starts_at_boot(system, &conflicts::DRBD_BOOT_SERVICES)
+            == Some(false),
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
-            && drbd.files.waits_at_boot,
+            && drbd.conf.waits_at_boot,
         xendomains: Some(Xendomains::inspect(system).snapshot(system, configs)),
-        idle_bridges: idle_bridges(host_state.bridges(system)),
-        other_names,
-        xen: host_state.info(system)?.xen.clone(),
+        bridges_without_uplink: bridges_without_uplink(host_state.bridges(system)),
+        other_hosts_in_drbd_conf: other_names,
+        xen: host_state.info(system)?.xen_version.clone(),
         major_version: drbd.major_version,
-        module: drbd::module_version(system),
+        drbd_module_version: drbd::module_version(system),
         block_drbd: block_drbd_is_ours.is_some(),
         block_drbd_is_ours,
-        disable_sendpage: parameter(system, SENDPAGE),
+        disable_sendpage: parameter(system, DISABLE_SENDPAGE_PARAMETER),
         has_no_helper: system
-            .read(Path::new(HELPER))
+            .read(Path::new(USERMODE_HELPER_PARAMETER))
             .is_ok_and(|text| text.trim_ascii() == b"disabled"),
         resources,
-        after_split_brain: drbd.files.after_split_brain.clone(),
-        promoted_at_boot: drbd.files.promoted_at_boot.clone(),
-        managed_by_linstor: drbd.files.managed_by_linstor.clone(),
-        with_our_handler: drbd.files.with_our_handler.clone(),
-        without_handler: drbd.files.without_handler.clone(),
+        after_split_brain: drbd.conf.after_split_brain.clone(),
+        promoted_at_boot: drbd.conf.promoted_at_boot.clone(),
+        managed_by_linstor: drbd.conf.managed_by_linstor.clone(),
+        with_our_handler: drbd.conf.with_our_handler.clone(),
+        without_handler: drbd.conf.without_handler.clone(),
         damaged_files: host_state.damaged_files(system),
-        in_login_session: login_sessions::domus(system, host_state, |domu| scope.has(domu)),
-        with_several_keys: peers_with_several_keys(system),
+        in_login_session: login_sessions::domus_in_login_session(system, host_state, |domu| {
+            scope.includes(domu)
+        }),
+        peers_with_several_keys: peers_with_several_keys(system),
         daemon_died: boot_state.version > 0
             && boot_state.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
-        way_back: way_back.as_ref().map(PeerError::reason),
-        way_back_is_silent: way_back.is_some_and(|error| error.may_pass()),
-        ends,
+        reverse_ssh_error: reverse_ssh_error.as_ref().map(PeerError::reason),
+        reverse_ssh_got_no_answer: reverse_ssh_error.is_some_and(|error| error.is_transient()),
+        snapshots,
     })
 }
 
 /// Why this host could not send a domU back to `asker`. Without a migration key it still can with
 /// xend, or with `xl` if root's own ssh gets there.
-fn no_way_back(system: &dyn System, host_state: &HostState, asker: &HostName) -> Option<PeerError> {
+fn why_asker_is_unreachable(
+    system: &dyn System,
+    host_state: &HostState,
+    asker: &HostName,
+) -> Option<PeerError> {
     let us = &host_state.host;
     if !ssh::has_key(system, us)
         && (host_state.toolstack == Toolstack::Xm
@@ -117,15 +130,16 @@ fn is_read_only(system: &dyn System, path: &str) -> bool {
         Some((*words.get(1)?, *words.get(3)?))
     });
     // The mount with the longest path counts, of several on one path the last.
-    let above = mounts.filter(|(at, _)| Path::new(path).starts_with(at));
+    let above = mounts.filter(|(mount_point, _)| Path::new(path).starts_with(mount_point));
     let options = above
-        .max_by_key(|(at, _)| at.len())
+        .max_by_key(|(mount_point, _)| mount_point.len())
         .map(|(_, options)| options);
     options.is_some_and(|options| options.split(',').any(|word| word == "ro"))
 }
 
 fn is_full(system: &dyn System, path: &str) -> bool {
-    let output = system.run(&Call::new("df", ["-P", path]).within(Duration::from_secs(10)));
+    let output =
+        system.run(&Call::new("df", ["-P", path]).with_time_limit(Duration::from_secs(10)));
     output.is_ok_and(|output| shows_no_space(&output.stdout))
 }
 
@@ -143,7 +157,7 @@ fn shows_no_space(df: &str) -> bool {
 }
 
 /// The bridges whose uplink is absent or down.
-fn idle_bridges(bridges: &Bridges) -> Vec<String> {
+fn bridges_without_uplink(bridges: &Bridges) -> Vec<String> {
     let idle = bridges
         .iter()
         .filter(|(_, bridge)| bridge.uplink.is_missing());

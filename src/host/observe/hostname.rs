@@ -1,4 +1,4 @@
-//! The names of this host.
+//! Finds the host name and the fully qualified name of this host, from files if possible.
 
 use crate::core::names::{BadName, HostName};
 use crate::host::observe::inspect::InspectError;
@@ -13,12 +13,12 @@ pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
         Err(_) => {
             let output = system.run(&Call::new("hostname", [] as [&str; 0]));
             output
-                .map_err(|why| InspectError::Here(why.to_string()))?
+                .map_err(|why| InspectError::UnknownHostName(why.to_string()))?
                 .stdout
         }
     };
     let name = name.trim().parse();
-    name.map_err(|bad: BadName| InspectError::Here(bad.to_string()))
+    name.map_err(|bad: BadName| InspectError::UnknownHostName(bad.to_string()))
 }
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.

@@ -1,4 +1,5 @@
-//! Whose `block-drbd` Xen runs.
+//! Tells whether the installed `block-drbd` is that of xen-drbd or another one, such as that of
+//! drbd-utils. They do not accept the same disks.
 
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::system::System;
@@ -9,7 +10,7 @@ use std::path::Path;
 const MARK: &[u8] = b"# block-drbd of xen-drbd.";
 
 /// Whether the script is xen-drbd's `block-drbd`. `None` if there is no such file.
-pub(crate) fn is_ours(system: &dyn System) -> Option<bool> {
+pub(crate) fn is_from_xen_drbd(system: &dyn System) -> Option<bool> {
     let script = system.read(Path::new(BLOCK_DRBD)).ok()?;
     Some(script.windows(MARK.len()).any(|part| part == MARK))
 }

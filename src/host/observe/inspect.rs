@@ -7,22 +7,22 @@
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{Exit, Failure, failed};
-use crate::core::inventory::Config;
+use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab::Table;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::Offers;
 use crate::core::network::Bridges;
-use crate::core::snapshot::{DiskSnapshot, copy_name};
+use crate::core::snapshot::{DiskSnapshot, domain_name_kind};
 use crate::core::standby::list::{DomuList, ReceivedLists};
-use crate::core::status_file::{PATH, StatusFile};
+use crate::core::status_file::{PATH, StateFile};
 use crate::core::storage::DiskUser;
 use crate::core::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::bridges;
 use crate::host::observe::domu_configs::ConfigReader;
-use crate::host::observe::drbd_state::parse_drbd_files;
+use crate::host::observe::drbd_state::parse_drbd_conf;
 use crate::host::observe::hostname;
 use crate::host::store::migrate_tab;
 use crate::host::store::status_file;
@@ -35,51 +35,51 @@ use std::io;
 use std::path::Path;
 use std::rc::Rc;
 
-pub(crate) use crate::host::observe::domu_snapshot::Purpose;
+pub(crate) use crate::host::observe::domu_snapshot::SnapshotPurpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
-pub(crate) use crate::host::observe::drbd_state::{DrbdState, drbd_files};
+pub(crate) use crate::host::observe::drbd_state::{DrbdState, read_drbd_conf};
 
 /// Why this host could not be inspected, or its state file not be changed.
 #[derive(Debug)]
 pub enum InspectError {
     /// The name of this host is not known.
-    Here(String),
+    UnknownHostName(String),
     Xen(XenError),
     /// The table or the state file has an error. Such a file is not used at all: a wrong entry
     /// could start a domU twice.
-    Faulty(Note),
+    FaultyFile(Note),
     /// The state file could not be written, and is unchanged.
-    Unwritable(String),
+    StateFileUnwritable(String),
 }
 
 impl InspectError {
     pub(crate) fn unreadable(path: &str, why: &io::Error) -> InspectError {
         let see = Advice::See(format!("ls -l {path}"));
-        InspectError::Faulty(Note::new(msg!("{}: {}", path, why), [see]))
+        InspectError::FaultyFile(Note::new(msg!("{}: {}", path, why), [see]))
     }
 
     /// The text for a command that has changed something already: without "No changes made".
-    pub(crate) fn after_a_change(&self) -> Message {
+    pub(crate) fn message_after_changes(&self) -> Message {
         match self {
-            InspectError::Faulty(note) => note.to_message(),
+            InspectError::FaultyFile(note) => note.to_message(),
             error => error.to_message(),
         }
     }
 
     fn note(&self) -> Note {
         match self {
-            InspectError::Here(why) => msg!("the name of this host: {}", why).into(),
+            InspectError::UnknownHostName(why) => msg!("the name of this host: {}", why).into(),
             InspectError::Xen(why) => why.to_message().into(),
-            InspectError::Faulty(note) => {
+            InspectError::FaultyFile(note) => {
                 let what = msg!("{}\nNo changes made.", note.what);
                 Note::new(what, note.advice.clone())
             }
-            InspectError::Unwritable(why) => msg!("cannot write {}: {}", PATH, why).into(),
+            InspectError::StateFileUnwritable(why) => msg!("cannot write {}: {}", PATH, why).into(),
         }
     }
 }
 
-/// With its advice.
+/// The message includes the advice.
 impl ToMessage for InspectError {
     fn to_message(&self) -> Message {
         self.note().to_message()
@@ -102,11 +102,13 @@ impl From<InspectError> for Message {
 impl From<InspectError> for Failure {
     fn from(error: InspectError) -> Failure {
         match error {
-            InspectError::Faulty(_) => Failure::of_note(Exit::Usage, error.note()),
+            InspectError::FaultyFile(_) => Failure::of_note(Exit::Usage, error.note()),
             InspectError::Xen(why) => {
                 let failure = failed(msg!("{}\nNo changes made.", why));
                 match why {
-                    XenError::NoToolstack(_) => failure.advise(Advice::See("xl info".to_string())),
+                    XenError::NoToolstack(_) => {
+                        failure.with_advice(Advice::See("xl info".to_string()))
+                    }
                     _ => failure,
                 }
             }
@@ -125,32 +127,32 @@ pub(crate) struct HostState {
     /// Network interfaces.
     pub interfaces: Vec<String>,
     pub table: Table,
-    pub status_file: StatusFile,
-    pub configs: ConfigReader,
+    pub status_file: StateFile,
+    pub config_reader: ConfigReader,
     // The cells are filled when a value is needed for the first time.
     pub(super) fqdn: Rc<OnceCell<String>>,
-    pub(super) all_configs: Rc<OnceCell<Vec<Config>>>,
+    pub(super) all_configs: Rc<OnceCell<Vec<ConfigSummary>>>,
     /// The names in `/etc/xen/drbd-auto`.
     pub(super) boot_files: Rc<OnceCell<Vec<String>>>,
     pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
     pub(super) own_list: Rc<OnceCell<DomuList>>,
     pub(super) received_lists: Rc<OnceCell<ReceivedLists>>,
-    pub(super) info: Rc<OnceCell<xen::Info>>,
+    pub(super) info: Rc<OnceCell<xen::XenInfo>>,
     pub(super) offers: OnceCell<Offers>,
     bridges: Rc<OnceCell<Bridges>>,
     /// What Domain-0 can give up, in MiB.
     pub(super) balloon: OnceCell<u64>,
     /// The output of `xl list -l`.
-    pub(super) longs: Rc<OnceCell<Vec<xen::Long>>>,
+    pub(super) domain_details: Rc<OnceCell<Vec<xen::StoredDomainConfig>>>,
     /// The disks of the domains in `xl list -l`.
     pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
     /// The resources on which some domU has a volume or an image.
     pub(super) with_guests_on_top: Rc<OnceCell<BTreeSet<ResourceName>>>,
     pub(super) disk_users: Rc<OnceCell<Vec<DiskUser>>>,
     /// The DRBD options in force, of all resources.
-    pub(super) options: OnceCell<drbd::Shown>,
-    /// [`HostState::for_many`] was called.
-    pub(super) is_for_many: bool,
+    pub(super) drbd_options: OnceCell<drbd::ShowOutput>,
+    /// [`HostState::prefetch_for_many_domus`] was called.
+    pub(super) is_for_many_domus: bool,
 }
 
 /// The disks of the domain with this id.
@@ -160,15 +162,15 @@ pub(super) struct DisksOfDomain {
     pub disks: Vec<DiskSnapshot>,
 }
 
-/// What hardly ever changes of a [`HostState`], so that the next inspection need not ask for it
-/// again.
+/// The parts of a [`HostState`] that hardly ever change. They are kept so that the next inspection
+/// need not read them again.
 #[derive(Debug, Clone)]
-pub(crate) struct KnownHost {
+pub(crate) struct HostStateCache {
     pub host: HostName,
     pub toolstack: Toolstack,
     /// drbd.conf as it was read before. `None`: the next inspection reads it.
     pub drbd: Option<DrbdState>,
-    info: Rc<OnceCell<xen::Info>>,
+    info: Rc<OnceCell<xen::XenInfo>>,
     configs: ConfigReader,
 }
 
@@ -178,10 +180,10 @@ pub(crate) fn host_state(
     wanted: Option<Toolstack>,
 ) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
-    let known = |toolstack| KnownHost::new(&host, toolstack);
-    let inspect = |toolstack| known(toolstack).domains_and_drbd(system);
-    let (toolstack, (domains, drbd)) = xen::first_answer(wanted, inspect)?;
-    known(toolstack).with(system, domains, drbd)
+    let empty_cache = |toolstack| HostStateCache::new(&host, toolstack);
+    let inspect = |toolstack| empty_cache(toolstack).domains_and_drbd(system);
+    let (toolstack, (domains, drbd)) = xen::query_first_toolstack(wanted, inspect)?;
+    empty_cache(toolstack).into_host_state(system, domains, drbd)
 }
 
 /// Like `host_state`, but without DRBD, for a question that is only about domains and the state
@@ -192,13 +194,13 @@ pub(crate) fn host_state_without_drbd(
 ) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
     let (toolstack, domains) =
-        xen::first_answer(wanted, |toolstack| xen::domains(system, toolstack))?;
-    KnownHost::new(&host, toolstack).with(system, domains, DrbdState::unread())
+        xen::query_first_toolstack(wanted, |toolstack| xen::domains(system, toolstack))?;
+    HostStateCache::new(&host, toolstack).into_host_state(system, domains, DrbdState::unread())
 }
 
-impl KnownHost {
-    fn new(host: &HostName, toolstack: Toolstack) -> KnownHost {
-        KnownHost {
+impl HostStateCache {
+    fn new(host: &HostName, toolstack: Toolstack) -> HostStateCache {
+        HostStateCache {
             host: host.clone(),
             toolstack,
             drbd: None,
@@ -210,20 +212,20 @@ impl KnownHost {
     /// Inspects the parts of this host that do change. Fails if the toolstack has been replaced
     /// meanwhile: it lists no domains then.
     pub(crate) fn inspect(self, system: &dyn System) -> Result<HostState, InspectError> {
-        let ts = self.toolstack;
+        let toolstack = self.toolstack;
         let Some(drbd) = self.drbd.clone() else {
             let (domains, drbd) = self.domains_and_drbd(system)?;
-            return self.with(system, domains, drbd);
+            return self.into_host_state(system, domains, drbd);
         };
         // drbd.conf is known. The domains and DRBD's options may have changed, and are read side by
         // side.
-        let calls = [xen::argv::list(ts), drbd::argv::show_all()];
+        let calls = [xen::argv::list(toolstack), drbd::argv::show_all()];
         let mut answers = system.run_all(&calls, calls.len());
-        let options = drbd::shown(answers.remove(1));
-        let domains = xen::parse_domains(ts, answers.remove(0))?;
+        let options = drbd::parse_show_all(answers.remove(1));
+        let domains = xen::parse_domains(toolstack, answers.remove(0))?;
         Ok(HostState {
-            options: options.into(),
-            ..self.with(system, domains, drbd)?
+            drbd_options: options.into(),
+            ..self.into_host_state(system, domains, drbd)?
         })
     }
 
@@ -234,26 +236,26 @@ impl KnownHost {
             return self.inspect(system);
         };
         let domains = xen::domains(system, self.toolstack)?;
-        self.with(system, domains, drbd)
+        self.into_host_state(system, domains, drbd)
     }
 
     /// Lists the domains and reads drbd.conf, with both programs running at the same time.
     fn domains_and_drbd(&self, system: &dyn System) -> Result<(Vec<Domain>, DrbdState), XenError> {
-        let ts = self.toolstack;
+        let toolstack = self.toolstack;
         // `xm` is usually only tried and not there, so drbd.conf is read once it has answered.
-        if ts == Toolstack::Xm {
-            let domains = xen::domains(system, ts)?;
-            return Ok((domains, drbd_files(system, &self.host)));
+        if toolstack == Toolstack::Xm {
+            let domains = xen::domains(system, toolstack)?;
+            return Ok((domains, read_drbd_conf(system, &self.host)));
         }
-        let calls = [xen::argv::list(ts), drbd::argv::dump_xml()];
+        let calls = [xen::argv::list(toolstack), drbd::argv::dump_xml()];
         let mut answers = system.run_all(&calls, calls.len());
         let dump = answers.remove(1);
-        let domains = xen::parse_domains(ts, answers.remove(0))?;
-        Ok((domains, parse_drbd_files(system, &self.host, dump)))
+        let domains = xen::parse_domains(toolstack, answers.remove(0))?;
+        Ok((domains, parse_drbd_conf(system, &self.host, dump)))
     }
 
     /// Completes the state of this host with its table, its state file and DRBD's replicas.
-    fn with(
+    fn into_host_state(
         self,
         system: &dyn System,
         domains: Vec<Domain>,
@@ -268,7 +270,7 @@ impl KnownHost {
             host: self.host,
             toolstack: self.toolstack,
             info: self.info,
-            configs: self.configs,
+            config_reader: self.configs,
             all_configs: Rc::default(),
             boot_files: Rc::default(),
             taken_over: Rc::default(),
@@ -278,12 +280,12 @@ impl KnownHost {
             offers: OnceCell::new(),
             bridges: Rc::default(),
             balloon: OnceCell::new(),
-            longs: Rc::default(),
+            domain_details: Rc::default(),
             domain_disks: Rc::default(),
             with_guests_on_top: Rc::default(),
             disk_users: Rc::default(),
-            options: OnceCell::new(),
-            is_for_many: false,
+            drbd_options: OnceCell::new(),
+            is_for_many_domus: false,
         })
     }
 }
@@ -295,27 +297,27 @@ impl HostState {
     }
 
     /// What the next inspection can reuse. It reads drbd.conf again.
-    pub(crate) fn known(&self) -> KnownHost {
-        KnownHost {
+    pub(crate) fn to_cache(&self) -> HostStateCache {
+        HostStateCache {
             host: self.host.clone(),
             toolstack: self.toolstack,
             drbd: None,
             info: self.info.clone(),
-            configs: self.configs.clone(),
+            configs: self.config_reader.clone(),
         }
     }
 
-    /// Like `known`, with drbd.conf, unless it could not be read: for a command that has just
-    /// begun.
-    pub(crate) fn known_with_drbd(&self) -> KnownHost {
-        KnownHost {
+    /// Like `to_cache`, but also keeps drbd.conf, unless it could not be read. This is for a
+    /// command that has only just read it.
+    pub(crate) fn to_cache_with_drbd_conf(&self) -> HostStateCache {
+        HostStateCache {
             drbd: Some(self.drbd.clone()).filter(|drbd| drbd.read_errors.is_empty()),
-            ..self.known()
+            ..self.to_cache()
         }
     }
 
     /// The output of `xl info`, which is run only once.
-    pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::Info, InspectError> {
+    pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::XenInfo, InspectError> {
         if let Some(info) = self.info.get() {
             return Ok(info);
         }
@@ -330,7 +332,7 @@ impl HostState {
     }
 
     /// How much memory Domain-0 can give up, in MiB.
-    pub(super) fn balloon(&self, system: &dyn System, info: &xen::Info) -> u64 {
+    pub(super) fn balloon(&self, system: &dyn System, info: &xen::XenInfo) -> u64 {
         *self.balloon.get_or_init(|| {
             let dom0 = self.domains.iter().find(|domain| domain.id == 0);
             xen::spare_memory(
@@ -344,13 +346,13 @@ impl HostState {
 
     /// Reads the state file again, after an action that has changed only that or DRBD's options. An
     /// action that changes a domain or a role needs a new [`host_state`].
-    pub(crate) fn after_light_action(
+    pub(crate) fn with_state_file_reloaded(
         &self,
         system: &dyn System,
     ) -> Result<HostState, InspectError> {
         Ok(HostState {
             status_file: status_file::read(system, &self.host)?,
-            options: OnceCell::new(),
+            drbd_options: OnceCell::new(),
             ..self.clone()
         })
     }
@@ -358,16 +360,17 @@ impl HostState {
     /// Prepares for looking at many domUs: their configs and DRBD options are read together.
     /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has
     /// just ended needs.
-    pub(crate) fn for_many(self, system: &dyn System) -> HostState {
+    pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
         self.all_configs(system);
-        self.options.get_or_init(|| match self.drbd.major_version {
-            Some(DrbdVersion::V84 | DrbdVersion::V9) => {
-                drbd::shown(system.run(&drbd::argv::show_all()))
-            }
-            _ => drbd::Shown::default(),
-        });
+        self.drbd_options
+            .get_or_init(|| match self.drbd.major_version {
+                Some(DrbdVersion::V84 | DrbdVersion::V9) => {
+                    drbd::parse_show_all(system.run(&drbd::argv::show_all()))
+                }
+                _ => drbd::ShowOutput::default(),
+            });
         HostState {
-            is_for_many: true,
+            is_for_many_domus: true,
             ..self
         }
     }
@@ -378,12 +381,12 @@ impl HostState {
     }
 
     /// Whether the table, the state file, a domain or a config file has this name.
-    pub(crate) fn knows(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn knows_domu(&self, system: &dyn System, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
             || self.status_file.state_entry(domu).is_some()
-            || domains.any(|domain| copy_name(domu, &domain.name).is_some())
-            || self.config(system, domu).0.is_some()
+            || domains.any(|domain| domain_name_kind(domu, &domain.name).is_some())
+            || self.find_config(system, domu).0.is_some()
     }
 }

@@ -1,11 +1,12 @@
-//! Builds the [`Inventory`] of this host.
+//! Builds the [`Inventory`] of this host: the summary of its domUs from which commands such as
+//! `status` and `check` work, here or on a peer that asks for it.
 
-use crate::core::drbd::{Configured, Peer, Replica, Role};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::*;
 use crate::core::migrate_tab::TableEntry;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::PROTOCOL;
-use crate::core::status_file::{Moment, StatusFile};
+use crate::core::status_file::{Moment, StateFile};
 use crate::host::context::Context;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
@@ -20,17 +21,17 @@ pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
 /// The inventory of this host, limited to the domUs of `scope`. `asker` is the peer that has asked
 /// for it. DRBD's metadata is read only for the resources that `is_wanted` accepts.
-pub(crate) fn survey(
+pub(crate) fn take_inventory(
     context: Context<'_>,
     host_state: HostState,
-    scope: &Scope,
+    scope: &InventoryScope,
     asker: Option<&HostName>,
     is_wanted: impl Fn(&ResourceName) -> bool,
 ) -> Result<Inventory, InspectError> {
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
     let users = users_of_disks(&host_state, &configs, scope);
-    let is_asked_for = |domu: &DomuName| scope.has(domu) || users.contains(domu);
+    let is_asked_for = |domu: &DomuName| scope.includes(domu) || users.contains(domu);
     let is_domain_in_scope =
         |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| is_asked_for(&domu));
     configs.retain(|c| is_asked_for(&c.domu));
@@ -49,14 +50,16 @@ pub(crate) fn survey(
         scope.domus.is_empty()
             || configs
                 .iter()
-                .flat_map(Config::all_resources)
+                .flat_map(ConfigSummary::all_resources)
                 .any(|resource| resource == name)
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
     let peers = peers(&host_state);
     let stalled = resyncs::stalled(system, &host_state.drbd.replicas);
     let needs_metadata = |name: &ResourceName| is_resource_in_scope(name) && is_wanted(name);
-    let dead_hosts = host_state.drbd.still_dead(system, needs_metadata);
+    let dead_hosts = host_state
+        .drbd
+        .valid_dead_declarations(system, needs_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
     taken_over.retain(|domu, _| is_asked_for(domu));
     let resources = host_state
@@ -65,18 +68,22 @@ pub(crate) fn survey(
         .iter()
         .map(|replica| &replica.resource);
     let ahead = resources
-        .filter(|name| needs_metadata(name) && host_state.drbd.is_newest(system, name))
+        .filter(|name| needs_metadata(name) && host_state.drbd.has_newest_data(system, name))
         .cloned()
         .collect();
-    let is_shared = |name: &ResourceName| configs.iter().any(|config| config.shared.contains(name));
+    let is_shared = |name: &ResourceName| {
+        configs
+            .iter()
+            .any(|config| config.shared_resources.contains(name))
+    };
     let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
     let bridges = host_state.bridges(system).clone();
     let mut lists = host_state.received_lists(system).clone();
     for list in lists.values_mut() {
         list.domus.retain(|domu, _| is_asked_for(domu));
         // Only the host that keeps a list needs the versions of its configs.
-        for listed in list.domus.values_mut() {
-            listed.config = None;
+        for domu_in_list in list.domus.values_mut() {
+            domu_in_list.config = None;
         }
     }
     let HostState {
@@ -89,7 +96,7 @@ pub(crate) fn survey(
     let (working, receiving) = locked_domus(system, &status_file, &configs);
     domains.retain(|d| d.id != 0 && is_domain_in_scope(&d.name));
     drbd.replicas.retain(|r| is_resource_in_scope(&r.resource));
-    drbd.files
+    drbd.conf
         .resources
         .retain(|file| is_resource_in_scope(&file.resource));
     status_file
@@ -98,7 +105,7 @@ pub(crate) fn survey(
     table.entries.retain(|entry| is_asked_for(&entry.domu));
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     let awaited: HashSet<&str> = boot_state
-        .waiting()
+        .waiting_domus()
         .filter_map(|(_, waits)| waits.domu.as_deref())
         .collect();
     let waiting = configs
@@ -106,7 +113,7 @@ pub(crate) fn survey(
         .filter(|config| awaited.contains(config.domu.as_str()))
         .map(|config| config.domu.clone())
         .collect();
-    let listed = |entry: TableEntry| Listed {
+    let without_options = |entry: TableEntry| InventoryTableEntry {
         domu: entry.domu,
         hosts: entry.hosts,
     };
@@ -114,26 +121,26 @@ pub(crate) fn survey(
     marks.retain(|domu, _| is_asked_for(domu));
     Ok(Inventory {
         marks,
-        stalled,
-        damaged_marks: domu_notes::damaged(system, configs.iter().map(|config| &config.domu)),
+        stalled_resyncs: stalled,
+        damaged_marks: domu_notes::read_errors(system, configs.iter().map(|config| &config.domu)),
         dead_hosts,
         taken_over,
-        ahead,
+        consistent_but_newest: ahead,
         guests_while_disconnected,
         failover_refusals: BTreeMap::new(),
-        left_out: vec![],
+        unmanaged_domains: vec![],
         disk_users: vec![],
         bridges,
-        lists,
-        working,
+        received_lists: lists,
+        busy_domus: working,
         receiving,
-        waiting,
-        ends: vec![],
+        awaiting_autostart: waiting,
+        snapshots: vec![],
         problems: vec![],
         peers,
-        unshown: unshown(&drbd.files.resources, &drbd.replicas),
-        drbd_addresses: drbd.files.addresses,
-        configured: drbd.files.resources,
+        peers_with_unknown_role: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
+        drbd_addresses: drbd.conf.addresses,
+        configured: drbd.conf.resources,
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").to_string(),
         toolstack: host_state.toolstack,
@@ -141,9 +148,9 @@ pub(crate) fn survey(
         domains,
         replicas: drbd.replicas,
         state_entries: status_file.state_entries,
-        listed: table.entries.into_iter().map(listed).collect(),
+        table_entries: table.entries.into_iter().map(without_options).collect(),
         read_errors: drbd.read_errors,
-        maintenance: maintenance::mark(system),
+        maintenance: maintenance::description(system),
         may_go_down: shutdown_mark::may_go_down(system),
         configs,
         capacity: None,
@@ -154,12 +161,17 @@ pub(crate) fn survey(
 
 /// The domUs that run here on the disks of those that are asked for, as after a rename. Without
 /// them, the disks would seem to be Primary for no reason.
-fn users_of_disks(host_state: &HostState, configs: &[Config], scope: &Scope) -> Vec<DomuName> {
+fn users_of_disks(
+    host_state: &HostState,
+    configs: &[ConfigSummary],
+    scope: &InventoryScope,
+) -> Vec<DomuName> {
     if scope.domus.is_empty() || scope.health {
         return Vec::new();
     }
-    let (asked, others): (Vec<&Config>, Vec<&Config>) =
-        configs.iter().partition(|config| scope.has(&config.domu));
+    let (asked, others): (Vec<&ConfigSummary>, Vec<&ConfigSummary>) = configs
+        .iter()
+        .partition(|config| scope.includes(&config.domu));
     let disks: HashSet<&ResourceName> = asked.iter().flat_map(|config| &config.resources).collect();
     others
         .into_iter()
@@ -172,24 +184,24 @@ fn users_of_disks(host_state: &HostState, configs: &[Config], scope: &Scope) -> 
 /// The domUs that a process works on, and those of them that are only being received.
 fn locked_domus(
     system: &dyn System,
-    status_file: &StatusFile,
-    configs: &[Config],
+    status_file: &StateFile,
+    configs: &[ConfigSummary],
 ) -> (Vec<DomuName>, Vec<DomuName>) {
-    let recorded = status_file.state_entries.iter().map(|entry| &entry.domu);
-    let domus: BTreeSet<&DomuName> = recorded
+    let in_state_file = status_file.state_entries.iter().map(|entry| &entry.domu);
+    let domus: BTreeSet<&DomuName> = in_state_file
         .chain(configs.iter().map(|config| &config.domu))
         .collect();
-    let (mut working, mut receiving) = (vec![], vec![]);
+    let (mut busy, mut receiving) = (vec![], vec![]);
     let is_held = |lock: String| system.lock_holder(&lock).is_some();
     for domu in domus {
         if is_held(domu_lock::lock_name(domu)) {
-            working.push(domu.clone());
+            busy.push(domu.clone());
         } else if is_held(domu_lock::receive_lock_name(domu)) {
-            working.push(domu.clone());
+            busy.push(domu.clone());
             receiving.push(domu.clone());
         }
     }
-    (working, receiving)
+    (busy, receiving)
 }
 
 /// The other hosts of the table, of the state file and of drbd.conf.
@@ -207,7 +219,7 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
         for host in [&entry.host]
             .into_iter()
             .chain(&entry.home)
-            .chain(&entry.from)
+            .chain(&entry.previous_host)
         {
             add_host(&mut hosts, host);
         }
@@ -227,16 +239,19 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
 /// host uses the resource. That is so if the resource is down or has no connection to that host, or
 /// if DRBD 8 shows one peer without a name that is not Secondary. The host is `None` if drbd.conf
 /// does not name it.
-fn unshown(configured: &[Configured], replicas: &[Replica]) -> Vec<(ResourceName, Option<String>)> {
+fn peers_with_unknown_role(
+    configured: &[ResourceConfig],
+    replicas: &[Replica],
+) -> Vec<(ResourceName, Option<String>)> {
     let replicas: HashMap<_, _> = replicas
         .iter()
         .map(|replica| (&replica.resource, replica))
         .collect();
-    let pairs_of = |file: &Configured| -> Vec<(ResourceName, Option<String>)> {
-        let is_clear = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
+    let pairs_of = |file: &ResourceConfig| -> Vec<(ResourceName, Option<String>)> {
+        let is_attributable = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
         let replica = replicas.get(&file.resource);
-        let peers = match replica.filter(|r| r.peers.iter().all(is_clear)) {
-            Some(replica) => file.unshown_peers(replica),
+        let peers = match replica.filter(|r| r.peers.iter().all(is_attributable)) {
+            Some(replica) => file.peers_missing_in_kernel(replica),
             None => file.peers.iter().collect(),
         };
         let hosts = peers.into_iter().flat_map(|peer| {

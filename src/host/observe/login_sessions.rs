@@ -9,21 +9,21 @@ use crate::xen;
 use std::path::Path;
 
 /// Whether a process belongs to a login session. `process` is a pid, or `self`.
-pub(crate) fn is_in_login(system: &dyn System, process: &str) -> bool {
+pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
     let groups = system.read(Path::new(&format!("/proc/{process}/cgroup")));
     groups.is_ok_and(|groups| String::from_utf8_lossy(&groups).contains(":/user.slice/"))
 }
 
 /// The pids of the `xl` that monitors a domain, if that is in a login session.
-pub(crate) fn monitors(system: &dyn System, domain: &Domain) -> Vec<u32> {
+pub(crate) fn monitor_pids_in_login_session(system: &dyn System, domain: &Domain) -> Vec<u32> {
     let mut pids = xen::monitor_pids(system, domain);
-    pids.retain(|pid| is_in_login(system, &pid.to_string()));
+    pids.retain(|pid| is_in_login_session(system, &pid.to_string()));
     pids
 }
 
 /// The domUs among the wanted ones whose qemu is in a login session. A domU without a qemu outlives
 /// the session.
-pub(crate) fn domus(
+pub(crate) fn domus_in_login_session(
     system: &dyn System,
     host_state: &HostState,
     is_wanted: impl Fn(&DomuName) -> bool,
@@ -33,9 +33,9 @@ pub(crate) fn domus(
         // Finding qemu runs a program, so the monitor is checked first.
         if let Ok(domu) = domain.name.parse()
             && is_wanted(&domu)
-            && !monitors(system, domain).is_empty()
+            && !monitor_pids_in_login_session(system, domain).is_empty()
             && let Some(qemu) = xen::qemu_pid(system, domain.id)
-            && is_in_login(system, &qemu.to_string())
+            && is_in_login_session(system, &qemu.to_string())
         {
             found.push(domu);
         }
@@ -46,7 +46,7 @@ pub(crate) fn domus(
 /// Whether the qemu of a domain that is being created will be in a login session. For a hotplug
 /// script, which is in the session of the `xl` that has called it.
 pub(crate) fn will_have_qemu_in_login(system: &dyn System, domid: u32) -> bool {
-    is_in_login(system, "self") && xen::store::is_hvm(system, domid)
+    is_in_login_session(system, "self") && xen::store::is_hvm(system, domid)
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Reads the mappings of logical volumes with `dmsetup table`, and LVM's metadata with `pvs`.
+//! Checks that the kernel's mapping of a logical volume (`dmsetup table`) agrees with LVM's
+//! metadata on the disk (`pvs`). On a shared resource, another host may have changed the volume
+//! since it was activated here. This is checked before a start or a migration.
 
 use crate::core::storage::{Layer, LayerKind, LogicalVolume, MappingFault, VolumeArea};
 use crate::system::{Call, System};
@@ -30,15 +32,15 @@ impl<'a> MappingCheck<'a> {
     }
 
     /// The first fault among the logical volumes of a shared disk, from the bottom up.
-    pub(crate) fn fault(&mut self, layer: &Layer) -> Option<MappingFault> {
-        if let Some(fault) = layer.lower.iter().find_map(|lower| self.fault(lower)) {
+    pub(crate) fn first_fault(&mut self, layer: &Layer) -> Option<MappingFault> {
+        if let Some(fault) = layer.lower.iter().find_map(|lower| self.first_fault(lower)) {
             return Some(fault);
         }
         let LayerKind::Mapped { name, .. } = &layer.kind else {
             return None;
         };
         self.compare(name, layer.lvm_uuid()?, &layer.lower)
-            .unwrap_or_else(|why| Some(MappingFault::Unread { why }))
+            .unwrap_or_else(|why| Some(MappingFault::Unreadable { why }))
     }
 
     fn compare(
@@ -48,8 +50,8 @@ impl<'a> MappingCheck<'a> {
         lower: &[Layer],
     ) -> Result<Option<MappingFault>, String> {
         let text = output(self.system, &Call::new("dmsetup", ["table", name]))?;
-        let table = table(&text).ok_or("dmsetup: its output is not understood")?;
-        let mut filter = only_on(lower);
+        let table = parse_dmsetup_table(&text).ok_or("dmsetup: its output is not understood")?;
+        let mut filter = drbd_device_filter(lower);
         // Not every physical volume has a copy of the metadata. If these have none, all devices are
         // scanned.
         if !has_group_of(self.volumes(filter.clone())?, uuid) {
@@ -69,7 +71,7 @@ impl<'a> MappingCheck<'a> {
                 args.extend(["--config", filter]);
             }
             let text = output(self.system, &Call::new("pvs", args))?;
-            volumes(&text).ok_or_else(|| "pvs: its output is not understood".to_string())
+            parse_pvs_output(&text).ok_or_else(|| "pvs: its output is not understood".to_string())
         });
         read.as_ref().map_err(String::clone)
     }
@@ -77,7 +79,7 @@ impl<'a> MappingCheck<'a> {
 
 /// The filter that limits LVM to these devices, if all are DRBD's. A scan of other DRBD devices may
 /// hang, or keep them from changing their roles.
-fn only_on(devices: &[Layer]) -> Option<String> {
+fn drbd_device_filter(devices: &[Layer]) -> Option<String> {
     let mut accepted = String::new();
     for device in devices {
         let LayerKind::Drbd { minor } = device.kind else {
@@ -99,16 +101,16 @@ fn has_group_of(volumes: &VolumesByUuid, uuid: &str) -> bool {
 
 fn output(system: &dyn System, call: &Call) -> Result<String, String> {
     let output = system.run(call).map_err(|why| why.to_string())?;
-    if output.ok() {
+    if output.is_success() {
         return Ok(output.stdout);
     }
     let text = output.stderr.lines().last().unwrap_or_default().trim();
-    Err(format!("{}: {}: {text}", call.program, output.ended))
+    Err(format!("{}: {}: {text}", call.program, output.status))
 }
 
 /// Reads `dmsetup table NAME`. A plain volume has only linear and striped segments, so any other is
 /// left out, and shows as a difference.
-fn table(text: &str) -> Option<BTreeSet<VolumeArea>> {
+fn parse_dmsetup_table(text: &str) -> Option<BTreeSet<VolumeArea>> {
     let mut areas = BTreeSet::new();
     for line in text.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -131,7 +133,7 @@ fn table(text: &str) -> Option<BTreeSet<VolumeArea>> {
 }
 
 /// Reads the [`COLUMNS`] of `pvs`. The free space of a group shows as a volume without a name.
-fn volumes(text: &str) -> Option<VolumesByUuid> {
+fn parse_pvs_output(text: &str) -> Option<VolumesByUuid> {
     let mut volumes = VolumesByUuid::new();
     for line in text.lines().filter(|line| line.contains(',')) {
         let row: BTreeMap<&str, &str> = COLUMNS.split(',').zip(line.trim().split(',')).collect();
@@ -177,10 +179,14 @@ mod tests {
     const WEB_TABLE: &str = "0 8192 linear 7:0 2048\n8192 8192 linear 7:0 26624\n";
 
     fn fault(pvs: &str, name: &str, id: &str, mapped: &str) -> Option<MappingFault> {
-        let volumes = volumes(pvs).unwrap();
+        let volumes = parse_pvs_output(pvs).unwrap();
         let uuid = format!("LVM-eBwyjcfT1zS3fg2gytj8cKFS1XphbR54{id}");
         assert!(has_group_of(&volumes, &uuid));
-        MappingFault::of(name, &table(mapped).unwrap(), volumes.get(&uuid))
+        MappingFault::of(
+            name,
+            &parse_dmsetup_table(mapped).unwrap(),
+            volumes.get(&uuid),
+        )
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Reads the files that say where a domU belongs.
+//! Reads the files of this host that say where a domU belongs: the table, the state file, the
+//! domU's notes, and the lists of domUs. [`Placement::resolve`] draws the conclusion from them.
 
 use crate::core::drbd::Role;
 use crate::core::lifecycle::notes::Takeover;
@@ -29,23 +30,25 @@ impl HostState {
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
         let is_still_kept = |_: &&Takeover| self.taken_over(system).contains_key(domu);
-        let kept = in_received_lists.iter().filter(|listed| !listed.is_removed);
+        let not_removed = in_received_lists
+            .iter()
+            .filter(|in_list| !in_list.is_removed);
         // The options of an entry hold only for the hosts that it names.
-        let mut sent_entries = kept
-            .filter_map(|listed| listed.entry.as_ref())
+        let mut sent_entries = not_removed
+            .filter_map(|in_list| in_list.entry.as_ref())
             .filter(|entry| has_host(&entry.hosts, &self.host));
         Placement::resolve(&[HostRecords {
             host: &self.host,
-            entry: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),
+            table_hosts: self.table.entry(domu).map(|entry| entry.hosts.as_slice()),
             state_entry: self.status_file.state_entry(domu),
             config_path,
             takeover: notes.takeover.as_ref().filter(is_still_kept),
             has_accepted_local_disks: notes.has_accepted_local_disks,
             ignores_disks: self.entry_ignores_disks(domu)
                 || sent_entries.any(|entry| self.ignores_disks(&entry.options)),
-            mark: notes.mark.as_ref(),
-            damage: damage.as_deref(),
-            in_own_list: self.own_list(system).kept(domu),
+            stop_mark: notes.mark.as_ref(),
+            notes_read_error: damage.as_deref(),
+            in_own_list: self.own_list(system).current_record(domu),
             in_received_lists: &in_received_lists,
         }])
     }
@@ -58,12 +61,13 @@ impl HostState {
 
     fn ignores_disks(&self, options: &[String]) -> bool {
         let checked = migrate_options::check(self.toolstack, options);
-        checked.is_ok_and(|checked| checked.ignored.contains(&Check::Disks))
+        checked.is_ok_and(|checked| checked.ignored_checks.contains(&Check::Disks))
     }
 
     /// This host's own list, as it was last derived.
     pub(crate) fn own_list(&self, system: &dyn System) -> &DomuList {
-        self.own_list.get_or_init(|| domu_lists::own(system).list)
+        self.own_list
+            .get_or_init(|| domu_lists::read_own(system).list)
     }
 
     /// Whether the list of another host has an entry for the domU.
@@ -76,7 +80,7 @@ impl HostState {
     pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
         self.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
-            let files = &self.drbd.files.resources;
+            let files = &self.drbd.conf.resources;
             lists.retain(|host, _| files.iter().any(|file| file.may_have_host(host)));
             lists
         })
@@ -87,14 +91,14 @@ impl HostState {
     pub(crate) fn taken_over(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
         self.taken_over.get_or_init(|| {
             let mut found = domu_notes::takeovers(system);
-            found.retain(|domu, _| !self.has_left(system, domu));
+            found.retain(|domu, _| !self.has_moved_elsewhere(system, domu));
             found
         })
     }
 
     /// Whether DRBD shows that only another host uses the domU's disks, and no migration is going
     /// on.
-    pub(crate) fn has_left(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn has_moved_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
         !self.has_domain(domu)
             && !self.is_moving(system, domu)
             && self.is_written_elsewhere(system, domu)
@@ -107,9 +111,9 @@ impl HostState {
             return Vec::new();
         };
         let mut hosts = Vec::from_iter(takeover.home);
-        let (_, disks) = self.config(system, domu);
+        let (_, disks) = self.find_config(system, domu);
         for host in self
-            .snapshot_with_disks(system, domu, &disks)
+            .minimal_snapshot_for_disks(system, domu, &disks)
             .hosts_with_all_disks()
         {
             add_host(&mut hosts, &host);
@@ -126,11 +130,12 @@ impl HostState {
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 
+    /// Whether a writable disk of the domU is Primary on a peer, and not here.
     pub(crate) fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
-        let (_, disks) = self.config(system, domu);
+        let (_, disks) = self.find_config(system, domu);
         resources_of(disks.iter().filter(|disk| disk.writable))
             .into_iter()
-            .filter_map(|name| self.drbd.shown(name))
+            .filter_map(|name| self.drbd.kernel_replica(name))
             .any(|replica| replica.role != Role::Primary && replica.peer_is_primary())
     }
 }

@@ -1,12 +1,14 @@
-//! The resources with two Primaries on which domUs have their volumes or images.
+//! Answers questions about the shared resources of this host: those with two Primaries, on which
+//! domUs have their volumes or images. A config does not name such a resource, so these functions
+//! work out which domUs lie on which of them.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::{Replica, Role};
-use crate::core::inventory::{Config, domu_of};
+use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::shared::how_to_prepare;
-use crate::core::storage::{DiskKind, Stack};
+use crate::core::storage::{DiskKind, DiskStack};
 use crate::core::xen::Domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::{DrbdState, HostState};
@@ -16,20 +18,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 impl DrbdState {
     /// Whether DRBD holds back all requests to a resource below this disk.
-    pub(crate) fn is_suspended(&self, stack: &Stack) -> bool {
-        let mut replicas = stack.resources.iter().filter_map(|name| self.shown(name));
+    pub(crate) fn is_suspended(&self, stack: &DiskStack) -> bool {
+        let mut replicas = stack
+            .resources
+            .iter()
+            .filter_map(|name| self.kernel_replica(name));
         replicas.any(|replica| !replica.suspended.is_empty())
     }
 }
 
 impl HostState {
     pub(super) fn may_share_a_resource(&self) -> bool {
-        let mut files = self.drbd.files.resources.iter();
+        let mut files = self.drbd.conf.resources.iter();
         files.any(|file| file.options.two_primaries)
     }
 
     pub(crate) fn allows_two_primaries(&self, name: &ResourceName) -> bool {
-        let file = self.drbd.file(name);
+        let file = self.drbd.configured_resource(name);
         file.is_some_and(|file| file.options.two_primaries)
     }
 
@@ -40,17 +45,17 @@ impl HostState {
         &self,
         system: &dyn System,
         path: &str,
-        configs: &[Config],
+        configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
         let mut names = Vec::new();
-        for file in &self.drbd.files.resources {
+        for file in &self.drbd.conf.resources {
             let name = &file.resource;
-            let writes = |config: &Config| {
+            let writes = |config: &ConfigSummary| {
                 config.resources.contains(name) && !config.read_only.contains(name)
             };
             let is_owned = || match &file.volumes[..] {
                 [only] if configs.iter().any(writes) => {
-                    !block_layers::may_hold(system, &only.disk, path)
+                    !block_layers::may_contain_disk(system, &only.disk, path)
                 }
                 _ => false,
             };
@@ -64,31 +69,36 @@ impl HostState {
     /// Whether only one host at a time can use the disk, and the other Primary of its resource may
     /// be that host.
     pub(super) fn is_tied_to_one_primary(&self, disk: &DiskSnapshot) -> bool {
-        let DiskKind::OneHost(stack, _) = disk.kind() else {
+        let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             return false;
         };
         let mut resources = stack.resources.iter();
-        disk.is_written() && resources.any(|name| self.allows_two_primaries(name))
+        disk.is_writable_disk() && resources.any(|name| self.allows_two_primaries(name))
     }
 
     /// Whether some domU has a volume or an image on this resource.
-    pub(crate) fn is_below_a_guest(&self, system: &dyn System, name: &ResourceName) -> bool {
+    pub(crate) fn has_guest_on_top(&self, system: &dyn System, name: &ResourceName) -> bool {
         // A resource with only one Primary can have guests on top too. So a disconnected Primary is
         // always checked, because the advice for a split brain must spare them.
         let is_disconnected =
             |replica: &Replica| replica.role == Role::Primary && !replica.is_connected();
-        let is_disconnected = self.drbd.shown(name).is_some_and(is_disconnected);
+        let is_disconnected = self.drbd.kernel_replica(name).is_some_and(is_disconnected);
         if !self.may_share_a_resource() && !is_disconnected {
             return false;
         }
-        let lies_on_it = |config: &Config| {
-            config.shared.contains(name) || resources_below(&config.one_host_disk).contains(&name)
+        let lies_on_it = |config: &ConfigSummary| {
+            config.shared_resources.contains(name)
+                || resources_below(&config.one_host_disk).contains(&name)
         };
         self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
     /// The advice that makes those resources usable on which a missing disk of this domU may lie.
-    pub(crate) fn how_to_prepare_for(&self, system: &dyn System, domu: &DomuName) -> Vec<Advice> {
+    pub(crate) fn advice_for_missing_disk(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+    ) -> Vec<Advice> {
         let config = self
             .all_configs(system)
             .iter()
@@ -97,8 +107,8 @@ impl HostState {
         for name in resources_below(config.and_then(|config| config.missing_disk.as_ref())) {
             advice.extend(how_to_prepare(
                 name,
-                self.drbd.shown(name),
-                self.drbd.file(name),
+                self.drbd.kernel_replica(name),
+                self.drbd.configured_resource(name),
             ));
         }
         advice
@@ -110,7 +120,7 @@ impl HostState {
             && self
                 .all_configs(system)
                 .iter()
-                .any(|config| !config.shared.is_empty())
+                .any(|config| !config.shared_resources.is_empty())
     }
 
     /// The resources with two Primaries below these disks. A disk that only one host can use counts
@@ -155,10 +165,10 @@ impl HostState {
 
     /// Whether the domU had no domain when they were listed, and has ended its reboot since. On a
     /// shared resource, nothing else would keep another host from starting it.
-    pub(super) fn is_back(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
-        snapshot.copies.is_empty()
+    pub(super) fn has_just_rebooted(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
+        snapshot.domains.is_empty()
             && self.may_share_a_resource()
-            && xen::is_watched(system, snapshot.domu.as_str())
+            && xen::has_waiting_monitor(system, snapshot.domu.as_str())
     }
 
     /// The domUs here that write to a disk on top of this resource, sorted by name.
@@ -170,7 +180,7 @@ impl HostState {
         let mut guests = BTreeSet::new();
         for (domain, disks) in self.domains_with_disks(system) {
             if disks.iter().any(is_on_it) {
-                guests.extend(writer(domain));
+                guests.extend(writing_domu(domain));
             }
         }
         Vec::from_iter(guests)
@@ -179,7 +189,7 @@ impl HostState {
 
 /// The domU that writes through this domain. `None` for the extra domains of a migration, which
 /// write nothing.
-pub(super) fn writer(domain: &Domain) -> Option<DomuName> {
+pub(super) fn writing_domu(domain: &Domain) -> Option<DomuName> {
     domu_of(&domain.name).filter(|domu| domu.as_str() == domain.name)
 }
 

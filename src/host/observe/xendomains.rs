@@ -1,10 +1,12 @@
-//! What Xen's own service `xendomains` saves, restores and starts on this host, and how to stop
-//! that.
+//! Finds out which domUs Xen's own service `xendomains` saves, restores and starts on this host. It
+//! does not check DRBD, so this module also composes the advice for taking a domU away from it.
 
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::inventory::Config;
+use crate::core::inventory::ConfigSummary;
 use crate::core::settings::shell_value;
-use crate::core::xendomains::{AUTO, AutoFix, SAVE, USUAL_AUTO_FOLDER, XendomainsSnapshot};
+use crate::core::xendomains::{
+    AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
+};
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};
@@ -33,7 +35,7 @@ struct Setting {
 
 impl Xendomains {
     pub(super) fn inspect(system: &dyn System) -> Xendomains {
-        let (save, auto) = (setting(system, SAVE), setting(system, AUTO));
+        let (save, auto) = (setting(system, SAVE_SETTING), setting(system, AUTO_SETTING));
         // Debian's script restores with any value that is not empty, even with `false`.
         let restores =
             setting(system, "XENDOMAINS_RESTORE").is_none_or(|setting| !setting.value.is_empty());
@@ -51,7 +53,11 @@ impl Xendomains {
     }
 
     /// What `check` needs to know about the domUs of these configs.
-    pub(super) fn snapshot(&self, system: &dyn System, configs: &[Config]) -> XendomainsSnapshot {
+    pub(super) fn snapshot(
+        &self,
+        system: &dyn System,
+        configs: &[ConfigSummary],
+    ) -> XendomainsSnapshot {
         let save = self
             .save
             .as_ref()
@@ -63,8 +69,9 @@ impl Xendomains {
         };
         for path in &self.configs {
             let target = resolved(system, Path::new(path));
-            let is_in =
-                |config: &&Config| config.files().any(|file| file == path || *file == target);
+            let is_in = |config: &&ConfigSummary| {
+                config.files().any(|file| file == path || *file == target)
+            };
             let by_name = || {
                 configs
                     .iter()
@@ -72,7 +79,7 @@ impl Xendomains {
             };
             if let Some(config) = configs.iter().find(is_in).or_else(by_name) {
                 let boot = config.is_for_boot().then_some(config.path.as_str());
-                let fix = self.fix(system, path, boot);
+                let fix = self.how_to_stop_autostart(system, path, boot);
                 observed.starts.insert(config.domu.clone(), fix);
             }
         }
@@ -81,7 +88,12 @@ impl Xendomains {
 
     /// How to keep xendomains from starting the config `path`. `boot` is the domU's config in
     /// drbd-auto.
-    pub(super) fn fix(&self, system: &dyn System, path: &str, boot: Option<&str>) -> AutoFix {
+    pub(super) fn how_to_stop_autostart(
+        &self,
+        system: &dyn System,
+        path: &str,
+        boot: Option<&str>,
+    ) -> AutoFolderFix {
         let auto = ConfigFile::at(system, path);
         let is_auto_folder = |folder: &str| resolved(system, Path::new(folder)) == auto.folder;
         // If xendomains reads one of the regular folders, the config must stay and the setting
@@ -91,10 +103,10 @@ impl Xendomains {
                 .auto
                 .as_ref()
                 .map_or(SETTINGS_FILES[0], |setting| setting.file);
-            return AutoFix::ClearSetting(file.to_string());
+            return AutoFolderFix::ClearSetting(file.to_string());
         }
         let boot = boot.map(|path| ConfigFile::at(system, path));
-        AutoFix::Command(command_to_take_out(&auto, boot.as_ref()))
+        AutoFolderFix::Command(command_to_take_out(&auto, boot.as_ref()))
     }
 }
 

@@ -9,15 +9,15 @@ pub(crate) mod signs_of_life;
 
 pub(crate) use probe::{ask_witnesses, reachability};
 
-use crate::core::inventory::{Inventory, Reachability, Scope};
+use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::peer::ssh::{self, Trouble};
+use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{DomuAndResources, PeerError, PeerFault, RemoteHost, retry};
 use crate::system::System;
 
 /// How many hosts are asked at the same time.
-pub(crate) const AT_ONCE: usize = 64;
+pub(crate) const MAX_PARALLEL_HOSTS: usize = 64;
 
 /// What is known of another host.
 #[derive(Debug, Clone)]
@@ -26,16 +26,16 @@ pub(crate) enum PeerState {
     /// The host was not asked, because this one has no migration key.
     NoKey,
     /// The caller does not want to wait for the host.
-    LeftOut,
+    Skipped,
     Answered,
     /// Something has responded, but not with an answer.
     Failed(PeerError),
     /// The host did not react.
     Silent(PeerError),
     /// A probe has reached the host, from here or from a witness.
-    Reached,
+    ReachedByProbe,
     /// No probe has reached the host.
-    Unreached,
+    NotReachedByProbe,
 }
 
 /// The other hosts, by the names under which they were asked.
@@ -81,7 +81,7 @@ impl Peers {
     /// Whether the host has shown a sign of life, under any of its names.
     pub(crate) fn has_responded(&self, host: &HostName) -> bool {
         let mut responders = self.hosts.iter().filter(|peer| peer.has_responded);
-        responders.any(|peer| peer.address.same_host(host) || peer.is_called(host))
+        responders.any(|peer| peer.address.same_host(host) || peer.has_own_name(host))
     }
 
     /// The hosts, by the names under which they were asked.
@@ -101,7 +101,7 @@ impl Peers {
     }
 
     /// Notes what the caller knows of a host without asking it.
-    pub(crate) fn assume(&mut self, host: &HostName, state: PeerState) {
+    pub(crate) fn set_state(&mut self, host: &HostName, state: PeerState) {
         let peer = self.entry(host);
         peer.has_responded |= state.sign_of_life().is_some();
         peer.state = state;
@@ -135,14 +135,14 @@ impl Peers {
         wanted: impl IntoIterator<Item = (HostName, DomuAndResources)>,
     ) {
         let mut questions: Vec<(HostName, Vec<DomuAndResources>)> = Vec::new();
-        for (host, meant) in wanted {
+        for (host, domu) in wanted {
             match questions
                 .iter_mut()
                 .find(|(asked, _)| asked.same_host(&host))
             {
-                Some((_, domus)) => domus.push(meant),
+                Some((_, domus)) => domus.push(domu),
                 None if host.same_host(&self.us) => {}
-                None => questions.push((host, vec![meant])),
+                None => questions.push((host, vec![domu])),
             }
         }
         self.ask(system, &questions);
@@ -152,7 +152,7 @@ impl Peers {
     fn ask(&mut self, system: &dyn System, questions: &[(HostName, Vec<DomuAndResources>)]) {
         if !self.has_key {
             for (host, _) in questions {
-                self.assume(host, PeerState::NoKey);
+                self.set_state(host, PeerState::NoKey);
             }
             return;
         }
@@ -166,7 +166,7 @@ impl Peers {
         }
         let mut answers: Vec<Result<Vec<DomuSnapshot>, PeerError>> =
             vec![Ok(vec![]); remotes.len()];
-        let outputs = retry::run_all(system, &calls, AT_ONCE);
+        let outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS);
         for ((index, part), output) in parts.into_iter().zip(outputs) {
             // If one request to a host has failed, its other answers do not count.
             let Ok(snapshots) = &mut answers[index] else {
@@ -178,7 +178,7 @@ impl Peers {
             }
         }
         for (remote, answer) in remotes.iter().zip(answers) {
-            self.learn(system, &remote.host, PeerState::of(&answer));
+            self.record_observed_state(system, &remote.host, PeerState::of(&answer));
             let peer = self.entry(&remote.host);
             peer.snapshots = answer.unwrap_or_default();
             if let Some(first) = peer.snapshots.first() {
@@ -194,22 +194,22 @@ impl Peers {
         &mut self,
         system: &dyn System,
         hosts: &[HostName],
-        scopes: &[Scope],
+        scopes: &[InventoryScope],
     ) -> Vec<(HostName, Result<Inventory, PeerError>)> {
         let remotes = self.remotes(system, hosts);
         let mut calls = Vec::new();
         for remote in &remotes {
             calls.extend(scopes.iter().map(|scope| remote.survey_call(scope)));
         }
-        let mut outputs = retry::run_all(system, &calls, AT_ONCE).into_iter();
+        let mut outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS).into_iter();
         let mut answers = Vec::new();
         for remote in &remotes {
             let parts = outputs.by_ref().take(scopes.len());
-            let parts = parts.map(|output| remote.surveyed(output));
-            let Some(answer) = parts.reduce(|all, more| Ok(all?.joined_with(more?))) else {
+            let parts = parts.map(|output| remote.parse_inventory(output));
+            let Some(answer) = parts.reduce(|all, more| Ok(all?.merged_with(more?))) else {
                 continue;
             };
-            self.learn(system, &remote.host, PeerState::of(&answer));
+            self.record_observed_state(system, &remote.host, PeerState::of(&answer));
             if let Ok(inventory) = &answer {
                 self.entry(&remote.host).name = Some(inventory.host.clone());
             }
@@ -233,26 +233,26 @@ impl Peers {
         for host in hosts {
             let mut about_it = results.iter().filter(|(about, _)| about == host);
             let state = if about_it.any(|(_, result)| matches!(result, Reachability::Alive(_))) {
-                PeerState::Reached
+                PeerState::ReachedByProbe
             } else {
-                PeerState::Unreached
+                PeerState::NotReachedByProbe
             };
-            self.learn(system, host, state);
+            self.record_observed_state(system, host, state);
         }
     }
 
     /// Keeps the state of a host. A sign of life also ends the stored declaration that it is dead.
-    fn learn(&mut self, system: &dyn System, host: &HostName, state: PeerState) {
+    fn record_observed_state(&mut self, system: &dyn System, host: &HostName, state: PeerState) {
         if let Some(sign) = state.sign_of_life() {
-            signs_of_life::note(system, host, sign);
+            signs_of_life::record(system, host, sign);
         }
-        self.assume(host, state);
+        self.set_state(host, state);
     }
 
     /// A host by the name under which it was asked, or else by its own.
     fn find(&self, host: &HostName) -> Option<&KnownPeer> {
         let asked = self.hosts.iter().find(|peer| peer.address.same_host(host));
-        asked.or_else(|| self.hosts.iter().find(|peer| peer.is_called(host)))
+        asked.or_else(|| self.hosts.iter().find(|peer| peer.has_own_name(host)))
     }
 
     /// The record of the host that is asked under this name. It is added if there is none.
@@ -286,7 +286,7 @@ impl Peers {
 
 impl KnownPeer {
     /// Whether the host has answered that this is its name.
-    fn is_called(&self, name: &HostName) -> bool {
+    fn has_own_name(&self, name: &HostName) -> bool {
         self.name.as_ref().is_some_and(|own| own.same_host(name))
     }
 }
@@ -306,16 +306,16 @@ impl PeerState {
             PeerState::Answered => Some("it answers"),
             // There is no ssh client here, so the failure says nothing about the other host.
             PeerState::Failed(error)
-                if error.fault == PeerFault::Unreachable(Trouble::NoClient) =>
+                if error.fault == PeerFault::Unreachable(SshFailure::NoClient) =>
             {
                 None
             }
-            PeerState::Failed(_) | PeerState::Reached => Some("it responds"),
+            PeerState::Failed(_) | PeerState::ReachedByProbe => Some("it responds"),
             PeerState::NotAsked
             | PeerState::NoKey
-            | PeerState::LeftOut
+            | PeerState::Skipped
             | PeerState::Silent(_)
-            | PeerState::Unreached => None,
+            | PeerState::NotReachedByProbe => None,
         }
     }
 }

@@ -1,13 +1,14 @@
-//! Whether a host that does not answer can be reached, from here or from others. A cut link looks
-//! like a dead peer from both sides; a third host can tell the difference.
+//! Finds out whether a host that does not answer can be reached, from here or from a witness. That
+//! matters before it is treated as dead: a cut link looks like a dead peer from both sides, and
+//! only a third host can tell the difference.
 
-use super::{AT_ONCE, signs_of_life};
-use crate::core::fleet::{ProbeResult, connected_to};
+use super::{MAX_PARALLEL_HOSTS, signs_of_life};
+use crate::core::fleet::{ProbeResult, resource_connected_to};
 use crate::core::inventory::Reachability;
 use crate::core::names::HostName;
 use crate::host::observe::inspect;
-use crate::peer::other_addresses::Knocks;
-use crate::peer::ssh::Trouble;
+use crate::peer::other_addresses::OtherAddressProbes;
+use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
 use crate::system::System;
 
@@ -24,18 +25,19 @@ pub(crate) fn reachability(
         .map(|host| RemoteHost::new(system, us, host))
         .collect();
     let calls: Vec<_> = peers.iter().map(RemoteHost::ping_call).collect();
-    let connection = |host: &HostName| connected_to(&drbd.replicas, &drbd.files.resources, host);
+    let connection =
+        |host: &HostName| resource_connected_to(&drbd.replicas, &drbd.conf.resources, host);
     let knock = |host: &HostName| match connection(host) {
-        Some(_) => Knocks::default(),
-        None => Knocks::start(system, host, &drbd.files.addresses),
+        Some(_) => OtherAddressProbes::default(),
+        None => OtherAddressProbes::start(system, host, &drbd.conf.addresses),
     };
     let knocks: Vec<_> = hosts.iter().map(knock).collect();
-    let answers = system.run_all(&calls, AT_ONCE);
+    let answers = system.run_all(&calls, MAX_PARALLEL_HOSTS);
     let mut probed = Vec::new();
     for ((peer, answer), knocks) in peers.iter().zip(answers).zip(knocks) {
         let result = match connection(&peer.host) {
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
-            None => by_ssh(system, &peer.host, peer.pinged(answer), knocks),
+            None => reachability_from_ping(system, &peer.host, peer.parse_pong(answer), knocks),
         };
         // If DRBD cannot be read, it may be connected to the host, so silence proves nothing.
         let result = if result == Reachability::Silent && !drbd.read_errors.is_empty() {
@@ -44,7 +46,7 @@ pub(crate) fn reachability(
             result
         };
         if matches!(result, Reachability::Alive(_)) {
-            signs_of_life::note(system, &peer.host, "it responds");
+            signs_of_life::record(system, &peer.host, "it responds");
         }
         probed.push((peer.host.clone(), result));
     }
@@ -64,7 +66,7 @@ pub(crate) fn ask_witnesses(
         .iter()
         .map(|witness| witness.probe_call(silent))
         .collect();
-    let outputs = retry::run_all(system, &calls, AT_ONCE);
+    let outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS);
     let mut probe_results = Vec::new();
     for (witness, output) in witnesses.iter().zip(outputs) {
         let probed = witness.parse_probe_results(output);
@@ -86,12 +88,13 @@ pub(crate) fn ask_witnesses(
     probe_results
 }
 
-/// Whether a host is up, by its answer to a ping and the knocks at its other addresses.
-fn by_ssh(
+/// Whether a host is up, judged by its answer to a ping over ssh, and by the attempts to connect to
+/// its addresses in drbd.conf (`knocks`).
+fn reachability_from_ping(
     system: &dyn System,
     host: &HostName,
     answer: Result<Pong, PeerError>,
-    knocks: Knocks<'_>,
+    knocks: OtherAddressProbes<'_>,
 ) -> Reachability {
     if answer.as_ref().is_err_and(PeerError::is_silence)
         && let Some(address) = knocks.responding_address(system)
@@ -102,9 +105,9 @@ fn by_ssh(
         Ok(pong) if pong.host.same_host(host) => Reachability::Alive("it answers".to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),
         Err(error) => match error.fault {
-            PeerFault::Unreachable(Trouble::NoSuchHost) => Reachability::Unresolvable,
-            PeerFault::Unreachable(Trouble::Unreachable) => Reachability::Silent,
-            PeerFault::Unreachable(Trouble::NoNetwork | Trouble::NoClient) => {
+            PeerFault::Unreachable(SshFailure::NoSuchHost) => Reachability::Unresolvable,
+            PeerFault::Unreachable(SshFailure::Unreachable) => Reachability::Silent,
+            PeerFault::Unreachable(SshFailure::NoNetwork | SshFailure::NoClient) => {
                 Reachability::Unknown(error.reason())
             }
             // Any other error means that something has responded.

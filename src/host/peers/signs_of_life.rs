@@ -9,7 +9,7 @@ use crate::system::System;
 
 /// Saves that a host no longer counts as dead here, and tells a running `failover ALL` that it has
 /// responded. `sign` says how it did, for the log.
-pub(crate) fn note(system: &dyn System, host: &HostName, sign: &str) {
+pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
     last_probes::note_response(system, host);
     if let Err(why) = dead_hosts::remove(system, host, sign) {
         system.log(&why.english());
@@ -22,22 +22,22 @@ pub(crate) fn end_declarations_by_drbd(system: &dyn System, drbd: &DrbdState) ->
     let mut silent = Vec::new();
     for dead in dead_hosts::read(system) {
         match drbd.sign_of_life(system, &dead) {
-            Some(sign) => note(system, &dead.host, &sign),
+            Some(sign) => record(system, &dead.host, &sign),
             None => silent.push(dead),
         }
     }
     silent
 }
 
-/// Tells the host `holder`, on which `alive` is declared dead, that `alive` has responded. Starts
-/// here rely on that declaration too. Returns whether `holder` has ended it.
-pub(crate) fn pass_on(
+/// Tells `declaring_host`, on which `alive` is declared dead, that `alive` has responded. Starts
+/// here rely on that declaration too. Returns whether `declaring_host` has ended it.
+pub(crate) fn report_to_peer(
     system: &dyn System,
     us: &HostName,
-    holder: &HostName,
+    declaring_host: &HostName,
     alive: &HostName,
 ) -> bool {
-    let notified = RemoteHost::new(system, us, holder).end_declaration(alive);
+    let notified = RemoteHost::new(system, us, declaring_host).end_dead_declaration(alive);
     notified
         .inspect_err(|error| system.log(&error.reason()))
         .is_ok()

@@ -6,7 +6,7 @@ use crate::core::names::{DomuName, HostName, add_host, has_host};
 use crate::core::placement::events::PlacementEvent;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, Purpose};
+use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::store::domu_notes;
 
@@ -16,7 +16,7 @@ use crate::host::store::domu_notes;
 ///
 /// `started` adds the domUs that have just been started here, although another host had their
 /// takeover. `before` is this host as it was before those starts.
-pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, started: &[DomuName]) {
+pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, started: &[DomuName]) {
     let system = context.system;
     let mut domus: Vec<DomuName> = domu_notes::takeovers(system).into_keys().collect();
     domus.retain(|domu| !before.has_domain(domu) && !started.contains(domu));
@@ -27,8 +27,8 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
     let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
         return;
     };
-    let host_state = host_state.for_many(system);
-    let inspect = |domu| host_state.snapshot(system, domu, &[], Purpose::General);
+    let host_state = host_state.prefetch_for_many_domus(system);
+    let inspect = |domu| host_state.snapshot(system, domu, &[], SnapshotPurpose::General);
     let snapshots_here: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
     let wanted: Vec<_> = snapshots_here
         .iter()
@@ -41,7 +41,7 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
         &wanted,
     );
     for here in &snapshots_here {
-        let domu = Domu::of_several(
+        let domu = Domu::from_snapshots(
             here,
             snapshots_there
                 .iter()
@@ -50,13 +50,26 @@ pub(crate) fn follow_taken_over(context: Context<'_>, before: &HostState, starte
         if domu.is_busy() || domu.is_in_migration() {
             continue;
         }
-        if let Some(runner) = domu.runner().filter(|on| on.running().is_some()) {
+        if let Some(runner) = domu
+            .current_host()
+            .filter(|on_host| on_host.running_domain().is_some())
+        {
             let host = runner.host;
-            record(context, &domu, PlacementEvent::RunsOn { host, lost: &[] });
-        } else if !peers.has_key() && host_state.has_left(system, &here.domu) {
+            record(
+                context,
+                &domu,
+                PlacementEvent::RunsOn {
+                    host,
+                    lost_hosts: &[],
+                },
+            );
+        } else if !peers.has_key() && host_state.has_moved_elsewhere(system, &here.domu) {
             // Without a migration key no host can be asked, so the domU counts as running where
             // DRBD shows a Primary.
-            let primaries = domu.here().own_links().filter(|link| link.is_primary());
+            let primaries = domu
+                .here()
+                .exclusive_disk_links()
+                .filter(|link| link.is_primary());
             for host in primaries.filter_map(DrbdLink::host) {
                 let event = PlacementEvent::RunsOnUnasked {
                     host,

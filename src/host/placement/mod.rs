@@ -3,7 +3,7 @@
 
 mod catch_up;
 
-pub(crate) use catch_up::follow_taken_over;
+pub(crate) use catch_up::relocate_takeovers;
 
 use crate::core::action::Action;
 use crate::core::exit::{Failure, failed};
@@ -13,7 +13,7 @@ use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::{
-    HostWrite, Order, PlacementChange, PlacementEvent, PlacementWrite, changes,
+    HostWrite, OperatorCommand, PlacementChange, PlacementEvent, PlacementWrite, changes,
 };
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{Moment, StateEntry};
@@ -25,7 +25,7 @@ use crate::system::System;
 use std::collections::BTreeMap;
 
 /// A write that has failed.
-pub(crate) struct Unsaved {
+pub(crate) struct FailedPlacementWrite {
     pub host: HostName,
     pub write: PlacementWrite,
     pub error: SaveError,
@@ -46,8 +46,8 @@ impl SaveError {
     }
 }
 
-impl From<Box<Unsaved>> for Failure {
-    fn from(unsaved: Box<Unsaved>) -> Failure {
+impl From<Box<FailedPlacementWrite>> for Failure {
+    fn from(unsaved: Box<FailedPlacementWrite>) -> Failure {
         match unsaved.error {
             SaveError::Here(why) => failed(why),
             SaveError::OnPeer(error) => error.into(),
@@ -56,9 +56,9 @@ impl From<Box<Unsaved>> for Failure {
 }
 
 /// Who orders a `stop` or a `start` on the host `us`, when and why, for the domU's mark.
-pub(crate) fn order(context: Context<'_>, us: &HostName) -> Order {
-    Order {
-        by: history::who(context).unwrap_or_else(|| us.to_string()),
+pub(crate) fn stop_or_start_order(context: Context<'_>, us: &HostName) -> OperatorCommand {
+    OperatorCommand {
+        operator: history::requester(context).unwrap_or_else(|| us.to_string()),
         now: Moment::from(context.system.now()),
         reason: context.reason.map(str::to_string),
     }
@@ -69,7 +69,7 @@ pub(crate) fn order(context: Context<'_>, us: &HostName) -> Order {
 pub(crate) fn save(
     system: &dyn System,
     change: &PlacementChange,
-) -> Result<Vec<Unsaved>, Box<Unsaved>> {
+) -> Result<Vec<FailedPlacementWrite>, Box<FailedPlacementWrite>> {
     let mut failed_writes = Vec::new();
     for host_write in &change.writes {
         let saved = if host_write.host == change.us {
@@ -78,7 +78,7 @@ pub(crate) fn save(
             save_on_peer(system, change, host_write).map_err(SaveError::OnPeer)
         };
         let Err(error) = saved else { continue };
-        let unsaved = Unsaved {
+        let unsaved = FailedPlacementWrite {
             host: host_write.host.clone(),
             write: host_write.write.clone(),
             error,
@@ -128,7 +128,7 @@ pub(crate) fn save_here(
 ) -> Result<(), Message> {
     match write {
         PlacementWrite::Mark(mark) => domu_notes::save_mark(system, domu, mark),
-        PlacementWrite::TakeOver(takeover) => domu_notes::take_over(system, domu, takeover),
+        PlacementWrite::TakeOver(takeover) => domu_notes::save_takeover(system, domu, takeover),
         PlacementWrite::EndTakeover => domu_notes::end_takeover(system, domu),
         PlacementWrite::AcceptLocalDisks => domu_notes::accept_local_disks(system, domu),
         PlacementWrite::EndVisit(entry) => end_visit(system, entry),
@@ -140,7 +140,7 @@ fn end_visit(system: &dyn System, entry: &StateEntry) -> Result<(), Message> {
     Ok(status_file::update(system, |file| {
         // A migration may have begun since the decision.
         if file.state_entry(&entry.domu) == Some(entry) {
-            file.forget(&entry.domu);
+            file.remove_entry(&entry.domu);
         }
     })?)
 }
@@ -159,7 +159,7 @@ fn save_on_peer(
         // Only the host that has those disks decides on them.
         PlacementWrite::AcceptLocalDisks => return Ok(()),
     };
-    peer.lifecycle(&change.domu, &request)
+    peer.request_lifecycle(&change.domu, &request)
 }
 
 /// Warns that a host runs a domU in place of its home, and has not saved that.

@@ -1,11 +1,11 @@
-//! drbd.conf as `migrate2` has read it for `block-drbd`, while the domU still ran on its source.
-//! `block-drbd` runs while the guest is paused, so this shortens the pause.
+//! Caches drbd.conf for `block-drbd` while a domU arrives. `migrate2` reads it while the domU still
+//! runs on its source. `block-drbd` runs while the guest is paused, so this shortens the pause.
 //!
 //! The file never has the state of a resource. It is valid only while the `migrate2` that wrote it
 //! is receiving the domU.
 
-use crate::core::drbd::{Configured, DrbdVersion};
-use crate::core::lock_holder::HolderState;
+use crate::core::drbd::{DrbdVersion, ResourceConfig};
+use crate::core::lock_holder::LockHolderState;
 use crate::core::names::DomuName;
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::system::System;
@@ -14,20 +14,20 @@ use std::path::Path;
 
 /// The parts of drbd.conf that `block-drbd` needs for an arriving domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Prepared {
+pub(crate) struct CachedDrbdConf {
     #[serde(rename = "generation")]
     pub major_version: DrbdVersion,
-    pub resources: Vec<Configured>,
+    pub resources: Vec<ResourceConfig>,
 }
 
-/// The stored form of [`Prepared`].
+/// The stored form of [`CachedDrbdConf`].
 #[derive(Serialize, Deserialize)]
 struct ArrivalFile {
     /// The version of the writer. An upgrade may replace `block-drbd` during the migration.
     version: String,
     /// The holder of the lock, with its pid and since when it holds it.
     receiver: String,
-    prepared: Prepared,
+    prepared: CachedDrbdConf,
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -39,12 +39,12 @@ fn path(domu: &DomuName) -> String {
 /// Identifies the process that receives the domU. `None` if there is none, or it is not awake.
 fn receiver(system: &dyn System, domu: &DomuName) -> Option<String> {
     let holder = system.lock_holder(&receive_lock_name(domu))?;
-    (holder.state == HolderState::Awake).then(|| holder.to_string())
+    (holder.state == LockHolderState::Running).then(|| holder.to_string())
 }
 
 /// Writes the file. The caller holds the lock for receiving. If it fails, `block-drbd` reads
 /// drbd.conf itself.
-pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: Prepared) {
+pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: CachedDrbdConf) {
     let Some(receiver) = receiver(system, domu) else {
         return;
     };
@@ -61,7 +61,7 @@ pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: Prepared) {
 
 /// Reads the file. `None` unless the process that receives the domU at this moment has written it,
 /// and has the same version as this one.
-pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<Prepared> {
+pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<CachedDrbdConf> {
     let text = system.read(Path::new(&path(domu))).ok()?;
     let file: ArrivalFile = serde_json::from_slice(&text).ok()?;
     let is_valid = file.version == VERSION && file.receiver == receiver(system, domu)?;
@@ -83,7 +83,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         let web: DomuName = "web".parse().unwrap();
-        let prepared = Prepared {
+        let prepared = CachedDrbdConf {
             major_version: DrbdVersion::V84,
             resources: vec![],
         };

@@ -1,7 +1,7 @@
 //! Reads every file that this host keeps, to find the damaged ones.
 //!
 //! The readers of these files go on without them, so that a damaged one prevents no failover. Only
-//! this module reports the damage. A module that adds a file adds its `audit` to [`all`].
+//! this module reports the damage. A module that adds a file adds its `audit` to [`damaged_files`].
 
 use crate::core::damage::OwnFile;
 use crate::core::message::Message;
@@ -30,7 +30,7 @@ pub(super) struct FileAudit<'a> {
 }
 
 /// Reads the files of all modules, and returns those that are damaged or unreadable.
-pub(crate) fn all(system: &dyn System) -> Vec<FailedFile> {
+pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
     autostart_files::audit(&mut audit);
     caps::audit(&mut audit);
@@ -45,8 +45,8 @@ pub(crate) fn all(system: &dyn System) -> Vec<FailedFile> {
     audit.failed
 }
 
-/// Like [`all`], for the notes of the domUs alone.
-pub(crate) fn notes(system: &dyn System) -> Vec<FailedFile> {
+/// Like [`damaged_files`], for the notes of the domUs alone.
+pub(crate) fn damaged_domu_notes(system: &dyn System) -> Vec<FailedFile> {
     let mut audit = FileAudit::new(system);
     domu_notes::audit(&mut audit);
     audit.failed
@@ -61,7 +61,7 @@ impl<'a> FileAudit<'a> {
     }
 
     /// Reads a file, if it exists. `fault` returns what is wrong with its text.
-    pub(super) fn text(
+    pub(super) fn check_text(
         &mut self,
         file: OwnFile,
         path: &str,
@@ -78,16 +78,21 @@ impl<'a> FileAudit<'a> {
     }
 
     /// Reads a file that has a `T` in JSON.
-    pub(super) fn json<T: DeserializeOwned>(&mut self, file: OwnFile, path: &str) {
-        self.text(file, path, |text| {
+    pub(super) fn check_json<T: DeserializeOwned>(&mut self, file: OwnFile, path: &str) {
+        self.check_text(file, path, |text| {
             let error = serde_json::from_str::<T>(text).err()?;
             Some(at_line(error.line()))
         });
     }
 
     /// Reads a file with one record on each line, and reports the first invalid line.
-    pub(super) fn lines(&mut self, file: OwnFile, path: &str, is_valid: impl Fn(&str) -> bool) {
-        self.text(file, path, |text| {
+    pub(super) fn check_lines(
+        &mut self,
+        file: OwnFile,
+        path: &str,
+        is_valid: impl Fn(&str) -> bool,
+    ) {
+        self.check_text(file, path, |text| {
             let mut lines = text.lines();
             let index = lines.position(|line| !line.trim().is_empty() && !is_valid(line))?;
             Some(at_line(index + 1))
@@ -96,7 +101,7 @@ impl<'a> FileAudit<'a> {
 
     /// Reads each file of a folder whose name is that of a domU or a host (`N`), with this ending.
     /// Each must have a `T` in JSON.
-    pub(super) fn json_in<N: FromStr, T: DeserializeOwned>(
+    pub(super) fn check_json_folder<N: FromStr, T: DeserializeOwned>(
         &mut self,
         file: fn(N) -> OwnFile,
         folder: &str,
@@ -104,7 +109,7 @@ impl<'a> FileAudit<'a> {
     ) {
         for name in self.system.list(Path::new(folder)).unwrap_or_default() {
             if let Some(Ok(owner)) = name.strip_suffix(ending).map(str::parse) {
-                self.json::<T>(file(owner), &format!("{folder}/{name}"));
+                self.check_json::<T>(file(owner), &format!("{folder}/{name}"));
             }
         }
     }

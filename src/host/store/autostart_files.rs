@@ -1,4 +1,6 @@
-//! The configs in `/etc/xen/drbd-auto`, and the files of `xen-drbd-auto` in `/run`.
+//! Reads and checks the configs from which domUs are started, above all those in
+//! `/etc/xen/drbd-auto`. Also keeps the files of `xen-drbd-auto` in `/run`: the boot state, and the
+//! checked copy of each config that is handed to the toolstack.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
@@ -28,7 +30,7 @@ pub(crate) const FOLDER: &str = domu_config::BOOT_FOLDER;
 pub(crate) const BOOT_STATE_FILE: &str = "/run/xen-drbd-auto/diary.json";
 
 /// The lock for a round, in which domUs are checked and started.
-pub(crate) const ROUND: &str = "xen-drbd-auto";
+pub(crate) const ROUND_LOCK: &str = "xen-drbd-auto";
 
 pub(crate) use crate::system::lock::DAEMON_LOCK as DAEMON;
 
@@ -46,13 +48,13 @@ pub(crate) struct PlannedStart {
 
 impl PlannedStart {
     /// The config's name in the boot state; `None` if it is not in [`FOLDER`].
-    pub(crate) fn file(&self) -> Option<&str> {
+    pub(crate) fn boot_file_name(&self) -> Option<&str> {
         self.path.strip_prefix(FOLDER)?.strip_prefix('/')
     }
 }
 
 /// The folder for the copies of configs from which domUs are created.
-const COPIES: &str = "/run/xen-drbd-auto";
+const CHECKED_CONFIGS_FOLDER: &str = "/run/xen-drbd-auto";
 
 /// Copies a checked config to `/run`, and returns the path of the copy. Between the check and the
 /// creation, the original could be replaced by a config with the name and disks of a domU that runs
@@ -65,7 +67,7 @@ pub(crate) fn copy_config(
     toolstack: Toolstack,
     planned: &PlannedStart,
 ) -> Result<String, Message> {
-    let path = format!("{COPIES}/{}.cfg", planned.domu);
+    let path = format!("{CHECKED_CONFIGS_FOLDER}/{}.cfg", planned.domu);
     system
         .replace(Path::new(&path), &planned.bytes)
         .map_err(|why| msg!("{}: {}", path, why))?;
@@ -81,7 +83,7 @@ pub(crate) fn copy_config(
     Ok(path)
 }
 
-/// The name of a config in [`FOLDER`], and what is planned or why nothing is.
+/// The name of a config in [`FOLDER`], with the start that it describes, or the error in it.
 pub(crate) type NamedConfig = (String, Result<PlannedStart, ConfigError>);
 
 /// Reads all configs in the folder, in the order of their names. Backup files of editors and
@@ -91,23 +93,23 @@ pub(crate) fn configs(
     system: &dyn System,
     host_state: &HostState,
 ) -> Result<Vec<NamedConfig>, Message> {
-    let files = names(system)?;
+    let files = config_file_names(system)?;
     let paths = files.iter().map(|file| format!("{FOLDER}/{file}"));
-    let mut found = all_planned(system, host_state, paths.collect());
+    let mut found = plan_starts(system, host_state, paths.collect());
     // If two files define the same domU, the first one is used, and the second one is an error.
     let mut path_by_domu: HashMap<DomuName, String> = HashMap::new();
     for planned in &mut found {
-        let Ok(this) = planned else { continue };
-        if let Some(path) = path_by_domu.get(&this.domu) {
-            let why = format!("{} is defined by {path} already", this.domu);
+        let Ok(start) = planned else { continue };
+        if let Some(path) = path_by_domu.get(&start.domu) {
+            let why = format!("{} is defined by {path} already", start.domu);
             *planned = Err(ConfigError::Refused(vec![why]));
         } else {
-            path_by_domu.insert(this.domu.clone(), this.path.clone());
+            path_by_domu.insert(start.domu.clone(), start.path.clone());
         }
     }
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
     for path in other_boot_configs(system, host_state, &path_by_domu) {
-        let planned = planned(system, host_state, &path);
+        let planned = plan_start(system, host_state, &path);
         configs.push((path, planned));
     }
     Ok(configs)
@@ -133,7 +135,7 @@ fn other_boot_configs(
     let mut found = Vec::new();
     for domu in domus {
         if !in_folder.contains_key(domu)
-            && let Some(config) = host_state.config(system, domu).0
+            && let Some(config) = host_state.find_config(system, domu).0
             && !config.path.starts_with(FOLDER)
             && host_state
                 .placement(system, domu, Some(&config.path))
@@ -148,7 +150,7 @@ fn other_boot_configs(
 }
 
 /// The names of the config files in the folder.
-pub(crate) fn names(system: &dyn System) -> Result<Vec<String>, Message> {
+pub(crate) fn config_file_names(system: &dyn System) -> Result<Vec<String>, Message> {
     Ok(all_names(system)?
         .into_iter()
         .filter(|name| why_ignored(system, name).is_none())
@@ -156,7 +158,7 @@ pub(crate) fn names(system: &dyn System) -> Result<Vec<String>, Message> {
 }
 
 /// The other files in the folder, and why they are not configs. The list is empty if the folder
-/// cannot be read, because [`names`] has reported that error already.
+/// cannot be read, because [`config_file_names`] has reported that error already.
 pub(crate) fn ignored_files(system: &dyn System) -> Vec<(String, &'static str)> {
     let names = all_names(system).unwrap_or_default();
     names
@@ -184,16 +186,16 @@ fn why_ignored(system: &dyn System, name: &str) -> Option<&'static str> {
 }
 
 /// Reads one config and checks everything that a start needs.
-pub(crate) fn planned(
+pub(crate) fn plan_start(
     system: &dyn System,
     host_state: &HostState,
     path: &str,
 ) -> Result<PlannedStart, ConfigError> {
-    all_planned(system, host_state, vec![path.to_string()]).remove(0)
+    plan_starts(system, host_state, vec![path.to_string()]).remove(0)
 }
 
 /// Reads and checks several configs. The results are in the order of the paths.
-fn all_planned(
+fn plan_starts(
     system: &dyn System,
     host_state: &HostState,
     paths: Vec<String>,
@@ -203,31 +205,31 @@ fn all_planned(
         file.map_err(|why| ConfigError::Refused(vec![format!("{path}: {why}")]))
     };
     let files: Vec<Result<ConfigText, ConfigError>> = paths.iter().map(open).collect();
-    let opened = files.iter().flatten().cloned().collect();
+    let readable_files = files.iter().flatten().cloned().collect();
     let read = host_state
-        .configs
-        .read(system, host_state.toolstack, opened);
+        .config_reader
+        .read(system, host_state.toolstack, readable_files);
     let mut configs = read.into_iter().map(|(_, config)| config);
     let checked = |file: Result<ConfigText, ConfigError>| {
         let file = file?;
         let config = configs
             .next()
-            .unwrap_or_else(|| Err(unknown("it was not read")));
+            .unwrap_or_else(|| Err(read_error("it was not read")));
         match config {
-            Err(ConfigError::ReadError(why)) => Err(unknown(format!("{}: {why}", file.path))),
-            config => plan(system, host_state, file, config?),
+            Err(ConfigError::ReadError(why)) => Err(read_error(format!("{}: {why}", file.path))),
+            config => check_config(system, host_state, file, config?),
         }
     };
     files.into_iter().map(checked).collect()
 }
 
 /// The error for a config that could not be checked. Unlike a refused one, it may be correct.
-fn unknown(why: impl Into<String>) -> ConfigError {
+fn read_error(why: impl Into<String>) -> ConfigError {
     ConfigError::ReadError(XenError::Unclear(why.into()))
 }
 
 /// Checks that the domU can be started with this name and these disks.
-fn plan(
+fn check_config(
     system: &dyn System,
     host_state: &HostState,
     ConfigText { path, bytes }: ConfigText,
@@ -241,13 +243,13 @@ fn plan(
         );
         ConfigError::Refused(vec![why])
     })?;
-    if let Some(why) = host_state.drbd.files_read_error() {
-        return Err(unknown(why));
+    if let Some(why) = host_state.drbd.conf_read_error() {
+        return Err(read_error(why));
     }
     let mut disks = Vec::new();
     let mut faults = Vec::new();
     for disk in &config.disks {
-        match host_state.planned_disk(system, disk) {
+        match host_state.check_disk_for_start(system, disk) {
             Ok(observed) => disks.push(observed),
             Err(why) => faults.push(format!(
                 "{path}: disk {} ({}): {why}",
@@ -258,7 +260,7 @@ fn plan(
     if !faults.is_empty() {
         return Err(ConfigError::Refused(faults));
     }
-    host_state.mark_missing(system, &mut disks);
+    host_state.note_resources_of_absent_disks(system, &mut disks);
     Ok(PlannedStart {
         path,
         domu,
@@ -279,7 +281,7 @@ pub(crate) fn boot_state(system: &dyn System, console: &dyn Console) -> BootStat
 
 /// Like [`boot_state`], for callers that write the file again. A damaged file is copied first,
 /// because it may show which DRBD options must be restored.
-pub(crate) fn boot_state_to_continue(system: &dyn System, console: &dyn Console) -> BootState {
+pub(crate) fn boot_state_for_update(system: &dyn System, console: &dyn Console) -> BootState {
     try_boot_state(system).unwrap_or_else(|damage| {
         let aside = format!("{BOOT_STATE_FILE}.damaged");
         let kept = system
@@ -313,7 +315,7 @@ pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
         .map_err(|why| format!("{BOOT_STATE_FILE} is damaged ({why}); earlier decisions are lost"))
 }
 
-pub(crate) fn save(system: &dyn System, boot_state: &BootState) -> Result<(), Message> {
+pub(crate) fn save_boot_state(system: &dyn System, boot_state: &BootState) -> Result<(), Message> {
     let text = serde_json::to_string(boot_state)?;
     system
         .replace(Path::new(BOOT_STATE_FILE), text.as_bytes())
@@ -322,7 +324,7 @@ pub(crate) fn save(system: &dyn System, boot_state: &BootState) -> Result<(), Me
 
 /// Removes the domU's decision from the boot state, if `is_outdated` says so. Nothing is done while
 /// a round is running, because that writes the boot state itself.
-pub(crate) fn forget_if(
+pub(crate) fn forget_decision_if(
     system: &dyn System,
     domu: &DomuName,
     is_outdated: fn(&BootState, &DomuName) -> bool,
@@ -334,16 +336,16 @@ pub(crate) fn forget_if(
     };
     // The first reading avoids a needless lock. Only the second one, under the lock, is changed.
     if read_if_outdated().is_some()
-        && let Ok(_round) = system.lock(ROUND, "xen-migrate")
+        && let Ok(_round) = system.lock(ROUND_LOCK, "xen-migrate")
         && let Some(mut boot_state) = read_if_outdated()
     {
         boot_state.forget(domu);
-        if let Err(why) = save(system, &boot_state) {
+        if let Err(why) = save_boot_state(system, &boot_state) {
             system.log(&why.english());
         }
     }
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json::<BootState>(OwnFile::BootState, BOOT_STATE_FILE);
+    audit.check_json::<BootState>(OwnFile::BootState, BOOT_STATE_FILE);
 }

@@ -1,6 +1,6 @@
-//! The record of a cap that a migration sets. It is written before the cap is set, so that the
-//! domU's own cap can be restored whatever happens. Like the domain, it does not outlive a boot of
-//! the host.
+//! Stores the record of a CPU cap with which a migration slows a domU. It is written before the cap
+//! is set, so that the domU's own cap can be restored whatever happens. Like the domain, it does
+//! not outlive a boot of the host.
 
 use crate::core::damage::OwnFile;
 use crate::core::names::DomuName;
@@ -31,8 +31,8 @@ pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
     let Ok(Some(record)) = read(system, domu) else {
         return false;
     };
-    match scheduler::find(system, id) {
-        Ok(found) => found.is_some_and(|(_, cap)| record.is_left(id, cap)),
+    match scheduler::scheduler_and_cap(system, id) {
+        Ok(found) => found.is_some_and(|(_, cap)| record.is_leftover_cap(id, cap)),
         Err(_) => true,
     }
 }
@@ -46,5 +46,5 @@ pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> io::Result<()> {
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json_in::<_, CapRecord>(OwnFile::Cap, FOLDER, ".cap");
+    audit.check_json_folder::<_, CapRecord>(OwnFile::Cap, FOLDER, ".cap");
 }

@@ -5,7 +5,7 @@
 //! file, the config is saved as an *offer* instead. No domU starts from an offer: it waits for
 //! `check --replace-config`.
 
-use crate::core::domu_config::COPIES;
+use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::lifecycle::notes::ReceivedConfig;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
@@ -18,7 +18,7 @@ use crate::system::System;
 use std::path::Path;
 
 pub(crate) fn copy_path(domu: &DomuName) -> String {
-    format!("{COPIES}/{domu}.cfg")
+    format!("{CONFIG_COPIES_FOLDER}/{domu}.cfg")
 }
 
 /// The path at which a config waits for `check --replace-config`. No file with this ending counts
@@ -131,9 +131,13 @@ pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Mes
 
 /// What to say when a domU is started from the file at `path`, if that is a copy, or if a peer has
 /// sent another.
-pub(crate) fn origin(context: Context<'_>, domu: &DomuName, path: &str) -> Option<Message> {
+pub(crate) fn notice_about_origin(
+    context: Context<'_>,
+    domu: &DomuName,
+    path: &str,
+) -> Option<Message> {
     let notes = domu_notes::read(context.system, domu).unwrap_or_default();
-    if !path.starts_with(COPIES) {
+    if !path.starts_with(CONFIG_COPIES_FOLDER) {
         let sent = notes.config.filter(|_| has_offer(context.system, domu))?;
         return Some(msg!(
             "Warning: {} differs from the config that {} has sent.",

@@ -1,4 +1,5 @@
-//! The hosts that an operator has declared dead on this one.
+//! Stores the declarations of this host: the hosts that an operator has named as dead in a
+//! failover. Starts do not wait for such a host, until it shows a sign of life.
 
 use crate::core::damage::OwnFile;
 use crate::core::dead_host::DeadHost;
@@ -27,7 +28,8 @@ pub(crate) fn add(system: &dyn System, new: DeadHost) -> Result<(), Message> {
             .find(|known| known.host.same_host(&new.host))
         {
             Some(known) => {
-                (known.since, known.by, known.reason) = (new.since, new.by, new.reason);
+                (known.since, known.declared_by, known.reason) =
+                    (new.since, new.declared_by, new.reason);
                 known.disks.extend(new.disks);
                 known.domus = unique([&known.domus[..], &new.domus].concat());
             }
@@ -65,5 +67,5 @@ fn update(system: &dyn System, change: impl FnOnce(&mut Vec<DeadHost>)) -> Resul
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json::<Vec<DeadHost>>(OwnFile::DeadHosts, PATH);
+    audit.check_json::<Vec<DeadHost>>(OwnFile::DeadHosts, PATH);
 }

@@ -19,18 +19,18 @@ use serde::de::DeserializeOwned;
 use std::path::Path;
 use std::time::Duration;
 
-const OWN: &str = "/var/lib/xen-migrate/own-list.json";
+const OWN_LIST_PATH: &str = "/var/lib/xen-migrate/own-list.json";
 
 /// The folder with `HOST.list` and `HOST.configs` for each host. The texts of the configs have a
 /// file of their own, because few commands need them.
-const RECEIVED: &str = "/var/lib/xen-migrate/lists";
+const RECEIVED_FOLDER: &str = "/var/lib/xen-migrate/lists";
 
 /// The file that says when `check --sync-only` ran last.
-const TIMER: &str = "/run/xen-migrate/sync-timer";
+const TIMER_PATH: &str = "/run/xen-migrate/sync-timer";
 
 /// The file that says why the timer's last sync has failed. It is in `/run`, because a full or
 /// read-only `/var` may be the reason.
-const FAILURE: &str = "/run/xen-migrate/sync-failure";
+const FAILURE_PATH: &str = "/run/xen-migrate/sync-failure";
 
 /// Within so many seconds of its last run, the timer counts as running.
 const TIMER_RUNS_WITHIN: u64 = 10 * 60;
@@ -56,12 +56,12 @@ pub(crate) fn lock_own(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, L
     brief_lock(system, "own-list", "sending the list of domUs", limit)
 }
 
-pub(crate) fn own(system: &dyn System) -> OwnList {
-    read(system, OWN).unwrap_or_default()
+pub(crate) fn read_own(system: &dyn System) -> OwnList {
+    read(system, OWN_LIST_PATH).unwrap_or_default()
 }
 
 pub(crate) fn save_own(system: &dyn System, own: &OwnList) -> Result<(), Message> {
-    write(system, OWN, own)
+    write(system, OWN_LIST_PATH, own)
 }
 
 pub(crate) fn update_own(
@@ -69,35 +69,37 @@ pub(crate) fn update_own(
     change: impl FnOnce(&mut OwnList),
 ) -> Result<(), Message> {
     let _lock = lock_own(system)?;
-    let mut list = own(system);
+    let mut list = read_own(system);
     change(&mut list);
     save_own(system, &list)
 }
 
 /// Saves that the timer has just run.
-pub(crate) fn note_timer(system: &dyn System) -> Result<(), Message> {
-    write(system, TIMER, &Moment::from(system.now()))
+pub(crate) fn note_timer_run(system: &dyn System) -> Result<(), Message> {
+    write(system, TIMER_PATH, &Moment::from(system.now()))
 }
 
 /// Saves why the timer has failed; `None`: a sync has succeeded.
-pub(crate) fn note_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
+pub(crate) fn note_sync_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
     match why {
-        Some(why) => write(system, FAILURE, &why),
-        None if system.access(Path::new(FAILURE)).is_ok() => Ok(system.remove(Path::new(FAILURE))?),
+        Some(why) => write(system, FAILURE_PATH, &why),
+        None if system.access(Path::new(FAILURE_PATH)).is_ok() => {
+            Ok(system.remove(Path::new(FAILURE_PATH))?)
+        }
         None => Ok(()),
     }
 }
 
 /// Why a standby may lack the current list.
 pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
-    let mut problems = own(system).problems();
-    problems.extend(read(system, FAILURE).map(|why: String| timer_problem(&why)));
+    let mut problems = read_own(system).problems();
+    problems.extend(read(system, FAILURE_PATH).map(|why: String| timer_problem(&why)));
     problems
 }
 
 pub(crate) fn is_timer_running(system: &dyn System) -> bool {
     let now = Moment::from(system.now());
-    read(system, TIMER).is_some_and(|last: Moment| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN)
+    read(system, TIMER_PATH).is_some_and(|last: Moment| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN)
 }
 
 /// The lock for the received lists. No peer is asked while it is held.
@@ -107,18 +109,18 @@ pub(crate) fn lock_received(system: &dyn System) -> Result<Box<dyn LockGuard + '
 }
 
 fn list_path(host: &HostName) -> String {
-    format!("{RECEIVED}/{host}.list")
+    format!("{RECEIVED_FOLDER}/{host}.list")
 }
 
 fn configs_path(host: &HostName) -> String {
-    format!("{RECEIVED}/{host}.configs")
+    format!("{RECEIVED_FOLDER}/{host}.configs")
 }
 
 pub(crate) fn all_received(system: &dyn System) -> ReceivedLists {
     let mut lists = ReceivedLists::new();
-    for name in system.list(Path::new(RECEIVED)).unwrap_or_default() {
+    for name in system.list(Path::new(RECEIVED_FOLDER)).unwrap_or_default() {
         if let Some(Ok(host)) = name.strip_suffix(".list").map(str::parse)
-            && let Some(list) = received(system, &host)
+            && let Some(list) = read_received(system, &host)
         {
             lists.insert(host, list);
         }
@@ -126,7 +128,7 @@ pub(crate) fn all_received(system: &dyn System) -> ReceivedLists {
     lists
 }
 
-pub(crate) fn received(system: &dyn System, host: &HostName) -> Option<DomuList> {
+pub(crate) fn read_received(system: &dyn System, host: &HostName) -> Option<DomuList> {
     read(system, &list_path(host))
 }
 
@@ -162,19 +164,19 @@ pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(
 pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     // The standbys forget the domU too, and so change their copy of this host's list. The record of
     // what was delivered to them is then wrong, and is dropped.
-    if own(system).list.kept(domu).is_some() {
+    if read_own(system).list.current_record(domu).is_some() {
         update_own(system, |own| own.deliveries.clear())?;
     }
     let mut hosts = all_received(system);
-    hosts.retain(|_, list| list.kept(domu).is_some());
+    hosts.retain(|_, list| list.current_record(domu).is_some());
     for host in hosts.keys() {
         let _lock = lock_received(system)?;
-        let mut list = received(system, host).unwrap_or_default();
+        let mut list = read_received(system, host).unwrap_or_default();
         let mut configs = received_configs(system, host);
-        if let Some(listed) = list.domus.get_mut(domu) {
-            listed.is_removed = true;
-            listed.starts_at_boot = false;
-            if let Some(config) = listed.config.take() {
+        if let Some(in_list) = list.domus.get_mut(domu) {
+            in_list.is_removed = true;
+            in_list.starts_at_boot = false;
+            if let Some(config) = in_list.config.take() {
                 configs.remove(&config.digest);
             }
         }
@@ -184,7 +186,7 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json::<OwnList>(OwnFile::OwnList, OWN);
-    audit.json_in::<_, DomuList>(OwnFile::ReceivedList, RECEIVED, ".list");
-    audit.json_in::<_, ConfigTexts>(OwnFile::ReceivedList, RECEIVED, ".configs");
+    audit.check_json::<OwnList>(OwnFile::OwnList, OWN_LIST_PATH);
+    audit.check_json_folder::<_, DomuList>(OwnFile::ReceivedList, RECEIVED_FOLDER, ".list");
+    audit.check_json_folder::<_, ConfigTexts>(OwnFile::ReceivedList, RECEIVED_FOLDER, ".configs");
 }

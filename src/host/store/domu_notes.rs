@@ -62,7 +62,7 @@ pub(in crate::host) fn takeover(system: &dyn System, domu: &DomuName) -> Option<
     read(system, domu).ok()?.takeover
 }
 
-pub(in crate::host) fn take_over(
+pub(in crate::host) fn save_takeover(
     system: &dyn System,
     domu: &DomuName,
     takeover: &Takeover,
@@ -107,12 +107,12 @@ pub(super) fn set_received_config(
 }
 
 /// Notes which data a failover leaves behind.
-pub(crate) fn abandon(
+pub(crate) fn save_abandoned_data(
     system: &dyn System,
     domu: &DomuName,
     old: AbandonedData,
 ) -> Result<(), Message> {
-    update(system, domu, |notes| notes.abandon(old))
+    update(system, domu, |notes| notes.add_abandoned_data(old))
 }
 
 /// Forgets the old data of a resource, because no disk has it any more.
@@ -128,7 +128,7 @@ pub(in crate::host) fn forget_old_data(
 }
 
 /// Replaces all notes of a domU by `kept`, which the caller has picked from a snapshot.
-pub(crate) fn keep_only(
+pub(crate) fn replace_all(
     system: &dyn System,
     domu: &DomuName,
     kept: DomuNotes,
@@ -136,10 +136,10 @@ pub(crate) fn keep_only(
     update(system, domu, |notes| *notes = kept)
 }
 
-/// Like `abandon`, for what another host has reported of old data. It is saved here, because that
-/// host may not answer at the next start. An error is only logged.
+/// Like `save_abandoned_data`, for what another host has reported of old data. It is saved here,
+/// because that host may not answer at the next start. An error is only logged.
 pub(crate) fn note_old_data(system: &dyn System, domu: &DomuName, old: &AbandonedData) {
-    if let Err(why) = abandon(system, domu, old.clone()) {
+    if let Err(why) = save_abandoned_data(system, domu, old.clone()) {
         system.log(&why.english());
     }
 }
@@ -150,7 +150,7 @@ pub(crate) fn accept_old_data(system: &dyn System, domu: &DomuName) -> Result<()
 }
 
 /// The domUs among these whose notes cannot be read, and why.
-pub(crate) fn damaged<'a>(
+pub(crate) fn read_errors<'a>(
     system: &dyn System,
     domus: impl Iterator<Item = &'a DomuName>,
 ) -> BTreeMap<DomuName, String> {
@@ -208,5 +208,5 @@ pub(in crate::host) fn save_mark(
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json_in::<_, DomuNotes>(OwnFile::Notes, FOLDER, ".json");
+    audit.check_json_folder::<_, DomuNotes>(OwnFile::DomuNotes, FOLDER, ".json");
 }

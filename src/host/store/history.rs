@@ -1,7 +1,7 @@
 //! Writes and reads the history of this host. It only serves people and estimates, so an error in
 //! writing is only logged.
 
-use crate::core::batch::deadline::Speeds;
+use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::damage::OwnFile;
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::history::{self, HistoryRecord, MemoryCopy, Operation};
@@ -24,34 +24,34 @@ pub(crate) const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
 /// An operation that has begun. `end` writes it to the history; if it is dropped, nothing is
 /// written.
 #[must_use]
-pub(crate) struct Recording<'a> {
+pub(crate) struct HistoryRecorder<'a> {
     system: &'a dyn System,
     record: HistoryRecord,
     began: Duration,
     is_cancelled: bool,
 }
 
-impl<'a> Recording<'a> {
+impl<'a> HistoryRecorder<'a> {
     pub(crate) fn begin(
         context: Context<'a>,
         operation: Operation,
         domu: &DomuName,
-    ) -> Recording<'a> {
+    ) -> HistoryRecorder<'a> {
         let record = HistoryRecord {
             time: Moment::from(context.system.now()),
             domu: domu.clone(),
             action: operation.word().to_string(),
             from: None,
             to: None,
-            who: who(context).unwrap_or_else(|| "system".to_string()),
+            who: requester(context).unwrap_or_else(|| "system".to_string()),
             seconds: 0,
             pause_ms: None,
-            copy: None,
+            memory_copy: None,
             outcome: String::new(),
             exit: 0,
             reason: context.reason.map(String::from),
         };
-        Recording {
+        HistoryRecorder {
             system: context.system,
             record,
             began: context.system.clock(),
@@ -60,19 +60,19 @@ impl<'a> Recording<'a> {
     }
 
     /// Sets the host on which the domU ran before.
-    pub(crate) fn source(mut self, host: &HostName) -> Self {
+    pub(crate) fn with_source(mut self, host: &HostName) -> Self {
         self.record.from = Some(host.clone());
         self
     }
 
     /// Sets the host on which the domU is to run.
-    pub(crate) fn target(mut self, host: &HostName) -> Self {
+    pub(crate) fn with_target(mut self, host: &HostName) -> Self {
         self.record.to = Some(host.clone());
         self
     }
 
     /// Moves the beginning back to `time`, for an operation that another process has begun.
-    pub(crate) fn since(mut self, time: Moment) -> Self {
+    pub(crate) fn backdated_to(mut self, time: Moment) -> Self {
         self.record.seconds = self.record.time.0.saturating_sub(time.0);
         self.record.time = self.record.time.min(time);
         self
@@ -80,7 +80,7 @@ impl<'a> Recording<'a> {
 
     /// Marks the operation as a start by the service `xen-drbd-auto`.
     pub(crate) fn at_boot(mut self, context: Context<'_>) -> Self {
-        self.record.who = who(context).unwrap_or_else(|| "boot".to_string());
+        self.record.who = requester(context).unwrap_or_else(|| "boot".to_string());
         self
     }
 
@@ -88,8 +88,8 @@ impl<'a> Recording<'a> {
         self.record.pause_ms = pause.map(millis);
     }
 
-    pub(crate) fn note_copy(&mut self, copy: MemoryCopy) {
-        self.record.copy = Some(copy);
+    pub(crate) fn note_memory_copy(&mut self, copy: MemoryCopy) {
+        self.record.memory_copy = Some(copy);
     }
 
     /// Records a failure as a cancellation, although there was no signal.
@@ -100,7 +100,7 @@ impl<'a> Recording<'a> {
     pub(crate) fn end(mut self, exit: Exit) {
         let system = self.system;
         self.record.seconds += system.clock().saturating_sub(self.began).as_secs();
-        let is_cancelled = self.is_cancelled || system.stopping();
+        let is_cancelled = self.is_cancelled || system.is_stop_requested();
         self.record.outcome = history::outcome(exit, is_cancelled).to_string();
         self.record.exit = exit.code();
         system.log(&self.record.to_string());
@@ -120,7 +120,7 @@ impl<'a> Recording<'a> {
 }
 
 /// The peer, the cluster or the user that has asked for the command.
-pub(crate) fn who(context: Context<'_>) -> Option<String> {
+pub(crate) fn requester(context: Context<'_>) -> Option<String> {
     if let Some(peer) = context.asked_by {
         Some(peer.to_string())
     } else if !context.environment.ocf.is_empty() {
@@ -140,22 +140,22 @@ pub(crate) fn read(system: &dyn System) -> io::Result<String> {
 
 /// How fast this host will send domUs, judged by its history and the bandwidth limit. The limit is
 /// that of the `typed` options, or else that of the settings.
-pub(crate) fn speeds(system: &dyn System, typed: WireOptions) -> Speeds {
+pub(crate) fn speeds(system: &dyn System, typed: WireOptions) -> MigrationSpeeds {
     let (records, _) = history::parse(&read(system).unwrap_or_default());
-    let wire = typed.or(settings::peek(system, SettingsFile::Migrate).wire);
-    Speeds::new(&records, wire.limit())
+    let wire = typed.or(settings::read_without_warnings(system, SettingsFile::Migrate).wire);
+    MigrationSpeeds::new(&records, wire.limit())
 }
 
 fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {
     let limit = Duration::from_secs(5);
     let _lock =
         brief_lock(system, "history", "writing the history", limit).map_err(io::Error::other)?;
-    let text = history::appended(&read(system)?, record);
+    let text = history::with_record_appended(&read(system)?, record);
     system.replace(Path::new(PATH), text.as_bytes())
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.lines(OwnFile::History, PATH, |line| {
+    audit.check_lines(OwnFile::History, PATH, |line| {
         serde_json::from_str::<HistoryRecord>(line).is_ok()
     });
 }

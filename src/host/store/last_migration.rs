@@ -28,7 +28,7 @@ pub(crate) struct LastMigration {
 
 /// Saves a migration to `host` as the last one. An error is only logged, because the migration has
 /// succeeded all the same.
-pub(crate) fn note(
+pub(crate) fn save(
     system: &dyn System,
     domu: &DomuName,
     host: &HostName,
@@ -54,7 +54,7 @@ pub(crate) fn note_percent(system: &dyn System, domu: &DomuName, percent: u64) {
     let _ = system.replace(&percent_path(domu), format!("{percent}\n").as_bytes());
 }
 
-pub(crate) fn percent(system: &dyn System, domu: &DomuName) -> Option<u64> {
+pub(crate) fn read_percent(system: &dyn System, domu: &DomuName) -> Option<u64> {
     let text = String::from_utf8(system.read(&percent_path(domu)).ok()?).ok()?;
     text.trim().parse().ok()
 }
@@ -64,7 +64,7 @@ fn percent_path(domu: &DomuName) -> PathBuf {
 }
 
 /// The last migration since the boot.
-pub(crate) fn last(system: &dyn System) -> Option<LastMigration> {
+pub(crate) fn read(system: &dyn System) -> Option<LastMigration> {
     serde_json::from_str(&String::from_utf8_lossy(
         &system.read(Path::new(PATH)).ok()?,
     ))

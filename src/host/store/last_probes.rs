@@ -27,9 +27,9 @@ pub(crate) fn begin(system: &dyn System, hosts: &[HostName], own_resources: &[Re
         for host in hosts {
             probes.push(LastProbe {
                 host: host.clone(),
-                ended: None,
+                last_silent_at: None,
                 has_responded: false,
-                own_resources: own_resources.to_vec(),
+                already_primary_resources: own_resources.to_vec(),
             });
         }
     });
@@ -42,13 +42,13 @@ pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
 }
 
 /// Notes that another probe has found these hosts silent.
-pub(crate) fn renew(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
+pub(crate) fn note_silence(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
     update(system, |probes| {
         for probe in probes
             .iter_mut()
             .filter(|probe| has_host(hosts, &probe.host))
         {
-            probe.ended = Some(ended);
+            probe.last_silent_at = Some(ended);
         }
     });
 }

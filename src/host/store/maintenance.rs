@@ -19,7 +19,7 @@ const PATH: &str = "/var/lib/xen-migrate/maintenance";
 
 /// Describes the maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new
 /// fan)`. If the file cannot be read, the host counts as in maintenance.
-pub(crate) fn mark(system: &dyn System) -> Option<String> {
+pub(crate) fn description(system: &dyn System) -> Option<String> {
     let text = match system.read(Path::new(PATH)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return None,
         Err(why) => return Some(format!("in maintenance ({PATH}: {why})")),
@@ -28,18 +28,18 @@ pub(crate) fn mark(system: &dyn System) -> Option<String> {
     let (until, reason) = text.split_once(' ').unwrap_or((&text, ""));
     // Older versions stored a reason of any length.
     let reason = shortened(reason, LONGEST_REASON);
-    let is_over = end_in(&text).is_some_and(|until| until <= system.now());
+    let is_over = parse_end_time(&text).is_some_and(|until| until <= system.now());
     (!text.is_empty() && !is_over).then(|| format!("in maintenance until {until} ({reason})"))
 }
 
 /// Whether the maintenance lasts longer than this time from now.
-pub(crate) fn outlasts(system: &dyn System, time: Duration) -> bool {
+pub(crate) fn lasts_longer_than(system: &dyn System, time: Duration) -> bool {
     let text = system.read(Path::new(PATH)).unwrap_or_default();
-    end_in(&String::from_utf8_lossy(&text)).is_some_and(|until| until > system.now() + time)
+    parse_end_time(&String::from_utf8_lossy(&text)).is_some_and(|until| until > system.now() + time)
 }
 
 /// The end of the maintenance, which is the first word of the file's text.
-fn end_in(text: &str) -> Option<SystemTime> {
+fn parse_end_time(text: &str) -> Option<SystemTime> {
     humantime::parse_rfc3339(text.split_whitespace().next()?).ok()
 }
 
@@ -53,14 +53,14 @@ pub(crate) fn end(system: &dyn System) -> io::Result<()> {
 
 /// Why no domU may migrate here, and `xen-drbd-auto` starts none: this host shuts down or is in
 /// maintenance. `None` if it takes domUs.
-pub(crate) fn closed(system: &dyn System) -> Option<Message> {
+pub(crate) fn why_host_refuses_domus(system: &dyn System) -> Option<Message> {
     let down = shutdown_mark::why_shutting_down(system).map(|who| shutdown_mark::refusal(&who));
-    down.or_else(|| mark(system).map(|mark| msg!("the host is {}", mark)))
+    down.or_else(|| description(system).map(|mark| msg!("the host is {}", mark)))
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.text(OwnFile::Maintenance, PATH, |text| {
-        let is_valid = text.trim().is_empty() || end_in(text).is_some();
+    audit.check_text(OwnFile::Maintenance, PATH, |text| {
+        let is_valid = text.trim().is_empty() || parse_end_time(text).is_some();
         (!is_valid).then(|| at_line(1))
     });
 }

@@ -1,7 +1,7 @@
 //! Reads the table of this host, `/etc/xen/migrate-tab.txt`.
 
 use crate::core::advice::{Advice, Note};
-use crate::core::migrate_tab::{self, MOST_ENTRIES, Table};
+use crate::core::migrate_tab::{self, MAX_ENTRIES, Table};
 use crate::core::names::HostName;
 use crate::core::plain_text;
 use crate::host::observe::inspect::InspectError;
@@ -11,8 +11,8 @@ use std::io;
 use std::path::Path;
 
 /// Suggests a host of the table for a name that is not in it.
-pub(crate) fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice> {
-    read(system).ok()?.meant_host(typed)
+pub(crate) fn suggest_similar_host(system: &dyn System, typed: &HostName) -> Option<Advice> {
+    read(system).ok()?.suggest_similar_host(typed)
 }
 
 /// Reads the table. A missing table is empty. Entries with errors are left out, and listed in
@@ -20,12 +20,12 @@ pub(crate) fn meant_host(system: &dyn System, typed: &HostName) -> Option<Advice
 pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
     match system.read(Path::new(migrate_tab::PATH)) {
         Ok(bytes) => {
-            let text = plain_text::read(&bytes);
+            let text = plain_text::normalized_text(&bytes);
             check_length(migrate_tab::PATH, &text)?;
             Ok(migrate_tab::parse(&text))
         }
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Table {
-            missing: true,
+            is_missing: true,
             ..Table::default()
         }),
         Err(why) => Err(InspectError::unreadable(migrate_tab::PATH, &why)),
@@ -35,9 +35,9 @@ pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
 /// Refuses a table, or a state file, with too many entries.
 pub(crate) fn check_length(path: &str, text: &str) -> Result<(), InspectError> {
     if migrate_tab::is_too_long(text) {
-        let what = msg!("{}: too many entries, the limit is {}", path, MOST_ENTRIES);
+        let what = msg!("{}: too many entries, the limit is {}", path, MAX_ENTRIES);
         let see = Advice::See(format!("wc -l {path}"));
-        return Err(InspectError::Faulty(Note::new(what, [see])));
+        return Err(InspectError::FaultyFile(Note::new(what, [see])));
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! How far each resync had come at the last check.
+//! Stores how far each resync had come at the last check, so that a later check can tell that it
+//! has stalled.
 
 use crate::core::drbd::Replica;
 use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs};

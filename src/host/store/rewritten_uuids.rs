@@ -51,5 +51,5 @@ fn read(system: &dyn System) -> Vec<RewrittenUuids> {
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.json::<Vec<RewrittenUuids>>(OwnFile::RewrittenUuids, PATH);
+    audit.check_json::<Vec<RewrittenUuids>>(OwnFile::RewrittenUuids, PATH);
 }

@@ -1,4 +1,5 @@
-//! Reads the files in `/etc/default`.
+//! Reads the operator's settings from the files in `/etc/default`. A wrong setting is a warning for
+//! most commands, and a finding for `check`.
 
 use crate::core::file_error;
 use crate::core::health::Finding;
@@ -15,7 +16,7 @@ use std::path::Path;
 
 /// How many wrong settings get a warning. More would hide the output of the command, and `check`
 /// lists them all.
-const MOST_WARNINGS: usize = 3;
+const MAX_WARNINGS: usize = 3;
 
 /// Reads the settings of a file. An error is only a warning: it must not stop an evacuation, or the
 /// starts at boot.
@@ -24,7 +25,7 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     let (settings, warnings) = match text(context.system, file) {
         Ok(text) => {
             let (settings, mut faults) = file.parse(&text);
-            faults.truncate(MOST_WARNINGS);
+            faults.truncate(MAX_WARNINGS);
             (settings, file_error::render_all(&faults, path, &text))
         }
         Err(why) => {
@@ -47,7 +48,7 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
 }
 
 /// Like `read`, but prints no warnings. It is for a command that does not use the settings itself.
-pub(crate) fn peek(system: &dyn System, file: SettingsFile) -> HostSettings {
+pub(crate) fn read_without_warnings(system: &dyn System, file: SettingsFile) -> HostSettings {
     file.parse(&text(system, file).unwrap_or_default()).0
 }
 
@@ -75,7 +76,7 @@ pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
 /// The text of a file. A missing one counts as empty.
 fn text(system: &dyn System, file: SettingsFile) -> io::Result<String> {
     match system.read(Path::new(file.path())) {
-        Ok(bytes) => Ok(plain_text::read(&bytes)),
+        Ok(bytes) => Ok(plain_text::normalized_text(&bytes)),
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),
         Err(why) => Err(why),
     }

@@ -15,7 +15,7 @@ use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::exit::{Exit, Failure};
 use crate::core::names::DomuName;
-use crate::core::status_file::{MigrationState, Moment, StateEntry, StatusFile};
+use crate::core::status_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
@@ -30,7 +30,7 @@ const PATH: &str = "/var/lib/xen-migrate/sent-at-shutdown";
 
 /// The domUs that a shutdown has sent away.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Sent {
+pub(crate) struct EvacuatedDomus {
     /// The domUs, each with the time since which it is away. The time is `None` for a domU of the
     /// last shutdown while that runs, if it was killed, or if the domU's migration was interrupted.
     domus: Vec<(DomuName, Option<Moment>)>,
@@ -40,11 +40,11 @@ pub(crate) struct Sent {
     ended: Option<Moment>,
 }
 
-impl Sent {
-    pub(crate) fn read(system: &dyn System) -> Result<Sent, Failure> {
+impl EvacuatedDomus {
+    pub(crate) fn read(system: &dyn System) -> Result<EvacuatedDomus, Failure> {
         match system.read(Path::new(PATH)) {
-            Ok(bytes) => Ok(Sent::parse(&String::from_utf8_lossy(&bytes))),
-            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Sent::default()),
+            Ok(bytes) => Ok(EvacuatedDomus::parse(&String::from_utf8_lossy(&bytes))),
+            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(EvacuatedDomus::default()),
             Err(why) => Err(Failure::new(
                 Exit::Failed,
                 msg!("{}: {}\n  No changes made.", PATH, why),
@@ -60,9 +60,11 @@ impl Sent {
         entries: &[StateEntry],
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        let before = entries.iter().filter(|entry| self.has(entry));
+        let before = entries
+            .iter()
+            .filter(|entry| self.is_away_by_shutdown(entry));
         let before = before.map(|entry| (entry.domu.clone(), Some(entry.since)));
-        *self = Sent {
+        *self = EvacuatedDomus {
             domus: before.chain(domus.map(|domu| (domu, None))).collect(),
             begun: Some(Moment::from(system.now())),
             ended: None,
@@ -91,12 +93,13 @@ impl Sent {
 
     /// Notes that these domUs are about to migrate back. If that fails, the state file gets a new
     /// time for the domU, and it must still count as sent away by the shutdown.
-    pub(crate) fn come_back(
+    pub(crate) fn begin_return(
         &mut self,
         system: &dyn System,
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        // `add` lists them without a time. With no end either, `has` accepts any later time.
+        // `add` lists them without a time. With no end either, `is_away_by_shutdown` accepts any
+        // later time.
         self.ended = None;
         self.add(system, domus)?;
         self.write(system)
@@ -108,12 +111,13 @@ impl Sent {
     pub(crate) fn end(
         &mut self,
         system: &dyn System,
-        status_file: &StatusFile,
+        status_file: &StateFile,
     ) -> Result<(), Failure> {
         self.domus.retain_mut(|(domu, since)| {
             let entry = status_file.state_entry(domu);
-            let is_away =
-                |entry: &&StateEntry| entry.state == MigrationState::Away && entry.open.is_empty();
+            let is_away = |entry: &&StateEntry| {
+                entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()
+            };
             *since = since.or(entry.filter(is_away).map(|entry| entry.since));
             since.is_some() || entry.is_some()
         });
@@ -124,12 +128,13 @@ impl Sent {
 
     /// The explanation for a domU that is on the list but does not come back, because it was away
     /// before the shutdown began. `None` for any other domU.
-    pub(crate) fn doubt(&self, entry: &StateEntry) -> Option<String> {
-        let is_listed = self.domus.contains(&(entry.domu.clone(), None));
-        let begun = self
-            .begun
-            .filter(|begun| entry.since < *begun && is_listed)?;
-        (entry.state == MigrationState::Away && !self.has(entry)).then(|| {
+    pub(crate) fn why_not_brought_back(&self, entry: &StateEntry) -> Option<String> {
+        let is_listed_without_time = self.domus.contains(&(entry.domu.clone(), None));
+        let begun = self.begun?;
+        if !is_listed_without_time || entry.since >= begun {
+            return None;
+        }
+        (entry.state == MigrationState::Away && !self.is_away_by_shutdown(entry)).then(|| {
             format!(
                 "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: {}",
                 entry.domu, entry.since, OwnCommand::Reverse(&entry.domu)
@@ -138,7 +143,7 @@ impl Sent {
     }
 
     /// Whether a domU is away because of a shutdown.
-    pub(crate) fn has(&self, entry: &StateEntry) -> bool {
+    pub(crate) fn is_away_by_shutdown(&self, entry: &StateEntry) -> bool {
         let left_during_shutdown = self.begun.is_some_and(|begun| begun <= entry.since)
             && self.ended.is_none_or(|ended| entry.since <= ended);
         // A time on the list must be that of the state file. A domU without one must have left
@@ -151,9 +156,9 @@ impl Sent {
             && domus.any(|(domu, since)| *domu == entry.domu && time_fits(since))
     }
 
-    fn parse(text: &str) -> Sent {
+    fn parse(text: &str) -> EvacuatedDomus {
         let moment = |word: &str| humantime::parse_rfc3339(word).ok().map(Moment::from);
-        let mut sent = Sent::default();
+        let mut sent = EvacuatedDomus::default();
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
@@ -201,12 +206,15 @@ impl Sent {
 
 /// Removes the domUs from the file for which `stays` is false. It is read again, because another
 /// process can have changed it.
-pub(crate) fn keep(system: &dyn System, stays: impl Fn(&DomuName) -> bool) -> Result<(), Failure> {
+pub(crate) fn retain(
+    system: &dyn System,
+    stays: impl Fn(&DomuName) -> bool,
+) -> Result<(), Failure> {
     // After the time limit, the list is changed without the lock.
     let limit = Duration::from_millis(2500);
     let purpose = "writing what a shutdown sent away";
     let _lock = brief_lock(system, "sent-at-shutdown", purpose, limit);
-    let mut sent = Sent::read(system)?;
+    let mut sent = EvacuatedDomus::read(system)?;
     let before = sent.domus.len();
     sent.domus.retain(|(domu, _)| stays(domu));
     if sent.domus.len() == before {
@@ -220,17 +228,17 @@ pub(crate) fn keep(system: &dyn System, stays: impl Fn(&DomuName) -> bool) -> Re
 pub(crate) fn unlist_before_migration(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
     if why_shutting_down(system).is_none()
-        && let Err(stop) = keep(system, |other| other != domu)
+        && let Err(failure) = retain(system, |other| other != domu)
     {
         context
             .console
-            .print_message(To::Err, &msg!("note: {}", stop.text()));
+            .print_message(To::Err, &msg!("note: {}", failure.text()));
     }
 }
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.lines(OwnFile::SentAtShutdown, PATH, |line| {
-        line.starts_with('#') || Sent::parse(line) != Sent::default()
+    audit.check_lines(OwnFile::SentAtShutdown, PATH, |line| {
+        line.starts_with('#') || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
     });
 }
 
@@ -244,17 +252,17 @@ mod tests {
             state: MigrationState::Away,
             host: "beta".parse().unwrap(),
             since: Moment(since),
-            open: vec![],
+            resources_to_restore: vec![],
             home: None,
-            from: None,
-            never: false,
+            previous_host: None,
+            never_ran_here: false,
         }
     }
 
     #[test]
     fn what_went_at_another_time_went_for_another_reason() {
         let (begun, ended) = (Some(Moment(100)), Some(Moment(200)));
-        let mut sent = Sent {
+        let mut sent = EvacuatedDomus {
             domus: vec![
                 ("web".parse().unwrap(), None),
                 ("db".parse().unwrap(), Some(Moment(50))),
@@ -262,32 +270,39 @@ mod tests {
             begun,
             ended,
         };
-        assert_eq!(Sent::parse(&sent.text()), sent);
-        assert!(sent.has(&state_entry("web", 100)) && sent.has(&state_entry("web", 200)));
+        assert_eq!(EvacuatedDomus::parse(&sent.text()), sent);
         assert!(
-            !sent.has(&state_entry("web", 99))
-                && !sent.has(&state_entry("web", 201))
-                && !sent.has(&state_entry("mail", 150))
+            sent.is_away_by_shutdown(&state_entry("web", 100))
+                && sent.is_away_by_shutdown(&state_entry("web", 200))
         );
         assert!(
-            sent.has(&state_entry("db", 50)) && !sent.has(&state_entry("db", 150)),
+            !sent.is_away_by_shutdown(&state_entry("web", 99))
+                && !sent.is_away_by_shutdown(&state_entry("web", 201))
+                && !sent.is_away_by_shutdown(&state_entry("mail", 150))
+        );
+        assert!(
+            sent.is_away_by_shutdown(&state_entry("db", 50))
+                && !sent.is_away_by_shutdown(&state_entry("db", 150)),
             "an earlier shutdown sent it, and not the later migration"
         );
         sent.ended = None;
-        assert_eq!(Sent::parse(&sent.text()), sent);
+        assert_eq!(EvacuatedDomus::parse(&sent.text()), sent);
         assert!(
-            sent.has(&state_entry("web", 201)),
+            sent.is_away_by_shutdown(&state_entry("web", 201)),
             "that run was killed, and the migration was recovered later"
         );
-        assert!(!Sent::default().has(&state_entry("web", 150)));
+        assert!(!EvacuatedDomus::default().is_away_by_shutdown(&state_entry("web", 150)));
         assert!(
-            sent.doubt(&state_entry("web", 99))
+            sent.why_not_brought_back(&state_entry("web", 99))
                 .is_some_and(|text| text.contains("not by the shutdown"))
         );
         assert!(
-            sent.doubt(&state_entry("web", 150)).is_none()
-                && sent.doubt(&state_entry("mail", 99)).is_none()
-                && sent.doubt(&state_entry("db", 50)).is_none()
+            sent.why_not_brought_back(&state_entry("web", 150))
+                .is_none()
+                && sent
+                    .why_not_brought_back(&state_entry("mail", 99))
+                    .is_none()
+                && sent.why_not_brought_back(&state_entry("db", 50)).is_none()
         );
     }
 }

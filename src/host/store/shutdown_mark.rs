@@ -14,7 +14,7 @@ use crate::host::context::Context;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::status_file;
 use crate::msg;
-use crate::system::{Console, Holder, SleepEnd, System, To};
+use crate::system::{Console, LockHolder, SleepEnd, System, To};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -33,16 +33,19 @@ const JUST_EMPTIED: Duration = Duration::from_secs(15 * 60);
 pub(crate) const BATCH_LOCK: &str = "all";
 
 /// How long to wait for incoming migrations without `--deadline`.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const DEFAULT_ARRIVAL_WAIT: Duration = Duration::from_secs(60);
 
 /// How long the source may take to confirm a migration after the memory has arrived: it runs some
 /// programs and an ssh, perhaps on a busy host.
-const CONFIRMATION: Duration = Duration::from_secs(45);
+const CONFIRMATION_TIME: Duration = Duration::from_secs(45);
 
 /// Why this host counts as shutting down; `None` if it stays up. It counts so while a shutdown
 /// holds the lock, if the mark is set, and if the mark cannot be read.
 pub(crate) fn why_shutting_down(system: &dyn System) -> Option<String> {
-    if let Some(who) = system.lock_holder(BATCH_LOCK).filter(Holder::shuts_down) {
+    if let Some(who) = system
+        .lock_holder(BATCH_LOCK)
+        .filter(LockHolder::evacuates_for_shutdown)
+    {
         return Some(who.to_string());
     }
     match system.read(Path::new(MARK)) {
@@ -75,8 +78,8 @@ pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
 /// not send its domUs here.
 pub(crate) fn was_just_emptied(system: &dyn System) -> bool {
     let text = system.read(Path::new(EMPTIED)).unwrap_or_default();
-    let then = humantime::parse_rfc3339(String::from_utf8_lossy(&text).trim());
-    then.is_ok_and(|then| system.now() < then + JUST_EMPTIED)
+    let emptied_at = humantime::parse_rfc3339(String::from_utf8_lossy(&text).trim());
+    emptied_at.is_ok_and(|emptied_at| system.now() < emptied_at + JUST_EMPTIED)
 }
 
 /// Removes the mark "emptied". If this fails, other hosts are only more careful.
@@ -91,7 +94,7 @@ pub(crate) fn refusal(who: &str) -> Message {
 
 /// Sets the mark. If that fails, the domUs migrate away all the same: while this process runs, its
 /// lock has the same effect.
-pub(crate) fn mark(system: &dyn System, console: &dyn Console) {
+pub(crate) fn mark_shutting_down(system: &dyn System, console: &dyn Console) {
     if let Err(why) = system.replace(
         Path::new(MARK),
         format!("{}\n", Moment::from(system.now())).as_bytes(),
@@ -126,7 +129,7 @@ pub(crate) fn clear_shutdown_mark(system: &dyn System, console: &dyn Console) {
 /// must then migrate away again. No further ones begin, so this ends soon.
 pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Option<Duration>) {
     let system = context.system;
-    let until = until.unwrap_or_else(|| system.clock() + PATIENCE);
+    let until = until.unwrap_or_else(|| system.clock() + DEFAULT_ARRIVAL_WAIT);
     // When a process was last seen working on one of the arriving domUs.
     let mut last_busy = system.clock();
     let mut reported = false;
@@ -137,16 +140,16 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
         let entries = status_file
             .state_entries
             .iter()
-            .filter(|entry| entry.state.comes());
+            .filter(|entry| entry.state.is_incoming());
         let entries: Vec<&StateEntry> = entries.collect();
         let now = system.clock();
         if entries
             .iter()
-            .any(|entry| at_work(context, entry).is_some())
+            .any(|entry| lock_holder_and_source(context, entry).is_some())
         {
             last_busy = now;
         }
-        if entries.is_empty() || now - last_busy >= CONFIRMATION || now >= until {
+        if entries.is_empty() || now - last_busy >= CONFIRMATION_TIME || now >= until {
             return;
         }
         if !std::mem::replace(&mut reported, true) {
@@ -154,7 +157,7 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
             let text = msg!("Waiting for incoming migrations: {}", join(names, ", "));
             context.console.print_message(To::Err, &text);
         }
-        if context.sleep(Duration::from_secs(1)) == SleepEnd::Stopped {
+        if context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
             return;
         }
     }
@@ -162,12 +165,14 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
 
 /// The process on this host that works on the domU, if there is one. If it receives the domU, the
 /// source of the migration is returned with it.
-pub(crate) fn at_work(
+pub(crate) fn lock_holder_and_source(
     context: Context<'_>,
     entry: &StateEntry,
-) -> Option<(Holder, Option<HostName>)> {
+) -> Option<(LockHolder, Option<HostName>)> {
     let system = context.system;
-    let receives = system.lock_holder(&receive_lock_name(&entry.domu));
-    let receives = receives.map(|who| (who, Some(entry.host.clone())));
-    receives.or_else(|| Some((system.lock_holder(&lock_name(&entry.domu))?, None)))
+    if let Some(receiver) = system.lock_holder(&receive_lock_name(&entry.domu)) {
+        return Some((receiver, Some(entry.host.clone())));
+    }
+    let holder = system.lock_holder(&lock_name(&entry.domu))?;
+    Some((holder, None))
 }

@@ -4,10 +4,10 @@ use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
 use crate::core::message::Message;
-use crate::core::migrate_tab::MOST_ENTRIES;
+use crate::core::migrate_tab::MAX_ENTRIES;
 use crate::core::names::{DomuName, HostName};
 use crate::core::rename::HostRename;
-use crate::core::status_file::{self, COPY, PATH, StatusFile};
+use crate::core::status_file::{self, DUPLICATE_PATH, PATH, StateFile};
 use crate::core::{file_error, plain_text};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::InspectError;
@@ -34,7 +34,7 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 
 /// Reads the state file. If the file in `/etc/xen` is missing, or was copied from another host, its
 /// duplicate in `/var` counts. If both are missing, the state file is empty.
-pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, InspectError> {
+pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StateFile, InspectError> {
     let mut foreign = Vec::new();
     for path in paths(system) {
         let Some(status_file) = read_file(system, path)? else {
@@ -49,34 +49,35 @@ pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StatusFile, Ins
         let mut entries = status_file.state_entries.iter();
         return match entries.find(|entry| entry.host.same_host(us)) {
             None => Ok(status_file),
-            Some(entry) => Err(names_this_host(path, &entry.domu)),
+            Some(entry) => Err(self_reference_error(path, &entry.domu)),
         };
     }
     let Some((path, last)) = foreign.last() else {
-        return Ok(StatusFile::default());
+        return Ok(StateFile::default());
     };
     // Every file that exists was written under another host name. That is an error, with one
     // exception: the duplicate is foreign too, the files agree, and they have no entries. Then this
     // host was renamed or cloned while no domU was migrated, and the files say no more than missing
     // ones. A foreign file in `/etc/xen` alone may have overwritten entries of this host.
     let is_empty = last.state_entries.is_empty() && foreign.iter().all(|(_, file)| file == last);
-    let Some(of) = last.of.as_ref().filter(|_| !is_empty || *path != COPY) else {
-        return Ok(StatusFile::default());
-    };
-    Err(of_another_host(path, of, us))
+    let is_harmless = is_empty && *path == DUPLICATE_PATH;
+    match &last.written_by {
+        Some(writer) if !is_harmless => Err(foreign_file_error(path, writer, us)),
+        _ => Ok(StateFile::default()),
+    }
 }
 
-fn names_this_host(path: &str, domu: &DomuName) -> InspectError {
+fn self_reference_error(path: &str, domu: &DomuName) -> InspectError {
     let what = msg!(
         "{}: the entry of {} names this host as the other one",
         path,
         domu
     );
     let advice = msg!("Correct that entry; `xl list` on each host shows where the domU is.");
-    InspectError::Faulty(Note::new(what, [Advice::Do(advice)]))
+    InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
 }
 
-fn of_another_host(path: &str, of: &HostName, us: &HostName) -> InspectError {
+fn foreign_file_error(path: &str, of: &HostName, us: &HostName) -> InspectError {
     let what = msg!("{} belongs to {}, but this host is {}", path, of, us);
     let status = Message::command(OwnCommand::StatusOfFleet.to_string());
     let copied = msg!(
@@ -86,15 +87,15 @@ fn of_another_host(path: &str, of: &HostName, us: &HostName) -> InspectError {
     );
     let rename = format!("{} --renamed-from {of}", OwnCommand::Setup(us.as_str()));
     let renamed = Advice::If(msg!("this host was renamed"), rename);
-    InspectError::Faulty(Note::new(what, [Advice::Do(copied), renamed]))
+    InspectError::FaultyFile(Note::new(what, [Advice::Do(copied), renamed]))
 }
 
 /// The state file and its duplicate, in the order in which they count.
 fn paths(system: &dyn System) -> [&'static str; 2] {
     if is_only_in_memory(system) {
-        [IN_MEMORY, COPY]
+        [IN_MEMORY, DUPLICATE_PATH]
     } else {
-        [PATH, COPY]
+        [PATH, DUPLICATE_PATH]
     }
 }
 
@@ -105,7 +106,7 @@ pub(crate) fn rename_host(
 ) -> Result<bool, InspectError> {
     let mut is_changed = false;
     write_under_lock(system, |us| {
-        let before = match under_old_name(system, rename, us)? {
+        let before = match read_under_old_name(system, rename, us)? {
             Some(status_file) => status_file,
             None => read(system, us)?,
         };
@@ -118,11 +119,11 @@ pub(crate) fn rename_host(
 }
 
 /// The state file that this host wrote before it was renamed, unless it has written one since.
-fn under_old_name(
+fn read_under_old_name(
     system: &dyn System,
     rename: HostRename<'_>,
     us: &HostName,
-) -> Result<Option<StatusFile>, InspectError> {
+) -> Result<Option<StateFile>, InspectError> {
     let mut files = Vec::new();
     for path in paths(system) {
         files.extend(read_file(system, path)?);
@@ -130,12 +131,14 @@ fn under_old_name(
     if !rename.new.same_host(us) || files.iter().any(|file| file.other_writer(us).is_none()) {
         return Ok(None);
     }
-    Ok(files.into_iter().find(|file| rename.is_own(file)))
+    Ok(files
+        .into_iter()
+        .find(|file| rename.is_state_file_of_renamed_host(file)))
 }
 
 /// Whether the duplicate in `/var` has the same entries. It differs if it could not be written, or
 /// if a person has edited one of the files.
-pub(crate) fn is_copied(system: &dyn System) -> bool {
+pub(crate) fn duplicate_matches(system: &dyn System) -> bool {
     let state_entries = |path| {
         let file = read_file(system, path).ok();
         file.map(|file| file.map(|file| file.state_entries))
@@ -143,18 +146,18 @@ pub(crate) fn is_copied(system: &dyn System) -> bool {
     match state_entries(PATH) {
         // There is no state file, and so nothing to duplicate.
         Some(None) => true,
-        first => first == state_entries(COPY),
+        first => first == state_entries(DUPLICATE_PATH),
     }
 }
 
 /// Reads and parses a state file. `None` if it does not exist.
-fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, InspectError> {
+fn read_file(system: &dyn System, path: &str) -> Result<Option<StateFile>, InspectError> {
     let bytes = match system.read(Path::new(path)) {
         Ok(bytes) => bytes,
         Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(why) => return Err(InspectError::unreadable(path, &why)),
     };
-    let text = plain_text::read(&bytes);
+    let text = plain_text::normalized_text(&bytes);
     migrate_tab::check_length(path, &text)?;
     status_file::parse(&text).map(Some).map_err(|faults| {
         let faults = file_error::render_all(&faults, path, &text);
@@ -164,14 +167,14 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StatusFile>, Insp
         );
         // As plain text it can be wrapped, where it follows the words of a command or a peer.
         let what = Message::plain(Message::join(faults, "\n").english());
-        InspectError::Faulty(Note::new(what, [Advice::Do(advice)]))
+        InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
     })
 }
 
 /// Reads the state file again under its lock, changes it and replaces it.
 pub(crate) fn update(
     system: &dyn System,
-    change: impl FnOnce(&mut StatusFile),
+    change: impl FnOnce(&mut StateFile),
 ) -> Result<(), InspectError> {
     write_under_lock(system, |us| {
         let before = read(system, us)?;
@@ -183,8 +186,8 @@ pub(crate) fn update(
 
 /// Writes the duplicate in `/var` if there is none. It names this host, so that a state file which
 /// is copied to `/etc/xen` from another host is recognised.
-pub(crate) fn begin(system: &dyn System) -> Result<(), InspectError> {
-    write_under_lock(system, |us| match read_file(system, COPY)? {
+pub(crate) fn ensure_duplicate(system: &dyn System) -> Result<(), InspectError> {
+    write_under_lock(system, |us| match read_file(system, DUPLICATE_PATH)? {
         Some(_) => Ok(None),
         None => read(system, us).map(Some),
     })
@@ -194,22 +197,23 @@ pub(crate) fn begin(system: &dyn System) -> Result<(), InspectError> {
 /// `change` gets the name of this host.
 fn write_under_lock(
     system: &dyn System,
-    change: impl FnOnce(&HostName) -> Result<Option<StatusFile>, InspectError>,
+    change: impl FnOnce(&HostName) -> Result<Option<StateFile>, InspectError>,
 ) -> Result<(), InspectError> {
     let us = hostname::host(system)?;
     let limit = Duration::from_secs(10);
     let _held = brief_lock(system, "record", "writing the record", limit)
-        .map_err(|why| InspectError::Unwritable(why.to_string()))?;
+        .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))?;
     let Some(mut status_file) = change(&us)? else {
         return Ok(());
     };
     // A longer file could not be read again.
-    if status_file.state_entries.len() > MOST_ENTRIES {
-        let why = format!("too many entries, the limit is {MOST_ENTRIES}");
-        return Err(InspectError::Unwritable(why));
+    if status_file.state_entries.len() > MAX_ENTRIES {
+        let why = format!("too many entries, the limit is {MAX_ENTRIES}");
+        return Err(InspectError::StateFileUnwritable(why));
     }
-    status_file.of = Some(us);
-    write(system, &status_file.to_text()).map_err(|why| InspectError::Unwritable(why.to_string()))
+    status_file.written_by = Some(us);
+    write(system, &status_file.to_text())
+        .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))
 }
 
 /// Writes the state file and its duplicate. If `/etc` cannot be written while this host shuts down,
@@ -226,16 +230,16 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
         system.replace(Path::new(IN_MEMORY), b"")?;
     }
     // With a full /var, domUs can still migrate away. `check` reports it.
-    if let Err(why) = system.replace(Path::new(COPY), text.as_bytes()) {
-        system.log(&format!("{COPY}: could not be written: {why}"));
+    if let Err(why) = system.replace(Path::new(DUPLICATE_PATH), text.as_bytes()) {
+        system.log(&format!("{DUPLICATE_PATH}: could not be written: {why}"));
     }
     Ok(())
 }
 
 /// Audits the duplicate of the state file. No command goes on without the state file itself.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.text(OwnFile::StateFileCopy, COPY, |text| {
-        let faults = status_file::parse(&plain_text::read(text.as_bytes())).err()?;
+    audit.check_text(OwnFile::StateFileCopy, DUPLICATE_PATH, |text| {
+        let faults = status_file::parse(&plain_text::normalized_text(text.as_bytes())).err()?;
         Some(at_line(faults.first()?.line as usize))
     });
 }

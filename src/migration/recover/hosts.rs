@@ -1,4 +1,6 @@
-//! Looks beyond the two hosts of a migration: with three replicas the domU can be on any of them.
+//! The part of `recover` that looks beyond the two hosts of a migration: with three replicas, the
+//! domU can be on any of them. It also corrects a state entry that names the wrong host, and
+//! refuses if another domU uses the disks.
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -16,7 +18,10 @@ use crate::msg;
 
 /// The snapshots of the other hosts that have the domU's disks and answer. None is asked if it is
 /// clear which one matters: there is only one, or a migration is unfinished.
-pub(super) fn inspect_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
+pub(super) fn inspect_replicas_unless_migrating(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+) -> Vec<DomuSnapshot> {
     if here
         .state_entry
         .as_ref()
@@ -27,13 +32,13 @@ pub(super) fn inspect_others(context: Context<'_>, here: &DomuSnapshot) -> Vec<D
     inspect_replicas(context, here)
 }
 
-/// Like `inspect_others`, but also during a migration.
+/// Like `inspect_replicas_unless_migrating`, but also during a migration.
 pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
     if hosts.len() < 2 {
         return Vec::new();
     }
-    replicas::inspect_at(context.system, here, &hosts)
+    replicas::inspect_on_hosts(context.system, here, &hosts)
 }
 
 /// Inspects the domU on the hosts with its disks, other than the peer.
@@ -44,13 +49,16 @@ pub(super) fn inspect_third_hosts(
 ) -> Vec<DomuSnapshot> {
     let mut hosts = here.hosts_with_all_disks();
     hosts.retain(|host| !host.same_host(peer));
-    replicas::inspect_at(context.system, here, &hosts)
+    replicas::inspect_on_hosts(context.system, here, &hosts)
 }
 
 /// Corrects the state entry here, and ends the visit on the hosts that no longer have the domU.
-pub(super) fn correct(session: &mut Session<'_>, correction: &EntryCorrection) -> CommandResult {
+pub(super) fn correct_state_entry(
+    session: &mut Session<'_>,
+    correction: &EntryCorrection,
+) -> CommandResult {
     let (context, entry) = (session.context, &correction.state_entry);
-    let write = Step::here(Action::WriteStatus(entry.clone()));
+    let write = Step::here(Action::WriteStateEntry(entry.clone()));
     session.execute(&entry.host, &[write]).map_err(failed)?;
     context.out(msg!(
         "{} is running on {}; state file corrected.",
@@ -79,7 +87,7 @@ pub(super) fn refuse_if_disks_are_taken(
         .replicas
         .iter()
         .any(|snapshot| snapshot.replica.role == Role::Primary);
-    if !here.copies.is_empty() || !has_primary {
+    if !here.domains.is_empty() || !has_primary {
         return Ok(());
     }
     let named = std::slice::from_ref(&here.domu);
@@ -88,11 +96,11 @@ pub(super) fn refuse_if_disks_are_taken(
     let Some((resource, user)) = domu
         .here()
         .snapshot
-        .and_then(|snapshot| snapshot.shared.iter().next())
+        .and_then(|snapshot| snapshot.resources_used_by_others.iter().next())
     else {
         return Ok(());
     };
     let problem = Problem::DiskUsedBy(resource.clone(), user.clone());
-    let note = domu.seen_on(domu.here(), problem).note(&here.host);
-    Err(Failure::about(Exit::Undecided, &here.domu, note))
+    let note = domu.problem_on(domu.here(), problem).note(&here.host);
+    Err(Failure::with_subject(Exit::Undecided, &here.domu, note))
 }

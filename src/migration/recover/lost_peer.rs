@@ -3,7 +3,7 @@
 //! Otherwise the domU could neither migrate nor start at boot until that host is back. If it does
 //! come back, it has the options of drbd.conf after its boot, and recovers its own side.
 
-use super::{Extent, hosts};
+use super::{RecoveryScope, hosts};
 use crate::core::exit::{CommandResult, failed};
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::cleanup;
@@ -18,7 +18,7 @@ use crate::msg;
 
 /// Why the peer is not waited for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Loss {
+pub(super) enum PeerLoss {
     Dead,
     Retired,
 }
@@ -27,18 +27,18 @@ pub(super) enum Loss {
 pub(super) fn end_migration(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
-    extent: Extent,
-) -> CommandResult<Option<Loss>> {
+    scope: RecoveryScope,
+) -> CommandResult<Option<PeerLoss>> {
     let (context, system) = (session.context, session.context.system);
-    let on = DomuOnHost::of(here);
-    let Some(entry) = on.entry_to_end_alone() else {
+    let domu_here = DomuOnHost::of(here);
+    let Some(entry) = domu_here.entry_recoverable_without_peer() else {
         return Ok(None);
     };
     let peer = &entry.host;
-    let loss = if extent == Extent::Everything && on.is_retired(peer) {
-        Loss::Retired
+    let loss = if scope == RecoveryScope::Everything && domu_here.is_retired(peer) {
+        PeerLoss::Retired
     } else if entry.is_unfinished() && counts_as_dead(context, here, peer) {
-        Loss::Dead
+        PeerLoss::Dead
     } else {
         return Ok(None);
     };
@@ -47,15 +47,15 @@ pub(super) fn end_migration(
     if matches!(session.inspect_peer(), Some(Ok(_))) {
         return Ok(None);
     }
-    let steps = cleanup::without_peer(here, entry, Moment::from(system.now()));
+    let steps = cleanup::steps_without_peer(here, entry, Moment::from(system.now()));
     session.execute(peer, &steps).map_err(failed)?;
     context.out(match loss {
-        Loss::Dead => msg!(
+        PeerLoss::Dead => msg!(
             "{} no longer waits for {}, which counts as dead.",
             here.domu,
             peer
         ),
-        Loss::Retired => msg!(
+        PeerLoss::Retired => msg!(
             "{} no longer waits for {}, which does not have its disks any more.",
             here.domu,
             peer
@@ -67,8 +67,8 @@ pub(super) fn end_migration(
 /// Whether the peer was declared dead, here or on a third host. This also ends the declarations
 /// here about hosts that DRBD has met since.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
-    let (system, on) = (context.system, DomuOnHost::of(here));
-    if on
+    let (system, domu_here) = (context.system, DomuOnHost::of(here));
+    if domu_here
         .links()
         .any(|link| link.leads_to(peer) && link.is_connected())
     {
@@ -76,10 +76,10 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     }
     let mut declarations =
         signs_of_life::end_declarations_by_drbd(system, &inspect::drbd_state(system, &here.host));
-    if !on.is_called_dead(peer, &declarations) {
+    if !domu_here.is_declared_dead(peer, &declarations) {
         for third in hosts::inspect_third_hosts(context, here, peer) {
             declarations.extend(third.dead_hosts);
         }
     }
-    on.is_called_dead(peer, &declarations)
+    domu_here.is_declared_dead(peer, &declarations)
 }

@@ -18,10 +18,10 @@ use crate::core::history::Operation;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
 use crate::core::migration::outcome::Outcome;
-use crate::core::migration::split_brain::{self, Split};
-use crate::core::migration::{Migration, unfinished};
+use crate::core::migration::split_brain::{self, ResourceProblem};
+use crate::core::migration::{Migration, describe_unfinished};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{CopyName, DomainSnapshot, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
@@ -30,12 +30,12 @@ use crate::host::observe::inspect::HostState;
 use crate::host::placement;
 use crate::host::store::caps;
 use crate::host::store::domu_lock;
-use crate::host::store::history::Recording;
-use crate::migration::recover::lost_peer::Loss;
+use crate::host::store::history::HistoryRecorder;
+use crate::migration::recover::lost_peer::PeerLoss;
 use crate::migration::remote::run_on;
-use crate::migration::replicas::{self, Repair};
+use crate::migration::replicas::{self, RepairScope};
 use crate::migration::search;
-use crate::migration::session::{self, Session, Settled};
+use crate::migration::session::{self, Session, SettlementAndError};
 use crate::migration::{pause, reverse, verbosity};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
@@ -51,29 +51,29 @@ pub(crate) fn run(
     domu: Option<&DomuName>,
     verbosity: Verbosity,
 ) -> CommandResult {
-    verbosity::with(context, verbosity, &|context| {
+    verbosity::run_with(context, verbosity, &|context| {
         let host_state = session::host_state(context)?;
-        placement::follow_taken_over(context, &host_state, &[]);
+        placement::relocate_takeovers(context, &host_state, &[]);
         match domu {
             None => recover_all(context, &host_state),
-            Some(domu) if host_state.knows(context.system, domu) => {
+            Some(domu) if host_state.knows_domu(context.system, domu) => {
                 wait_for_xl(context, domu);
-                one(context, domu)
+                recover_domu(context, domu)
             }
-            Some(domu) => Err(fleet::not_found(context, &host_state, domu)),
+            Some(domu) => Err(fleet::domu_not_found(context, &host_state, domu)),
         }
     })
 }
 
 /// Recovers a domU at the request of another host. That may name any domU, so one that this host
 /// does not know is refused.
-pub(crate) fn known(context: Context<'_>, domu: &DomuName) -> CommandResult {
+pub(crate) fn run_for_peer(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let host_state = session::host_state(context)?;
-    if !host_state.knows(context.system, domu) {
+    if !host_state.knows_domu(context.system, domu) {
         let text = msg!("{} does not know {}.", host_state.host, domu);
         return Err(Failure::new(Exit::Refused, text));
     }
-    one(context, domu)
+    recover_domu(context, domu)
 }
 
 /// Recovers every domU that has an unfinished migration, or another problem that `recover` solves.
@@ -83,29 +83,29 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
         .state_entries
         .iter()
         .filter(|entry| entry.is_unfinished());
-    let mut domus: Vec<DomuName> = unfinished.map(|r| r.domu.clone()).collect();
+    let mut domus: Vec<DomuName> = unfinished.map(|entry| entry.domu.clone()).collect();
     let status = LocalStatus::of(context, host_state.clone(), &[])?;
     for domu in status.domus() {
-        let needs_it = domu
+        let needs_recovery = domu
             .problems()
             .iter()
-            .any(|found| found.problem.is_for_recover());
-        if needs_it && !domus.contains(&domu.name) {
+            .any(|found| found.problem.needs_recover());
+        if needs_recovery && !domus.contains(&domu.name) {
             domus.push(domu.name);
         }
     }
     // Only the answers of all hosts show which replicas disagree.
-    if let Some(fleet) = replicas::ask_connected(context, &host_state.host)? {
+    if let Some(fleet) = replicas::survey_connected_hosts(context, &host_state.host)? {
         for domu in fleet.domus() {
             if (!domu.mismatches().is_empty() || domu.has_unread_generation())
                 && !domus.contains(&domu.name)
-                && host_state.knows(context.system, &domu.name)
+                && host_state.knows_domu(context.system, &domu.name)
             {
                 domus.push(domu.name);
             }
         }
     }
-    let strays = status.stray_replicas(context.system);
+    let strays = status.stray_replica_problems(context.system);
     let mut exits = match report_disconnected(context, &host_state.host, &strays) {
         Exit::Done => vec![],
         exit => vec![exit],
@@ -116,7 +116,7 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
     }
     for domu in &domus {
         wait_for_xl(context, domu);
-        exits.push(one(context, domu).unwrap_or_else(|failure| {
+        exits.push(recover_domu(context, domu).unwrap_or_else(|failure| {
             context.err(failure.text());
             failure.exit
         }));
@@ -126,7 +126,7 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
         let others = exits.len() - done;
         context.out(msg!("{} recovered, {} need manual action.", done, others));
     }
-    Ok(of_several(&exits))
+    Ok(combined_exit(&exits))
 }
 
 /// Waits for the `xl` of a `xen-migrate migrate` that was killed. Nothing can be recovered before
@@ -148,32 +148,32 @@ fn wait_for_xl(context: Context<'_>, domu: &DomuName) {
     let until = context.system.clock() + LONGEST_WAIT;
     while is_migrating()
         && context.system.clock() < until
-        && context.sleep(Duration::from_secs(1)) == SleepEnd::Over
+        && context.sleep(Duration::from_secs(1)) == SleepEnd::Elapsed
     {}
 }
 
-/// The exit code for several domUs: [`Exit::Partly`] if some succeeded, else the worst. The order
+/// The exit code for several domUs: [`Exit::PartlyFailed`] if some succeeded, else the worst. The order
 /// is not that of the numbers: a failure that changed nothing is better than one that did.
-pub(crate) fn of_several(exits: &[Exit]) -> Exit {
+pub(crate) fn combined_exit(exits: &[Exit]) -> Exit {
     let rank = |exit: &Exit| match exit {
         Exit::Done => 0,
         Exit::Usage => 1,
         Exit::Refused => 2,
         Exit::Unreachable => 3,
         Exit::Failed => 4,
-        Exit::Partly => 5,
+        Exit::PartlyFailed => 5,
         Exit::Undecided => 6,
     };
     match exits.iter().copied().max_by_key(rank) {
         None | Some(Exit::Done) => Exit::Done,
-        Some(_) if exits.contains(&Exit::Done) => Exit::Partly,
+        Some(_) if exits.contains(&Exit::Done) => Exit::PartlyFailed,
         Some(worst) => worst,
     }
 }
 
 /// How much a recovery repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Extent {
+enum RecoveryScope {
     /// Only what a migration has left behind.
     Migration,
     /// Also replicas that are disconnected for any other reason.
@@ -181,8 +181,8 @@ enum Extent {
 }
 
 /// Recovers a domU for the operator.
-pub(crate) fn one(context: Context<'_>, domu: &DomuName) -> CommandResult {
-    recover(context, domu, Extent::Everything)
+pub(crate) fn recover_domu(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    recover(context, domu, RecoveryScope::Everything)
 }
 
 /// Recovers a domU on this host or another.
@@ -193,7 +193,7 @@ pub(crate) fn on_host(
     host: &HostName,
 ) -> CommandResult {
     if host.same_host(us) {
-        return one(context, domu);
+        return recover_domu(context, domu);
     }
     let peer = RemoteHost::new(context.system, us, host);
     let request = |console: &dyn Console| peer.recover(console, domu);
@@ -203,105 +203,109 @@ pub(crate) fn on_host(
 /// Ends an interrupted migration on behalf of another command. The operator has not asked for a
 /// recovery and may have disconnected DRBD on purpose, so only what a migration has left is
 /// repaired.
-pub(crate) fn interrupted(context: Context<'_>, domu: &DomuName) -> CommandResult {
-    recover(context, domu, Extent::Migration)
+pub(crate) fn end_interrupted_migration(context: Context<'_>, domu: &DomuName) -> CommandResult {
+    recover(context, domu, RecoveryScope::Migration)
 }
 
 /// Locks the domU, lifts a cap that is left, and recovers it.
-fn recover(context: Context<'_>, domu: &DomuName, extent: Extent) -> CommandResult {
+fn recover(context: Context<'_>, domu: &DomuName, scope: RecoveryScope) -> CommandResult {
     let us = hostname::host(context.system)?;
     let purpose = format!("xen-migrate recover {domu}");
     let mut session = Session::start(context, &us, domu, &purpose)?;
-    let mut lifted = pause::lift_left_cap(context, domu);
+    let mut cap_lifted = pause::lift_leftover_cap(context, domu);
     let recovered = session
         .inspect_here()
-        .and_then(|here| recover_with_replicas(session, here, extent));
+        .and_then(|here| recover_with_replicas(session, here, scope));
     // A guest that reboots takes its cap along, and may have had no domain a moment ago.
-    if lifted.is_ok()
+    if cap_lifted.is_ok()
         && matches!(caps::read(context.system, domu), Ok(Some(_)))
         && let Ok(_locked) = Session::start(context, &us, domu, &purpose)
     {
-        lifted = pause::lift_left_cap(context, domu);
+        cap_lifted = pause::lift_leftover_cap(context, domu);
     }
     // A cap that cannot be lifted must not keep the domU from being recovered.
-    recovered.and_then(|exit| lifted.map(|()| exit))
+    let exit = recovered?;
+    cap_lifted?;
+    Ok(exit)
 }
 
 /// Recovers the domU, and then makes its connected replicas agree.
 fn recover_with_replicas(
     session: Session<'_>,
     here: DomuSnapshot,
-    extent: Extent,
+    scope: RecoveryScope,
 ) -> CommandResult {
-    if !here.has_three_disks() {
-        return recover_in_session(session, here, extent);
+    if !here.has_three_or_more_replicas() {
+        return recover_in_session(session, here, scope);
     }
     let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
-    let exit = recover_in_session(session, here, extent)?;
-    let what = match extent {
-        Extent::Migration => Repair::Generations,
-        Extent::Everything => Repair::Everything,
+    let exit = recover_in_session(session, here, scope)?;
+    let repair_scope = match scope {
+        RecoveryScope::Migration => RepairScope::Generations,
+        RecoveryScope::Everything => RepairScope::Everything,
     };
-    Ok(exit.max(replicas::repair(context, &us, &domu, what)))
+    Ok(exit.max(replicas::repair(context, &us, &domu, repair_scope)))
 }
 
 /// Recovers a domU whose lock is held: finds the host to work with, and settles the migration.
 fn recover_in_session(
     mut session: Session<'_>,
     here: DomuSnapshot,
-    extent: Extent,
+    scope: RecoveryScope,
 ) -> CommandResult {
     let (context, domu) = (session.context, &here.domu);
     let now = Moment::from(context.system.now());
     let entry = here.state_entry.as_ref();
     hosts::refuse_if_disks_are_taken(context, &here)?;
-    let others = hosts::inspect_others(context, &here);
-    let whole = Domu::of_several(&here, &others);
-    if let Some(correction) = whole.correction() {
-        return hosts::correct(&mut session, &correction);
+    let others = hosts::inspect_replicas_unless_migrating(context, &here);
+    let domu_on_hosts = Domu::from_snapshots(&here, &others);
+    if let Some(correction) = domu_on_hosts.state_entry_correction() {
+        return hosts::correct_state_entry(&mut session, &correction);
     }
-    let Some(peer) = whole.recovery_peer() else {
+    let Some(peer) = domu_on_hosts.recovery_peer() else {
         if is_in_order(&here, None) {
-            let is_disconnected = !split_brain::disconnected(&here, None).is_empty();
-            if is_disconnected && extent == Extent::Everything && reconnect::attempt(&mut session)?
+            let is_disconnected = !split_brain::standalone_problems(&here, None).is_empty();
+            if is_disconnected
+                && scope == RecoveryScope::Everything
+                && reconnect::try_reconnect(&mut session)?
             {
                 let here = session.inspect_here()?;
                 return nothing_to_recover(&session, &here, None);
             }
             return nothing_to_recover(&session, &here, None);
         }
-        let copies = here.describe_domains();
-        let text = msg!("{}: {}, and its peer is unknown.", here.host, copies);
+        let domains = here.describe_domains();
+        let text = msg!("{}: {}, and its peer is unknown.", here.host, domains);
         let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
         return Err(Failure::new(Exit::Undecided, text)
-            .advise(Advice::Do(add))
-            .advise(Advice::recover(domu)));
+            .with_advice(Advice::Do(add))
+            .with_advice(Advice::recover(domu)));
     };
-    match lost_peer::end_migration(&mut session, &here, extent)? {
-        Some(Loss::Dead) => return Ok(Exit::Done),
-        Some(Loss::Retired) => return after_retirement(session, extent),
+    match lost_peer::end_migration(&mut session, &here, scope)? {
+        Some(PeerLoss::Dead) => return Ok(Exit::Done),
+        Some(PeerLoss::Retired) => return recover_after_retirement(session, scope),
         None => session.connect_peer(&peer),
     }
     let is_source = entry.is_some_and(|entry| entry.state == MigrationState::Leaving);
-    if !is_source && let Some(exit) = recover_unless_source(&mut session, &here, &peer, extent)? {
+    if !is_source && let Some(exit) = recover_unless_source(&mut session, &here, &peer, scope)? {
         return Ok(exit);
     }
     let migration = match entry {
         Some(entry) => Migration::of_entry(entry, now),
         None => Migration::to(&peer, now),
     };
-    Recording::begin(context, Operation::Recover, domu)
-        .end_with(settle(session, &here, migration, extent))
+    HistoryRecorder::begin(context, Operation::Recover, domu)
+        .end_with(settle(session, &here, migration, scope))
 }
 
 /// Recovers the domU once more after a migration was ended without a retired host, unless it still
 /// has a state entry. A visitor keeps naming its retired home, which only `reverse` ends.
-fn after_retirement(mut session: Session<'_>, extent: Extent) -> CommandResult {
+fn recover_after_retirement(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
     let here = session.inspect_here()?;
     if here.state_entry.is_some() {
         return Ok(Exit::Done);
     }
-    recover_in_session(session, here, extent)
+    recover_in_session(session, here, scope)
 }
 
 /// The recovery on a host that is not the source. It inspects the peer, and leaves the recovery to
@@ -311,21 +315,23 @@ fn recover_unless_source(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     peer: &HostName,
-    extent: Extent,
+    scope: RecoveryScope,
 ) -> CommandResult<Option<Exit>> {
     let (context, domu, us) = (session.context, &here.domu, &here.host);
     let there = match session.inspect_peer().transpose() {
         Ok(there) => there,
-        Err(error) if is_in_order(here, None) && here.running().is_some() => {
+        Err(error) if is_in_order(here, None) && here.running_domain().is_some() => {
             let again = Advice::recover(domu).when(msg!("{} is reachable again", peer));
             let advice: Vec<Advice> = error.advice.clone().into_iter().chain([again]).collect();
             let text = msg!("{} is running on {}. {}", domu, us, error.message());
-            context.console.advise(To::Err, &text, &advice, 2);
+            context
+                .console
+                .print_with_advice(To::Err, &text, &advice, 2);
             let exit = match error.fault {
                 PeerFault::Unreachable(_) => Exit::Unreachable,
                 _ => Exit::Undecided,
             };
-            let disconnected = split_brain::disconnected(here, None);
+            let disconnected = split_brain::standalone_problems(here, None);
             return Ok(Some(exit.max(report_disconnected(
                 context,
                 us,
@@ -336,11 +342,11 @@ fn recover_unless_source(
     };
     if let Some(there) = &there {
         if let Some(holder) = there
-            .busy
+            .locked_by
             .as_ref()
             .filter(|holder| !holder.waits_for_peer())
         {
-            return Err(session::locked(domu, holder));
+            return Err(session::locked_failure(domu, holder));
         }
         // Only the host of a domain can lift its cap, and only a host in its state file may ask for
         // that.
@@ -348,37 +354,44 @@ fn recover_unless_source(
             .state_entry
             .as_ref()
             .is_some_and(|entry| entry.host.same_host(us));
-        if is_source(there, here) || there.is_slowed() && has_come_from_here {
-            return ask_source(session, peer).map(Some);
+        if must_peer_recover(there, here) || there.has_migration_cap() && has_come_from_here {
+            return recover_on_source(session, peer).map(Some);
         }
         // This host only forwarded the domU, for a home that is retired, and the peer no longer has
         // it as a visitor. The entry here is obsolete. It is removed, and the recovery begins
         // again.
         if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
-            let clear = Step::here(Action::ClearStatus);
+            let clear = Step::here(Action::RemoveStateEntry);
             session.execute(peer, &[clear]).map_err(failed)?;
             let here = session.inspect_here()?;
-            return recover_unless_source(session, &here, peer, extent);
+            return recover_unless_source(session, &here, peer, scope);
         }
         // Disconnected replicas are reconnected, at most once, and then the recovery begins again.
         // That is not done after an unfinished migration, whose options have to be restored first.
-        if extent == Extent::Everything
+        if scope == RecoveryScope::Everything
             && !here
                 .state_entry
                 .as_ref()
                 .is_some_and(StateEntry::is_unfinished)
-            && !session.changed.get()
-            && !split_brain::disconnected(here, Some(there)).is_empty()
-            && reconnect::attempt(session)?
+            && !session.may_have_changed.get()
+            && !split_brain::standalone_problems(here, Some(there)).is_empty()
+            && reconnect::try_reconnect(session)?
         {
             let here = session.inspect_here()?;
-            return recover_unless_source(session, &here, peer, extent);
+            return recover_unless_source(session, &here, peer, scope);
         }
         if reverse::has_ended_away(here, there) {
-            context.err(reverse::not_running(here, there).text());
-            report_disconnected(context, us, &split_brain::disconnected(here, Some(there)));
+            context.err(reverse::not_running_failure(here, there).text());
+            report_disconnected(
+                context,
+                us,
+                &split_brain::standalone_problems(here, Some(there)),
+            );
             // It may have been paused on purpose.
-            let is_paused = there.copies.iter().any(|c| c.domain.state.paused);
+            let is_paused = there
+                .domains
+                .iter()
+                .any(|snapshot| snapshot.domain.state.paused);
             return Ok(Some(if is_paused {
                 Exit::Done
             } else {
@@ -396,21 +409,26 @@ fn recover_unless_source(
 /// Whether the peer has to run the recovery. That is so in three cases: the domU is leaving it for
 /// this host; this host expects the domU, and the peer still has options to restore; or the peer
 /// waits for this host since a failover.
-fn is_source(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
+fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     let entry = here.state_entry.as_ref();
-    let comes = entry.is_some_and(|entry| entry.state.comes());
+    let expects_domu = entry.is_some_and(|entry| entry.state.is_incoming());
     // If both wait for each other, neither asks.
-    let waits = entry.is_some_and(|entry| entry.state == MigrationState::Here);
-    waits_for(there, &here.host) && !waits
-        || there.state_entry.as_ref().is_some_and(|entry| {
-            let is_leaving = entry.state == MigrationState::Leaving;
-            entry.host.same_host(&here.host) && (is_leaving || comes && !entry.open.is_empty())
-        })
+    let waits_too = entry.is_some_and(|entry| entry.state == MigrationState::Here);
+    if waits_since_failover_for(there, &here.host) && !waits_too {
+        return true;
+    }
+    let Some(peer_entry) = &there.state_entry else {
+        return false;
+    };
+    let is_leaving = peer_entry.state == MigrationState::Leaving;
+    let has_options_to_restore = !peer_entry.resources_to_restore.is_empty();
+    peer_entry.host.same_host(&here.host)
+        && (is_leaving || (expects_domu && has_options_to_restore))
 }
 
 /// Whether the domU was started there while `host` was dead, and the state file there still has
 /// that.
-fn waits_for(there: &DomuSnapshot, host: &HostName) -> bool {
+fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
     let waits =
         |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
     there.state_entry.as_ref().is_some_and(waits)
@@ -422,35 +440,40 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
         .state_entry
         .as_ref()
         .is_none_or(|entry| match entry.state {
-            _ if !entry.open.is_empty() => false,
+            _ if !entry.resources_to_restore.is_empty() => false,
             MigrationState::Away | MigrationState::Passed => {
-                here.copies.is_empty() && there.is_none_or(|there| there.running().is_some())
+                here.domains.is_empty()
+                    && there.is_none_or(|there| there.running_domain().is_some())
             }
-            MigrationState::Visiting => here.running().is_some(),
+            MigrationState::Visiting => here.running_domain().is_some(),
             _ => false,
         });
-    let is_plain = |copy: &DomainSnapshot| copy.called == CopyName::Plain;
-    let expects = |entry: &StateEntry| entry.state.in_flight() && entry.host.same_host(&here.host);
+    let is_plain = |domain: &DomainSnapshot| domain.name_kind == DomainNameKind::Plain;
+    let expects =
+        |entry: &StateEntry| entry.state.is_in_flight() && entry.host.same_host(&here.host);
     // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
     let peer_is_clean = |there: &DomuSnapshot| {
-        let is_on_both = here.copies.iter().any(is_plain) && there.copies.iter().any(is_plain);
-        let has_leftover_there = here.running().is_some() && !there.copies.iter().all(is_plain);
+        let is_on_both = here.domains.iter().any(is_plain) && there.domains.iter().any(is_plain);
+        let has_leftover_there =
+            here.running_domain().is_some() && !there.domains.iter().all(is_plain);
         !is_on_both && !has_leftover_there && !there.state_entry.as_ref().is_some_and(expects)
     };
-    entry_is_true && here.copies.iter().all(is_plain) && there.is_none_or(peer_is_clean)
+    entry_is_true && here.domains.iter().all(is_plain) && there.is_none_or(peer_is_clean)
 }
 
 /// The message for a domU that is stopped and has nothing to recover.
-fn only_stopped(
+fn stopped_domu_message(
     context: Context<'_>,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
 ) -> Message {
-    let whole = Domu::of_several(here, there);
-    if let Some(old) = whole.old_data() {
+    let domu_on_hosts = Domu::from_snapshots(here, there);
+    if let Some(old) = domu_on_hosts.abandoned_data() {
         let problem = Problem::StoppedOnOldData(old.clone());
-        let note = whole.seen_on(whole.here(), problem).note(&here.host);
+        let note = domu_on_hosts
+            .problem_on(domu_on_hosts.here(), problem)
+            .note(&here.host);
         let advice = Message::join(note.advice.iter().map(Advice::to_message), "\n  ");
         return msg!("{}: {}\n  {}", here.domu, note.what, advice);
     }
@@ -469,27 +492,34 @@ fn nothing_to_recover(
     there: Option<&DomuSnapshot>,
 ) -> CommandResult {
     let context = session.context;
-    let mut exit =
-        report_disconnected(context, &here.host, &split_brain::disconnected(here, there));
-    if let Some(there) = there.filter(|there| there.is_slowed()) {
+    let mut exit = report_disconnected(
+        context,
+        &here.host,
+        &split_brain::standalone_problems(here, there),
+    );
+    if let Some(there) = there.filter(|there| there.has_migration_cap()) {
         let text = msg!("{} is still slowed on {}.", here.domu, there.host);
         let advice = Advice::recover(&here.domu).on(&there.host);
-        context.console.advise(To::Err, &text, &[advice], 2);
+        context
+            .console
+            .print_with_advice(To::Err, &text, &[advice], 2);
         exit = Exit::Failed;
     }
     if exit == Exit::Done && !replicas::disagree(context.system, here) {
-        context.out(match only_paused(here, there) {
-            Some((snapshot, copy)) => {
+        context.out(match sole_paused_domain(here, there) {
+            Some((snapshot, domain_snapshot)) => {
                 let unpause = format!("{} unpause {}", snapshot.toolstack, here.domu);
                 let unpause = Advice::Fix(unpause).on(&snapshot.host);
                 let unpause = context.advice(&unpause, &here.host);
-                let name = &copy.domain.name;
+                let name = &domain_snapshot.domain.name;
                 msg!("{} is paused on {}.\n  {}", name, snapshot.host, unpause)
             }
             None if here.is_at_home() && here.is_stopped_everywhere() => {
-                only_stopped(context, here, there)
+                stopped_domu_message(context, here, there)
             }
-            None if session.changed.get() => msg!("{}: nothing else to recover.", here.domu),
+            None if session.may_have_changed.get() => {
+                msg!("{}: nothing else to recover.", here.domu)
+            }
             None => msg!("{}: nothing to recover.", here.domu),
         });
         session::warn_if_unwatched(context, here);
@@ -499,21 +529,30 @@ fn nothing_to_recover(
 
 /// The only domain of the domU, if that is paused and can be unpaused. After a split brain both
 /// domains were paused, and one of them was destroyed.
-fn only_paused<'a>(
+fn sole_paused_domain<'a>(
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
 ) -> Option<(&'a DomuSnapshot, &'a DomainSnapshot)> {
-    let snapshots = [here, there?];
-    let copies = snapshots.map(|snapshot| snapshot.copies.iter().map(move |copy| (snapshot, copy)));
-    let copies: Vec<_> = copies.into_iter().flatten().collect();
-    let [(snapshot, copy)] = copies[..] else {
+    // Without a snapshot of the peer, it is unknown whether that has a domain too.
+    let there = there?;
+    let mut domains = Vec::new();
+    for snapshot in [here, there] {
+        for domain_snapshot in &snapshot.domains {
+            domains.push((snapshot, domain_snapshot));
+        }
+    }
+    let [(snapshot, domain_snapshot)] = domains[..] else {
         return None;
     };
-    let state = &copy.domain.state;
+    let state = &domain_snapshot.domain.state;
     let is_connected = here
         .all_replicas()
         .all(|resource| resource.replica.is_connected());
-    (is_connected && state.paused && state.shutdown.is_none()).then_some((snapshot, copy))
+    if is_connected && state.paused && state.shutdown.is_none() {
+        Some((snapshot, domain_snapshot))
+    } else {
+        None
+    }
 }
 
 /// Inspects both hosts, and finishes the migration or rolls it back.
@@ -521,26 +560,26 @@ fn settle(
     mut session: Session<'_>,
     here: &DomuSnapshot,
     mut migration: Migration,
-    extent: Extent,
+    scope: RecoveryScope,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &here.domu, &here.host);
     if let Some(entry) = &here.state_entry {
-        context.step(msg!("{}: {}", domu, unfinished(entry)));
+        context.step(msg!("{}: {}", domu, describe_unfinished(entry)));
     }
     let mut outcome = session.settle(&migration, false)?;
     // The two hosts do not show where the domU is, so it is searched for on the others.
-    if matches!(outcome.0.ending, Outcome::Undecided(_))
+    if matches!(outcome.0.outcome, Outcome::Undecided(_))
         && session.peer.is_some()
-        && let Ok(last) = search::find(context, here, std::slice::from_ref(&migration.to), None)
+        && let Ok(found) = search::find(context, here, std::slice::from_ref(&migration.to), None)
     {
-        if !last.peer.host.same_host(&migration.to) && last.there.running().is_some() {
+        if !found.peer.host.same_host(&migration.to) && found.there.running_domain().is_some() {
             // The target has forwarded the domU since, or a third host has started it.
             release_target(&session, &migration.to);
-            migration.to = last.peer.host.clone();
+            migration.to = found.peer.host.clone();
             session.connect_peer(&migration.to);
             outcome = session.settle(&migration, false)?;
-        } else if let Some(error) = &last.silent {
-            context.err(search::unreachable(context, us, error).text());
+        } else if let Some(error) = &found.first_peer_error {
+            context.err(search::unreachable_failure(context, us, error).text());
         }
     }
     // Once the options are restored, DRBD can be reconnected: first the third replicas, then any
@@ -554,34 +593,35 @@ fn settle(
     }
     // A host that has replaced the peer knows nothing of the migration. So nothing is pending for
     // it, even if DRBD is disconnected, and that case is looked for here.
-    let is_disconnected = extent == Extent::Everything
-        && session.last_there.as_ref().is_some_and(|there| {
-            there.state_entry.is_none() && !split_brain::disconnected(here, Some(there)).is_empty()
+    let is_disconnected = scope == RecoveryScope::Everything
+        && session.last_peer_snapshot.as_ref().is_some_and(|there| {
+            there.state_entry.is_none()
+                && !split_brain::standalone_problems(here, Some(there)).is_empty()
         });
     let needs_reconnect = is_disconnected || !outcome.0.pending.is_empty();
-    if needs_reconnect && is_cleaned_up(&outcome) && reconnect::attempt(&mut session)? {
+    if needs_reconnect && is_cleaned_up(&outcome) && reconnect::try_reconnect(&mut session)? {
         outcome = session.settle(&migration, false)?;
     }
-    if let Some(exit) = on_neither_host::close(&mut session, &migration, &mut outcome)? {
+    if let Some(exit) = on_neither_host::end_migration(&mut session, &migration, &mut outcome)? {
         return Ok(exit);
     }
-    let has_stayed = matches!(outcome.0.ending, Outcome::Stayed(None));
+    let has_stayed = matches!(outcome.0.outcome, Outcome::Stayed(None));
     // The domU runs here, although the state file had it on another host.
-    if has_stayed && here.went_on_to().is_some() {
+    if has_stayed && here.migrated_to().is_some() {
         let text = msg!("{} is running on {}; state file corrected.", domu, us);
-        outcome.0.ending = Outcome::Stayed(Some(text));
+        outcome.0.outcome = Outcome::Stayed(Some(text));
     }
     let mut exit = session.report(&migration, &outcome, None);
     let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
     // If the domU was started on the target while this host was dead, the target still waits for
     // this host. It is told that the migration is over.
     if here.state_entry.as_ref().is_some_and(is_source)
-        && matches!(outcome.0.ending, Outcome::Arrived(_))
-        && !outcome.0.waits
+        && matches!(outcome.0.outcome, Outcome::Arrived(_))
+        && !outcome.0.needs_later_recover
         && let Some(Ok(there)) = session.inspect_peer()
-        && waits_for(&there, us)
+        && waits_since_failover_for(&there, us)
     {
-        let arrived = Step::there(Action::Arrived);
+        let arrived = Step::there(Action::RecordArrival);
         session.execute(&migration.to, &[arrived]).map_err(failed)?;
     }
     if has_stayed {
@@ -589,9 +629,11 @@ fn settle(
     }
     // Replicas that are StandAlone for another reason are reported, too. A failed inspection does
     // not matter here.
-    let is_undecided = matches!(outcome.0.ending, Outcome::Undecided(_));
-    let is_empty = |end: &DomuSnapshot| end.copies.is_empty() && !end.is_in_migration();
-    let has_left_nothing = is_empty(here) && session.last_there.as_ref().is_some_and(is_empty);
+    let is_undecided = matches!(outcome.0.outcome, Outcome::Undecided(_));
+    let is_empty =
+        |snapshot: &DomuSnapshot| snapshot.domains.is_empty() && !snapshot.is_in_migration();
+    let has_left_nothing =
+        is_empty(here) && session.last_peer_snapshot.as_ref().is_some_and(is_empty);
     if outcome.0.pending.is_empty()
         && (!is_undecided || has_left_nothing)
         && let Ok(here) = session.inspect_here()
@@ -601,12 +643,12 @@ fn settle(
             .any(|resource| !resource.replica.is_connected())
     {
         let there = session.inspect_peer().and_then(Result::ok);
-        let disconnected = split_brain::disconnected(&here, there.as_ref());
+        let disconnected = split_brain::standalone_problems(&here, there.as_ref());
         exit = exit.max(report_disconnected(context, us, &disconnected));
     }
     // The exit code is "unreachable" if nothing was changed and the peer's silence is the reason:
     // only its part of the cleanup is left, or only it knows where the domU is.
-    let is_elsewhere = here.copies.is_empty() && !here.state_entry.as_ref().is_some_and(is_source);
+    let is_elsewhere = here.domains.is_empty() && !here.state_entry.as_ref().is_some_and(is_source);
     let is_peer_unreachable = session.is_unreachable_and_unchanged();
     Ok(match exit {
         Exit::Failed if is_peer_unreachable => Exit::Unreachable,
@@ -616,12 +658,12 @@ fn settle(
 }
 
 /// Whether both hosts of the migration have their options back.
-fn is_cleaned_up((settlement, _): &Settled) -> bool {
+fn is_cleaned_up((settlement, _): &SettlementAndError) -> bool {
     let is_known = matches!(
-        settlement.ending,
-        Outcome::Arrived(_) | Outcome::Stayed(_) | Outcome::Nowhere(_)
+        settlement.outcome,
+        Outcome::Arrived(_) | Outcome::Stayed(_) | Outcome::RunsNowhere(_)
     );
-    is_known && !settlement.waits
+    is_known && !settlement.needs_later_recover
 }
 
 /// Ends the migration on a target that still waits for a domU which runs on a third host. If that
@@ -630,15 +672,15 @@ fn release_target(session: &Session<'_>, target: &HostName) {
     let Some(Ok(there)) = session.inspect_peer() else {
         return;
     };
-    let Some(entry) = there
-        .state_entry
-        .as_ref()
-        .filter(|_| there.copies.is_empty())
-    else {
+    let Some(entry) = &there.state_entry else {
         return;
     };
-    if entry.state.comes() && entry.host.same_host(&session.us) {
-        let restore = entry.open.iter().cloned().map(Action::RestoreOptions);
+    if there.domains.is_empty() && entry.state.is_incoming() && entry.host.same_host(&session.us) {
+        let restore = entry
+            .resources_to_restore
+            .iter()
+            .cloned()
+            .map(Action::RestoreOptions);
         let actions = restore.chain([Action::CancelIncoming]);
         let steps: Vec<Step> = actions.map(Step::there).collect();
         let _ = session.execute(target, &steps);
@@ -646,26 +688,26 @@ fn release_target(session: &Session<'_>, target: &HostName) {
 }
 
 /// Runs `recover` on the source, and prints what is here afterwards.
-fn ask_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
+fn recover_on_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
     let (context, domu) = (session.context, session.domu.clone());
     context.step(msg!("{}: recovering on {}, its source", domu, source));
-    session.changed.set(true);
+    session.may_have_changed.set(true);
     let peer = RemoteHost::new(context.system, &session.us, source);
-    let exit = match peer.settle(context.console, &domu) {
-        Ok(code) => Exit::of_code(code),
-        Err(error) if error.untouched() => return Err(error.into()),
+    let exit = match peer.settle_migration(context.console, &domu) {
+        Ok(code) => Exit::from_code(code),
+        Err(error) if error.has_changed_nothing() => return Err(error.into()),
         // The source may have begun.
         Err(error) => {
             let failure = Failure::new(Exit::Undecided, error.message());
-            let failure = error.advice.into_iter().fold(failure, Failure::advise);
+            let failure = error.advice.into_iter().fold(failure, Failure::with_advice);
             let when = msg!("{} is reachable again", source);
-            return Err(failure.advise(Advice::recover(&domu).when(when)));
+            return Err(failure.with_advice(Advice::recover(&domu).when(when)));
         }
     };
     let after = session.inspect_here()?;
     context.step(msg!("  {}: {}", session.us, after.describe_domains()));
     if has_ended_at_home(session, &after) {
-        let clear = Step::here(Action::ClearStatus);
+        let clear = Step::here(Action::RemoveStateEntry);
         session.execute(source, &[clear]).map_err(failed)?;
     }
     Ok(exit)
@@ -677,19 +719,23 @@ fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
     let is_away =
         |entry: &StateEntry| entry.state == MigrationState::Away && !entry.is_unfinished();
     here.state_entry.as_ref().is_some_and(is_away)
-        && here.shows_no_trace()
+        && here.seems_stopped_everywhere()
         && matches!(
             session.inspect_peer(),
-            Some(Ok(there)) if there.state_entry.is_none() && there.shows_no_trace()
+            Some(Ok(there)) if there.state_entry.is_none() && there.seems_stopped_everywhere()
         )
 }
 
 /// Prints the replicas that are StandAlone, and the commands for them. `recover` does not run these
 /// itself, because they may discard changes.
-fn report_disconnected(context: Context<'_>, us: &HostName, disconnected: &[Split]) -> Exit {
+fn report_disconnected(
+    context: Context<'_>,
+    us: &HostName,
+    disconnected: &[ResourceProblem],
+) -> Exit {
     for split in disconnected {
         context.err(msg!("{}.", split.what));
-        for advice in &split.commands {
+        for advice in &split.advice {
             context.err(msg!("  {}", context.advice(advice, us)));
         }
     }
@@ -713,10 +759,10 @@ mod tests {
                 vec![Exit::Undecided, Exit::Failed, Exit::Unreachable],
                 Exit::Undecided,
             ),
-            (vec![Exit::Done, Exit::Refused], Exit::Partly),
+            (vec![Exit::Done, Exit::Refused], Exit::PartlyFailed),
             (vec![Exit::Refused], Exit::Refused),
         ] {
-            assert_eq!(of_several(&ends), exit, "{ends:?}");
+            assert_eq!(combined_exit(&ends), exit, "{ends:?}");
         }
     }
 }

@@ -1,16 +1,17 @@
-//! A migration whose domU has ended: both hosts lost their power, or the guest was shut down.
+//! Ends a migration whose domU is on neither host, because both hosts lost their power or the guest
+//! was shut down.
 
 use crate::core::action::{Action, Step};
-use crate::core::autostart::boot_state::{BootState, REBOOTS_WITHIN};
+use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
 use crate::core::drbd::Replica;
 use crate::core::exit::{CommandResult, Exit, failed};
-use crate::core::migration::authorize::nobody_else_is_at_work;
+use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, thirds};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::StateEntry;
 use crate::host::store::autostart_files;
-use crate::migration::session::{Session, Settled};
+use crate::migration::session::{Session, SettlementAndError};
 use crate::msg;
 use crate::system::SleepEnd;
 use std::time::Duration;
@@ -18,27 +19,36 @@ use std::time::Duration;
 /// Snapshots of both hosts, if neither has a domain of the domU and DRBD shows that no connected
 /// host uses its disks. A third host that is away does not keep the migration open: the next start
 /// asks about it.
-fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnapshot; 2]>> {
+fn snapshots_if_on_neither_host(
+    session: &mut Session<'_>,
+) -> CommandResult<Option<[DomuSnapshot; 2]>> {
     let here = session.inspect_here()?;
     let Some(Ok(there)) = session.inspect_peer() else {
         return Ok(None);
     };
-    let here = thirds::without_lost(&here, &there.host);
-    let there = thirds::without_lost(&there, &here.host);
+    let here = thirds::snapshot_without_lost(&here, &there.host);
+    let there = thirds::snapshot_without_lost(&there, &here.host);
     let is_without_domu = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
         // While two Primaries are allowed, the domU could be started on two hosts.
-        let is_changed = snapshot.replicas.iter().any(ResourceSnapshot::is_changed);
-        snapshot.shows_no_trace()
-            && !is_changed
-            && snapshot.nameless == 0
-            && snapshot.receiving.is_none()
-            && nobody_else_is_at_work(snapshot).is_ok()
+        let has_changed_options = snapshot
+            .replicas
+            .iter()
+            .any(ResourceSnapshot::has_changed_options);
+        snapshot.seems_stopped_everywhere()
+            && !has_changed_options
+            && snapshot.nameless_domain_count == 0
+            && snapshot.receive_lock_holder.is_none()
+            && refuse_if_locked(snapshot).is_ok()
             && snapshot.read_errors.is_empty()
             && snapshot
-                .went_on_to()
+                .migrated_to()
                 .is_none_or(|to| to.same_host(&other.host))
     };
-    Ok((is_without_domu(&here, &there) && is_without_domu(&there, &here)).then_some([here, there]))
+    if is_without_domu(&here, &there) && is_without_domu(&there, &here) {
+        Ok(Some([here, there]))
+    } else {
+        Ok(None)
+    }
 }
 
 /// Takes the migration out of both state files if the domU is on neither host, and still is not
@@ -48,59 +58,63 @@ fn both_without_it(session: &mut Session<'_>) -> CommandResult<Option<[DomuSnaps
 ///
 /// Returns `None` if the domU is on one of the hosts, or that is unknown. If it has turned up
 /// during the wait, `outcome` is settled anew.
-pub(crate) fn close(
+pub(crate) fn end_migration(
     session: &mut Session<'_>,
     migration: &Migration,
-    outcome: &mut Settled,
+    outcome: &mut SettlementAndError,
 ) -> CommandResult<Option<Exit>> {
-    if !matches!(outcome.0.ending, Outcome::Nowhere(_)) {
+    if !matches!(outcome.0.outcome, Outcome::RunsNowhere(_)) {
         return Ok(None);
     }
-    let Some(mut snapshots) = both_without_it(session)? else {
+    let Some(mut snapshots) = snapshots_if_on_neither_host(session)? else {
         return Ok(None);
     };
     let (context, domu) = (session.context, session.domu.clone());
-    if snapshots.iter().any(DomuSnapshot::in_flight) {
+    if snapshots.iter().any(DomuSnapshot::has_unfinished_migration) {
         context.err(msg!(
             "{} is on neither host. Waiting a minute, in case it reboots ...",
             domu
         ));
-        if context.sleep(Duration::from_secs(REBOOTS_WITHIN)) == SleepEnd::Stopped {
+        if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
             return Ok(None);
         }
-        let Some(after) = both_without_it(session)? else {
+        let Some(after) = snapshots_if_on_neither_host(session)? else {
             *outcome = session.settle(migration, false)?;
             return Ok(None);
         };
         snapshots = after;
     }
     let [here, there] = snapshots;
-    let comes = here
+    let is_target = here
         .state_entry
         .as_ref()
-        .is_some_and(|entry| entry.state.comes());
+        .is_some_and(|entry| entry.state.is_incoming());
     // If the domU's home has asked, the domU is left to it. The home may be booting, and then
     // starts the domU, whereas this host may have no daemon that would.
     let home_and_asker = migration.home.as_ref().zip(context.asked_by);
     let is_left_to_home = home_and_asker.is_some_and(|(home, asker)| home.same_host(asker));
-    let stayed = migration
-        .entry_when_stayed(&domu)
-        .filter(|_| !comes && !is_left_to_home);
-    let entry = stayed.map_or(Action::ClearStatus, Action::WriteStatus);
-    let visits = |entry: &StateEntry| entry.state.in_flight() || entry.visits_from(&here.host);
+    let update_here = match migration.entry_when_stayed(&domu) {
+        Some(entry) if !is_target && !is_left_to_home => Action::WriteStateEntry(entry),
+        _ => Action::RemoveStateEntry,
+    };
+    let visits =
+        |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
     let must_tell_peer = there.state_entry.as_ref().is_some_and(visits);
-    let cancel = must_tell_peer.then(|| Step::there(Action::CancelIncoming));
-    let steps: Vec<Step> = cancel.into_iter().chain([Step::here(entry)]).collect();
+    let mut steps = Vec::new();
+    if must_tell_peer {
+        steps.push(Step::there(Action::CancelIncoming));
+    }
+    steps.push(Step::here(update_here));
     session.execute(&migration.to, &steps).map_err(failed)?;
     // The target may have lost its power while it had the domU, and be booting now. It starts no
     // domU that seems to have been shut down here, so this host forgets that the domU ran here.
-    let was_interrupted = here.in_flight() || there.in_flight();
+    let was_interrupted = here.has_unfinished_migration() || there.has_unfinished_migration();
     if was_interrupted
         && context
             .asked_by
             .is_some_and(|asker| asker.same_host(&there.host))
     {
-        autostart_files::forget_if(context.system, &domu, BootState::has_run_here);
+        autostart_files::forget_decision_if(context.system, &domu, BootState::has_run_here);
     }
     let is_up_to_date_everywhere = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
     let disks = if here

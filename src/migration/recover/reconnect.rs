@@ -1,5 +1,5 @@
-//! Brings replicas together again if one of them provably has no changes. That one is the *taker*,
-//! and the one whose data stays is the *keeper*.
+//! Reconnects disconnected replicas during `recover`, if one of them provably has no changes. That
+//! one is the *taker*, and the one whose data stays is the *keeper*.
 //!
 //! They are first connected as they are. Only if both have connected, and DRBD has disconnected
 //! them again, is the taker told to discard its data. It is not told earlier because DRBD 9 keeps
@@ -13,14 +13,14 @@ use crate::core::migration::split_brain::is_connected;
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::migration::recover::hosts;
-use crate::migration::recover::third_replicas::HANDSHAKE;
+use crate::migration::recover::third_replicas::HANDSHAKE_TIME;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
 
 /// Reconnects what it safely can, and returns whether it has tried anything. The caller reports
 /// what is still disconnected afterwards.
-pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
+pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
     let mut disconnected = reconnect::find(&inspect(session)?);
     if disconnected.is_empty() {
         return Ok(false);
@@ -32,25 +32,27 @@ pub(super) fn attempt(session: &mut Session<'_>) -> CommandResult<bool> {
         act(session, &reconnect.taker, connect)
     });
     disconnected.retain(|reconnect| connect_keeper(session, reconnect));
-    let mut ends = inspect_after_handshake(session)?;
-    let mut split = reconnect::find(&ends);
-    split.retain(|reconnect| disconnected.contains(reconnect) && resolve(session, reconnect));
-    if !split.is_empty() {
-        ends = inspect_after_handshake(session)?;
+    let mut snapshots = inspect_after_handshake(session)?;
+    let mut split_brains = reconnect::find(&snapshots);
+    split_brains.retain(|reconnect| {
+        disconnected.contains(reconnect) && resolve_split_brain(session, reconnect)
+    });
+    if !split_brains.is_empty() {
+        snapshots = inspect_after_handshake(session)?;
     }
     for reconnected in disconnected
         .iter()
-        .filter(|reconnect| has_worked(reconnect, &ends))
+        .filter(|reconnect| has_worked(reconnect, &snapshots))
     {
         session
             .context
-            .out(describe(reconnected, split.contains(reconnected)));
+            .out(describe(reconnected, split_brains.contains(reconnected)));
     }
     Ok(true)
 }
 
 /// Ends a split brain, and returns whether both hosts have done their part.
-fn resolve(session: &Session<'_>, reconnect: &Reconnect) -> bool {
+fn resolve_split_brain(session: &Session<'_>, reconnect: &Reconnect) -> bool {
     let take = Action::TakeDataOf(reconnect.resource.clone(), reconnect.keeper.clone());
     act(session, &reconnect.taker, take) && connect_keeper(session, reconnect)
 }
@@ -61,7 +63,7 @@ fn connect_keeper(session: &Session<'_>, reconnect: &Reconnect) -> bool {
 }
 
 fn inspect_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
-    session.context.system.sleep_uninterrupted(HANDSHAKE);
+    session.context.system.sleep_uninterrupted(HANDSHAKE_TIME);
     inspect(session)
 }
 
@@ -87,7 +89,7 @@ fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
         session.execute(host, &[Step::there(action)])
     } else {
         context.step(msg!("  {}: {}", host, action.message()));
-        session.changed.set(true);
+        session.may_have_changed.set(true);
         let third = RemoteHost::new(context.system, &session.us, host);
         third
             .act(&session.domu, &[action])
@@ -99,9 +101,11 @@ fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     done.is_ok()
 }
 
-fn has_worked(reconnect: &Reconnect, ends: &[DomuSnapshot]) -> bool {
-    let taker = ends.iter().find(|end| end.host == reconnect.taker);
-    let resource = taker.and_then(|end| end.any_replica(&reconnect.resource));
+fn has_worked(reconnect: &Reconnect, snapshots: &[DomuSnapshot]) -> bool {
+    let taker = snapshots
+        .iter()
+        .find(|snapshot| snapshot.host == reconnect.taker);
+    let resource = taker.and_then(|snapshot| snapshot.any_replica(&reconnect.resource));
     resource.is_some_and(|resource| is_connected(resource, &reconnect.keeper))
 }
 

@@ -4,7 +4,7 @@
 //! of drbd.conf again, and DRBD refuses that connection on both sides.
 
 use crate::core::action::{Action, Step};
-use crate::core::drbd::connect::{Intent, LinkEnd, may_connect};
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::exit::CommandResult;
 use crate::core::fleet::DrbdLink;
 use crate::core::migration::Migration;
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long DRBD gets for its handshake.
-pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
+pub(super) const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
 
 /// Connects the third replicas. Call this when both hosts of the migration have their options back.
 /// Returns whether a host has connected. One that refuses or does not answer is reported with the
@@ -34,24 +34,24 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
     let Some(Ok(there)) = session.inspect_peer() else {
         return Ok(false);
     };
-    let mut waited_for = BTreeSet::new();
+    let mut disconnected_thirds = BTreeSet::new();
     for snapshot in here.replicas.iter().chain(&there.replicas) {
         let resource = &snapshot.replica.resource;
         for link in snapshot.links() {
-            if migration.opened.contains(resource)
-                && link.is_named()
+            if migration.affected_resources.contains(resource)
+                && link.has_connection_name()
                 && !link.is_connected()
                 && !link.leads_to(&here.host)
                 && !link.leads_to(&there.host)
                 && let Some(host) = link.host()
             {
-                waited_for.insert((host.clone(), resource));
+                disconnected_thirds.insert((host.clone(), resource));
             }
         }
     }
     let context = session.context;
     let mut has_connected = false;
-    for (host, resource) in waited_for {
+    for (host, resource) in disconnected_thirds {
         let actions = [
             Action::RestoreOptions(resource.clone()),
             Action::Connect(resource.clone()),
@@ -75,7 +75,7 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         }
     }
     if has_connected {
-        context.system.sleep_uninterrupted(HANDSHAKE);
+        context.system.sleep_uninterrupted(HANDSHAKE_TIME);
     }
     Ok(has_connected)
 }
@@ -87,13 +87,13 @@ fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot
     let Some(resource) = third.replica(name) else {
         return false;
     };
-    let has_diverged_from = |end: &&DomuSnapshot| {
+    let is_standalone_towards = |end: &&DomuSnapshot| {
         let links = resource.links_towards(&end.host);
         links.iter().all(DrbdLink::is_standalone)
     };
-    !resource.is_open()
+    !resource.is_temporarily_dual_primary()
         && !resource.configured.has_no_disk_at_all()
-        && ends.iter().all(has_diverged_from)
+        && ends.iter().all(is_standalone_towards)
 }
 
 /// Whether `may_connect` lets the third replica connect to both hosts of the migration. `ends[0]`
@@ -107,7 +107,7 @@ fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2])
         may_connect(
             &link_end,
             &LinkEnd::of(third, name, &end.host),
-            Intent::Join,
+            ConnectIntent::KeepBothSides,
         )
         .is_ok()
     })

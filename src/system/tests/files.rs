@@ -102,7 +102,7 @@ fn only_plain_files_of_a_plain_size_are_read() {
     assert!(
         real.run(&sh(&format!("mkfifo '{}'", etc.join("fifo").display())))
             .unwrap()
-            .ok()
+            .is_success()
     );
     symlink("/dev/zero", etc.join("zero")).unwrap();
     fs::create_dir(etc.join("folder")).unwrap();
@@ -113,7 +113,7 @@ fn only_plain_files_of_a_plain_size_are_read() {
             "{name}"
         );
     }
-    let size = crate::system::files::LARGEST;
+    let size = crate::system::files::MAX_FILE_SIZE;
     fs::File::create(etc.join("large"))
         .unwrap()
         .set_len(size)
@@ -154,7 +154,7 @@ fn play_on_a_tmpfs(part: &str, options: &str) {
         etc.display()
     )));
     assert!(
-        may.is_ok_and(|output| output.ok()),
+        may.is_ok_and(|output| output.is_success()),
         "this needs root and unshare(1) with mounts"
     );
     let folder = etc.display().to_string();

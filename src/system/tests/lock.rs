@@ -4,7 +4,7 @@ use crate::system::lock::DAEMON_LOCK;
 use crate::system::tests::{
     RealSystem, alive, another, kill, sh, system, until, with_short_timeouts,
 };
-use crate::system::{CallError, HolderState, LockError, LockGuard, LockSignal, System};
+use crate::system::{CallError, LockError, LockGuard, LockHolderState, LockSignal, System};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::time::Duration;
@@ -104,7 +104,7 @@ fn a_child_keeps_the_lock_it_was_given_and_no_other_child_does() {
 
     let held = real.lock("web", "test").unwrap();
     let mut call = sh(leave_behind);
-    call.keeps_lock = Some("web".to_string());
+    call.inherited_lock = Some("web".to_string());
     let keeper = real.run(&call).unwrap().stdout;
     drop(held);
     assert!(real.lock_holder("web").is_some());
@@ -123,7 +123,7 @@ fn a_change_keeps_all_locks_but_the_daemons() {
         real.lock(DAEMON_LOCK, "test").unwrap(),
     ];
     let action = real
-        .run(&sh("sleep 1000 </dev/null >/dev/null 2>&1 & echo $!").changing())
+        .run(&sh("sleep 1000 </dev/null >/dev/null 2>&1 & echo $!").marked_as_change())
         .unwrap()
         .stdout;
     drop(held);
@@ -138,7 +138,7 @@ fn a_lock_that_we_do_not_hold_cannot_be_handed_on() {
     let (root, real) = system();
     let started = root.path().join("started");
     let mut call = sh(&format!("touch '{}'", started.display()));
-    call.keeps_lock = Some("web".to_string());
+    call.inherited_lock = Some("web".to_string());
     assert!(matches!(real.run(&call), Err(CallError::NotStarted { .. })));
     drop::<Box<dyn LockGuard>>(real.lock("web", "and gone again").unwrap());
     assert!(matches!(real.run(&call), Err(CallError::NotStarted { .. })));
@@ -194,7 +194,7 @@ fn a_holder_that_is_stopped_is_called_so() {
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
     let who = until(&real, "it is stopped", || {
         real.lock_holder("waiting")
-            .filter(|who| who.state == HolderState::Stopped)
+            .filter(|who| who.state == LockHolderState::Suspended)
     });
     assert!(
         who.to_string().starts_with(&format!(
@@ -213,12 +213,12 @@ fn a_holder_that_is_stopped_is_called_so() {
     ] {
         fs::write(&file, found).unwrap();
         let who = real.lock_holder("waiting").unwrap();
-        assert_eq!(who.state, HolderState::Stopped, "{found:?}: {who}");
+        assert_eq!(who.state, LockHolderState::Suspended, "{found:?}: {who}");
     }
     fs::write(&file, text).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
     until(&real, "it goes on", || {
-        (real.lock_holder("waiting").unwrap().state == HolderState::Awake).then_some(())
+        (real.lock_holder("waiting").unwrap().state == LockHolderState::Running).then_some(())
     });
     assert!(
         real.signal_lock_holder("waiting", LockSignal::Stop)
@@ -332,7 +332,7 @@ fn planted_links_are_not_followed() {
     symlink(&victim, folder.join("web.lock")).unwrap();
     assert!(matches!(real.lock("web", "x"), Err(LockError::Io(_))));
     assert!(real.lock_holder("web").is_some_and(
-        |who| who.state == HolderState::Unknown && who.purpose.starts_with("unknown, ")
+        |who| who.state == LockHolderState::Unknown && who.purpose.starts_with("unknown, ")
     ));
     // Opening a link to a missing file would create that file.
     symlink(root.path().join("made"), folder.join("nowhere.lock")).unwrap();

@@ -32,12 +32,12 @@ fn system() -> (TempDir, RealSystem) {
 fn with_short_timeouts(root: &Path) -> RealSystem {
     let mut real = RealSystem::new(Some(root.to_path_buf()));
     real.timeouts = Timeouts {
-        term: Duration::from_millis(100),
+        after_sigterm: Duration::from_millis(100),
         late_output: Duration::from_millis(100),
         tick: Duration::from_millis(30),
         resume: Duration::from_secs(20),
-        watched_term: Duration::from_millis(100),
-        kill: Duration::from_secs(60),
+        watched_after_sigterm: Duration::from_millis(100),
+        after_sigkill: Duration::from_secs(60),
         lock: Duration::from_millis(40),
         ..Timeouts::default()
     };
@@ -51,7 +51,7 @@ fn sh(script: &str) -> Call {
 /// Writes an executable file. A program that another thread started meanwhile would inherit the
 /// open file, and then exec fails with "text file busy".
 fn script(path: &Path, text: &str) {
-    let _starting = crate::system::process::starting();
+    let _starting = crate::system::process::lock_spawning();
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, text).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -134,18 +134,18 @@ fn another_process() {
                 format!("{}/go", Path::new(&root).display()),
             ]);
             call.limit = None;
-            call.log = Some("/run/xen-migrate/web.log".to_string());
-            call.keeps_lock = Some("web".to_string());
-            real.watch(&call, &mut |_| Flow::On).unwrap();
+            call.log_file = Some("/run/xen-migrate/web.log".to_string());
+            call.inherited_lock = Some("web".to_string());
+            real.watch(&call, &mut |_| Flow::Continue).unwrap();
         }
         "wait" => {
             let _held = real.lock("waiting", "waiting").unwrap();
-            assert_eq!(real.sleep(Duration::from_secs(600)), SleepEnd::Stopped);
+            assert_eq!(real.sleep(Duration::from_secs(600)), SleepEnd::Interrupted);
         }
         "sleep" => {
             real.say(To::Out, "asleep");
-            assert_eq!(real.sleep(Duration::from_secs(600)), SleepEnd::Stopped);
-            assert!(real.stopping());
+            assert_eq!(real.sleep(Duration::from_secs(600)), SleepEnd::Interrupted);
+            assert!(real.is_stop_requested());
             real.say(To::Out, "stopped");
         }
         "unheard" => {
@@ -182,7 +182,7 @@ fn a_signal_ends_a_sleep() {
         assert!(
             real.run(&sh(&format!("kill -{signal} {}", sleeper.id())))
                 .unwrap()
-                .ok()
+                .is_success()
         );
         stdout.read_to_string(&mut heard).unwrap();
         assert!(heard.contains("stopped"), "{heard}");
@@ -194,13 +194,13 @@ fn a_signal_ends_a_sleep() {
 fn a_sleep_ends_by_itself_and_does_not_begin_after_sigterm() {
     let (_root, real) = system();
     let before = real.clock();
-    assert_eq!(real.sleep(Duration::from_millis(20)), SleepEnd::Over);
+    assert_eq!(real.sleep(Duration::from_millis(20)), SleepEnd::Elapsed);
     assert!(
         real.clock() - before >= Duration::from_millis(20),
         "woke early"
     );
-    real.signals.pretend();
-    assert_eq!(real.sleep(Duration::MAX), SleepEnd::Stopped);
+    real.signals.simulate_sigterm();
+    assert_eq!(real.sleep(Duration::MAX), SleepEnd::Interrupted);
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn the_log_gets_one_line_each_and_may_be_missing() {
     real.log("nobody is there");
     fs::create_dir(root.path().join("dev")).unwrap();
     let log = UnixDatagram::bind(root.path().join("dev/log")).unwrap();
-    real.tag = "xen-drbd-auto".to_string();
+    real.syslog_tag = "xen-drbd-auto".to_string();
     real.log("web: ignored\n<0>kernel: forged");
     let mut bytes = [0; 1000];
     let count = log.recv(&mut bytes).unwrap();
@@ -267,8 +267,8 @@ impl WatchLog {
     fn add(&mut self, sign: ProgramEvent<'_>) {
         match sign {
             ProgramEvent::Line(line) => self.lines.push(line.to_string()),
-            ProgramEvent::Sent(bytes) => self.sent.push(bytes),
-            ProgramEvent::LinesBeside(_) => {}
+            ProgramEvent::BytesSent(bytes) => self.sent.push(bytes),
+            ProgramEvent::CompanionLines(_) => {}
             ProgramEvent::Tick => self.ticks += 1,
         }
     }

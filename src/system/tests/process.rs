@@ -10,11 +10,15 @@ fn what_a_program_says_and_how_it_ends() {
     let (_root, real) = system();
     let output = real.run(&sh("echo out; echo err >&2; exit 3")).unwrap();
     assert_eq!(
-        (output.ended, output.stdout.as_str(), output.stderr.as_str()),
+        (
+            output.status,
+            output.stdout.as_str(),
+            output.stderr.as_str()
+        ),
         (ExitStatus::Exit(3), "out\n", "err\n")
     );
     let output = real.run(&sh("kill -9 $$")).unwrap();
-    assert_eq!(output.ended, ExitStatus::Signal(9));
+    assert_eq!(output.status, ExitStatus::Signal(9));
     let output = real.run(&sh("printf 'a\\377b'")).unwrap();
     assert_eq!(output.stdout, "a\u{fffd}b");
 }
@@ -24,18 +28,23 @@ fn what_a_program_says_and_how_it_ends() {
 fn one_in_the_background_answers_later_or_is_killed() {
     let (root, real) = system();
     let fifo = root.path().join("fifo").display().to_string();
-    assert!(real.run(&sh(&format!("mkfifo {fifo}"))).unwrap().ok());
-    let mut reader = real.start(&sh(&format!("cat {fifo}")));
-    assert!(reader.answer().is_none());
+    assert!(
+        real.run(&sh(&format!("mkfifo {fifo}")))
+            .unwrap()
+            .is_success()
+    );
+    let mut reader = real.start_in_background(&sh(&format!("cat {fifo}")));
+    assert!(reader.try_result().is_none());
     real.run(&sh(&format!("echo ping >{fifo}"))).unwrap();
-    let answer = until(&real, "it has ended", || reader.answer());
+    let answer = until(&real, "it has ended", || reader.try_result());
     assert_eq!(answer.unwrap().stdout, "ping\n");
 
-    let mut late = real.start(&sh("exec sleep 1000").within(Duration::from_millis(50)));
-    let answer = until(&real, "its time is over", || late.answer());
+    let mut late =
+        real.start_in_background(&sh("exec sleep 1000").with_time_limit(Duration::from_millis(50)));
+    let answer = until(&real, "its time is over", || late.try_result());
     assert!(matches!(answer, Err(CallError::TimedOut { .. })));
 
-    let unwanted = real.start(&sh(&format!("echo $$ >{fifo}; exec sleep 1000")));
+    let unwanted = real.start_in_background(&sh(&format!("echo $$ >{fifo}; exec sleep 1000")));
     let pid = real.run(&sh(&format!("cat {fifo}"))).unwrap().stdout;
     drop(unwanted);
     until(&real, "it is killed", || (!alive(&pid)).then_some(()));
@@ -48,7 +57,7 @@ fn several_run_side_by_side_and_answer_in_their_order() {
     let fifo = |n: u32| root.path().join(format!("fifo{n}")).display().to_string();
     let (here, there) = (fifo(1), fifo(2));
     let made = real.run(&sh(&format!("mkfifo {here} {there}"))).unwrap();
-    assert!(made.ok(), "{made:?}");
+    assert!(made.is_success(), "{made:?}");
     let first = sh(&format!(
         "echo ping >{here}; read word <{there}; echo $word"
     ));
@@ -70,11 +79,11 @@ fn several_run_side_by_side_and_answer_in_their_order() {
     );
     let printed = |n: usize| answers[n].as_ref().unwrap().stdout.as_str();
     assert_eq!((printed(0), printed(1)), ("pong\n", "ping\n"));
-    assert_eq!(answers[2].as_ref().unwrap().ended, ExitStatus::Exit(3));
+    assert_eq!(answers[2].as_ref().unwrap().status, ExitStatus::Exit(3));
     assert!(matches!(answers[3], Err(CallError::NotFound(_))));
     // More calls than may run at once. One of them hangs, and the others are run all the same.
     let mut calls: Vec<Call> = (0..20).map(|n| sh(&format!("echo {n}"))).collect();
-    calls[7] = sh("exec sleep 1000").within(Duration::from_millis(100));
+    calls[7] = sh("exec sleep 1000").with_time_limit(Duration::from_millis(100));
     for (n, answer) in real.run_all(&calls, 3).into_iter().enumerate() {
         match (n, answer) {
             (7, answer) => assert!(
@@ -114,7 +123,7 @@ fn a_program_has_a_process_group_of_its_own() {
     // With inherited streams it stays in the group of this process.
     let mut call = sh("read pid name state ppid pgrp rest </proc/$$/stat; [ $pid != $pgrp ]");
     call.stdin = Input::Inherited;
-    assert_eq!(real.run(&call).unwrap().ended, ExitStatus::Exit(0));
+    assert_eq!(real.run(&call).unwrap().status, ExitStatus::Exit(0));
 }
 
 #[test]
@@ -188,7 +197,8 @@ fn a_program_that_takes_too_long_is_ended_even_if_it_ignores_sigterm() {
         let mut time = Duration::from_millis(100);
         // On a busy machine it may be ended before it has printed its pid.
         loop {
-            let call = sh(&format!("{stubborn}echo $$; while :; do sleep 0.01; done")).within(time);
+            let call = sh(&format!("{stubborn}echo $$; while :; do sleep 0.01; done"))
+                .with_time_limit(time);
             match real.run(&call).unwrap_err() {
                 CallError::TimedOut { detail, limit, .. } => {
                     assert_eq!(limit, time);
@@ -209,17 +219,23 @@ fn a_program_that_prints_too_much_is_ended() {
     let (_root, real) = system();
     let mut call = sh("exec yes");
     call.limit = None;
-    assert!(matches!(real.run(&call), Err(CallError::TooMuch { .. })));
+    assert!(matches!(
+        real.run(&call),
+        Err(CallError::TooMuchOutput { .. })
+    ));
     // It is an error even if the program ends by itself.
     let call = sh("exec head -c 17000000 /dev/zero >&2");
-    assert!(matches!(real.run(&call), Err(CallError::TooMuch { .. })));
+    assert!(matches!(
+        real.run(&call),
+        Err(CallError::TooMuchOutput { .. })
+    ));
 }
 
 #[test]
 fn a_child_that_keeps_the_pipe_open_does_not_block() {
     let (_root, real) = system();
     let output = real.run(&sh("sleep 1000 & echo $!")).unwrap();
-    assert!(output.ok());
+    assert!(output.is_success());
     assert!(alive(&output.stdout), "the child was ended, too");
     kill(&output.stdout);
     until(&real, "it is dead", || {

@@ -90,15 +90,15 @@ fn everything_goes_over_and_it_waits_twice() {
     let heard = || fs::read_to_string(root.path().join("heard")).unwrap_or_default();
     let ended = relay_between(&real, &call, ours, back, &mut |halt| {
         halts.push((halt, heard()));
-        Flow::On
+        Flow::Continue
     });
     player.join().unwrap();
-    assert_eq!(ended.unwrap().ended, ExitStatus::Exit(0));
+    assert_eq!(ended.unwrap().status, ExitStatus::Exit(0));
     let complete = format!("stream {}\n", self::stream().len());
     let all = [
-        (StreamStage::Complete, String::new()),
-        (StreamStage::Ready, complete.clone()),
-        (StreamStage::Go, complete),
+        (StreamStage::MemoryComplete, String::new()),
+        (StreamStage::ReceiverReady, complete.clone()),
+        (StreamStage::PermissionToRun, complete),
     ];
     assert_eq!(
         halts, all,
@@ -119,10 +119,10 @@ fn what_is_stopped_when_complete_never_gets_its_last_byte() {
         sender
     });
     let ended = relay_between(&real, &call, ours, back, &mut |halt| {
-        assert_eq!(halt, StreamStage::Complete);
+        assert_eq!(halt, StreamStage::MemoryComplete);
         Flow::Stop
     });
-    assert_eq!(ended.unwrap().ended, ExitStatus::Exit(1));
+    assert_eq!(ended.unwrap().status, ExitStatus::Exit(1));
     assert_eq!(
         fs::read_to_string(root.path().join("heard")).unwrap(),
         format!("stream {}\n", whole - 1)
@@ -133,13 +133,13 @@ fn what_is_stopped_when_complete_never_gets_its_last_byte() {
 #[test]
 fn a_sender_that_goes_silent_is_given_up() {
     let (root, mut real) = system();
-    real.timeouts.sender = Duration::from_millis(100);
+    real.timeouts.sender_silence = Duration::from_millis(100);
     let (ours, back, mut sender) = pipes();
     let stream = stream();
     let call = in_its_place(&root, receiver(stream.len()));
     sender.to.write_all(&stream[..1000]).unwrap();
-    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::On);
-    assert_eq!(ended.unwrap().ended, ExitStatus::Exit(1));
+    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::Continue);
+    assert_eq!(ended.unwrap().status, ExitStatus::Exit(1));
     let heard = fs::read_to_string(root.path().join("heard")).unwrap();
     assert_eq!(heard, "stream 1000\n");
 }
@@ -147,7 +147,7 @@ fn a_sender_that_goes_silent_is_given_up() {
 #[test]
 fn a_sender_that_waits_for_xl_is_not_given_up() {
     let (root, mut real) = system();
-    real.timeouts.sender = Duration::from_millis(100);
+    real.timeouts.sender_silence = Duration::from_millis(100);
     let (_, back, _sender) = pipes();
     // More than the pipe to xl holds. A file is never silent.
     let stream = crate::core::migration::stream::example(3_000_000);
@@ -156,7 +156,7 @@ fn a_sender_that_waits_for_xl_is_not_given_up() {
     let mut call = in_its_place(&root, receiver(stream.len()));
     call.args[1].insert_str(0, "sleep 0.4; ");
     let input = File::open(path).unwrap();
-    relay_between(&real, &call, input, back, &mut |_| Flow::On).unwrap();
+    relay_between(&real, &call, input, back, &mut |_| Flow::Continue).unwrap();
     let heard = fs::read_to_string(root.path().join("heard")).unwrap();
     assert!(heard.starts_with(&format!("stream {}\n", stream.len())));
 }
@@ -174,14 +174,14 @@ fn a_permission_that_never_came_was_never_asked_about() {
     let mut halts = Vec::new();
     let ended = relay_between(&real, &call, ours, back, &mut |halt| {
         halts.push(halt);
-        Flow::On
+        Flow::Continue
     });
     player.join().unwrap();
     assert_eq!(
-        (ended.unwrap().ended, halts),
+        (ended.unwrap().status, halts),
         (
             ExitStatus::Exit(4),
-            vec![StreamStage::Complete, StreamStage::Ready]
+            vec![StreamStage::MemoryComplete, StreamStage::ReceiverReady]
         )
     );
 }
@@ -197,14 +197,14 @@ fn what_is_stopped_when_ready_is_never_heard_and_reads_an_end_of_file() {
         sender
     });
     let ended = relay_between(&real, &call, ours, back, &mut |halt| {
-        if halt == StreamStage::Ready {
+        if halt == StreamStage::ReceiverReady {
             Flow::Stop
         } else {
-            Flow::On
+            Flow::Continue
         }
     });
     // It could write its report, so it could also destroy its copy of the domU.
-    assert_eq!(ended.unwrap().ended, ExitStatus::Exit(4));
+    assert_eq!(ended.unwrap().status, ExitStatus::Exit(4));
     let sender = player.join().unwrap();
     sender.hears(b"banner\n");
     assert!(
@@ -221,10 +221,10 @@ fn when_the_sender_is_gone_the_receiver_reads_an_end_of_file_and_can_still_write
     let call = in_its_place(&root, receiver(stream.len()));
     sender.hears_nothing_more();
     let player = thread::spawn(move || sender.to.write_all(&stream).unwrap());
-    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::On);
+    let ended = relay_between(&real, &call, ours, back, &mut |_| Flow::Continue);
     player.join().unwrap();
     assert_eq!(
-        ended.unwrap().ended,
+        ended.unwrap().status,
         ExitStatus::Exit(4),
         "not killed by a broken pipe"
     );
@@ -254,9 +254,12 @@ fn a_stream_of_another_form_waits_once_and_passes() {
     let mut halts = Vec::new();
     let ended = relay_between(&real, &call, ours, back, &mut |halt| {
         halts.push(halt);
-        Flow::On
+        Flow::Continue
     });
     player.join().unwrap();
-    assert_eq!(ended.unwrap().ended, ExitStatus::Exit(0));
-    assert_eq!(halts, [StreamStage::Unknown, StreamStage::Ready]);
+    assert_eq!(ended.unwrap().status, ExitStatus::Exit(0));
+    assert_eq!(
+        halts,
+        [StreamStage::UnknownFormat, StreamStage::ReceiverReady]
+    );
 }

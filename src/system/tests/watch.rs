@@ -16,17 +16,17 @@ fn lines_come_while_the_program_runs() {
             "echo first >&2; until [ -e \"$0\" ]; do sleep 0.01; done; echo out; printf 'a\\rlast' >&2; exit 3",
         );
         call.args.push(go.display().to_string());
-        call.log = log.clone();
+        call.log_file = log.clone();
         let mut observed = WatchLog::default();
         let output = real.watch(&call, &mut |sign| {
             observed.add(sign);
             if sign == ProgramEvent::Line("first") {
                 fs::write(&go, "").unwrap();
             }
-            Flow::On
+            Flow::Continue
         });
         let output = output.unwrap();
-        assert_eq!(output.ended, ExitStatus::Exit(3));
+        assert_eq!(output.status, ExitStatus::Exit(3));
         if log.is_some() {
             assert_eq!(observed.lines, ["first", "out", "a", "last"]);
             assert_eq!(
@@ -61,10 +61,10 @@ fn of_too_much_text_the_end_is_kept_and_the_program_goes_on() {
             if let ProgramEvent::Line(line) = sign {
                 last = line.to_string();
             }
-            Flow::On
+            Flow::Continue
         });
         let output = output.unwrap();
-        assert!(output.ok());
+        assert!(output.is_success());
         assert_eq!(last, "the end");
         let text = output.stdout + &output.stderr;
         assert!(
@@ -82,8 +82,8 @@ fn the_log_is_made_anew_for_us_alone() {
     fs::create_dir_all(log.parent().unwrap()).unwrap();
     fs::write(&log, "old").unwrap();
     let mut call = sh("echo new >&2");
-    call.log = Some("/run/xen-migrate/web.log".to_string());
-    real.watch(&call, &mut |_| Flow::On).unwrap();
+    call.log_file = Some("/run/xen-migrate/web.log".to_string());
+    real.watch(&call, &mut |_| Flow::Continue).unwrap();
     assert_eq!(fs::read_to_string(&log).unwrap(), "new\n");
     assert_eq!(log.metadata().unwrap().mode() & 0o7777, 0o600);
     // If the log is a symbolic link, the program is not started.
@@ -92,7 +92,7 @@ fn the_log_is_made_anew_for_us_alone() {
     fs::remove_file(&log).unwrap();
     symlink(&victim, &log).unwrap();
     let why = real
-        .watch(&call, &mut |_| Flow::On)
+        .watch(&call, &mut |_| Flow::Continue)
         .unwrap_err()
         .to_string();
     assert!(
@@ -118,14 +118,14 @@ fn stopping_ends_the_transport_and_the_program_ends_by_itself() {
     let output = real.watch(&call, &mut |sign| match sign {
         ProgramEvent::Line(line) if other.is_none() => {
             other = Some(line.to_string());
-            Flow::On
+            Flow::Continue
         }
         // Not at the line: the child may not yet have called exec.
         ProgramEvent::Tick if other.is_some() && ssh_runs(&bin) => Flow::Stop,
-        _ => Flow::On,
+        _ => Flow::Continue,
     });
     let output = output.unwrap();
-    assert_eq!(output.ended, ExitStatus::Exit(1), "{}", output.stderr);
+    assert_eq!(output.status, ExitStatus::Exit(1), "{}", output.stderr);
     // 128 + SIGTERM
     assert!(
         output.stderr.ends_with("resumed here: 143\n"),
@@ -159,7 +159,7 @@ fn a_transport_that_ignores_sigterm_is_killed() {
             if sign == ProgramEvent::Line("deaf") {
                 Flow::Stop
             } else {
-                Flow::On
+                Flow::Continue
             }
         })
         .unwrap();
@@ -180,11 +180,11 @@ fn a_program_that_does_not_end_without_its_transport_is_ended() {
                 if sign == ProgramEvent::Tick {
                     Flow::Stop
                 } else {
-                    Flow::On
+                    Flow::Continue
                 }
             })
             .unwrap();
-        assert_eq!(output.ended, ExitStatus::Signal(signal));
+        assert_eq!(output.status, ExitStatus::Signal(signal));
         assert_eq!(output.stderr, "up\n");
     }
 }
@@ -200,13 +200,13 @@ fn a_program_is_spared_after_the_one_beside_it_has_succeeded() {
     let pid_file = root.path().join("pid");
     let mut beside = sh("echo $$ >\"$0\"");
     beside.args.push(pid_file.display().to_string());
-    call.beside = Some(Box::new(beside));
-    call.spared_after_beside = Duration::from_secs(600);
+    call.companion = Some(Box::new(beside));
+    call.grace_after_companion = Duration::from_secs(600);
     let mut stops = 0;
     let output = real.watch(&call, &mut |event| {
         let pid = fs::read_to_string(&pid_file).unwrap_or_default();
         if event != ProgramEvent::Tick || fs::exists(format!("/proc/{}", pid.trim())).unwrap() {
-            return Flow::On;
+            return Flow::Continue;
         }
         stops += 1;
         if stops == 10 {
@@ -214,7 +214,7 @@ fn a_program_is_spared_after_the_one_beside_it_has_succeeded() {
         }
         Flow::Stop
     });
-    assert_eq!(output.unwrap().ended, ExitStatus::Exit(3));
+    assert_eq!(output.unwrap().status, ExitStatus::Exit(3));
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn a_program_without_a_transport_gets_sigterm() {
     let (_root, real) = system();
     let call = Call::new("sleep", ["1000"]);
     let output = real.watch(&call, &mut |_| Flow::Stop).unwrap();
-    assert_eq!(output.ended, ExitStatus::Signal(15));
+    assert_eq!(output.status, ExitStatus::Signal(15));
 }
 
 #[test]
@@ -231,19 +231,19 @@ fn limits_end_as_a_stop_does() {
     real.timeouts.resume = Duration::from_millis(20);
     let mut call = Call::new("sleep", ["1000"]);
     call.limit = None;
-    call.quiet_limit = Some(Duration::from_millis(50));
+    call.silence_limit = Some(Duration::from_millis(50));
     assert_eq!(
-        real.watch(&call, &mut |_| Flow::On).unwrap().ended,
+        real.watch(&call, &mut |_| Flow::Continue).unwrap().status,
         ExitStatus::Signal(15)
     );
     // Lines are progress, but the other limit applies all the same.
     let mut call =
-        sh("while :; do echo on >&2; sleep 0.01; done").within(Duration::from_millis(300));
-    call.quiet_limit = Some(Duration::from_secs(600));
+        sh("while :; do echo on >&2; sleep 0.01; done").with_time_limit(Duration::from_millis(300));
+    call.silence_limit = Some(Duration::from_secs(600));
     let mut observed = WatchLog::default();
     real.watch(&call, &mut |sign| {
         observed.add(sign);
-        Flow::On
+        Flow::Continue
     })
     .unwrap();
     assert!(!observed.lines.is_empty());
@@ -255,11 +255,11 @@ fn a_line_can_change_the_limit_of_silence() {
     real.timeouts.resume = Duration::from_millis(20);
     let mut call = sh("echo now; exec sleep 1000");
     call.limit = None;
-    call.quiet_after = Some(crate::system::QuietAfter {
+    call.silence_limit_after = Some(crate::system::SilenceLimitAfterLine {
         line: "now",
         limit: Duration::from_millis(50),
     });
-    let ended = real.watch(&call, &mut |_| Flow::On).unwrap().ended;
+    let ended = real.watch(&call, &mut |_| Flow::Continue).unwrap().status;
     assert_eq!(ended, ExitStatus::Signal(15));
 }
 
@@ -269,17 +269,19 @@ fn it_may_wait_longer_until_the_target_reads() {
     real.timeouts.resume = Duration::from_millis(20);
     let waits = |seconds: &str| {
         let mut call = sh(&format!("sleep {seconds} && exit 3; exit 4"));
-        call.quiet_limit = Some(Duration::from_millis(50));
+        call.silence_limit = Some(Duration::from_millis(50));
         call
     };
     let mut call = waits("0.3");
-    call.turn_limit = Some(Duration::from_secs(600));
+    call.queue_limit = Some(Duration::from_secs(600));
     assert_eq!(
-        real.watch(&call, &mut |_| Flow::On).unwrap().ended,
+        real.watch(&call, &mut |_| Flow::Continue).unwrap().status,
         ExitStatus::Exit(3)
     );
     assert_eq!(
-        real.watch(&waits("1000"), &mut |_| Flow::On).unwrap().ended,
+        real.watch(&waits("1000"), &mut |_| Flow::Continue)
+            .unwrap()
+            .status,
         ExitStatus::Exit(4)
     );
 }
@@ -300,18 +302,18 @@ fn what_goes_through_the_transport_is_counted_and_is_progress() {
     real.watch(&call, &mut |sign| match sign {
         ProgramEvent::Line(line) => {
             feeder.get_or_insert(line.to_string());
-            Flow::On
+            Flow::Continue
         }
-        ProgramEvent::Sent(bytes) => {
+        ProgramEvent::BytesSent(bytes) => {
             assert!(bytes >= most, "it decreased");
             most = bytes;
             if bytes >= 3_000_000 {
                 Flow::Stop
             } else {
-                Flow::On
+                Flow::Continue
             }
         }
-        ProgramEvent::LinesBeside(_) | ProgramEvent::Tick => Flow::On,
+        ProgramEvent::CompanionLines(_) | ProgramEvent::Tick => Flow::Continue,
     })
     .unwrap();
     assert!(most >= 3_000_000);
@@ -326,12 +328,12 @@ fn a_signal_causes_a_tick_at_once() {
     let mut told = false;
     let output = real.watch(&call, &mut |sign| {
         if sign == ProgramEvent::Line("up") {
-            real.signals.pretend();
+            real.signals.simulate_sigterm();
         }
-        told |= sign == ProgramEvent::Tick && real.stopping();
-        if told { Flow::Stop } else { Flow::On }
+        told |= sign == ProgramEvent::Tick && real.is_stop_requested();
+        if told { Flow::Stop } else { Flow::Continue }
     });
-    assert_eq!(output.unwrap().ended, ExitStatus::Signal(15));
+    assert_eq!(output.unwrap().status, ExitStatus::Signal(15));
     assert!(told, "only its limit ended it");
 }
 
@@ -344,9 +346,9 @@ fn a_child_that_keeps_the_pipe_open_does_not_block() {
         if let ProgramEvent::Line(line) = sign {
             pid = line.to_string();
         }
-        Flow::On
+        Flow::Continue
     });
-    assert!(output.unwrap().ok());
+    assert!(output.unwrap().is_success());
     assert!(alive(&pid));
     kill(&pid);
     until(&real, "it is dead", || (!alive(&pid)).then_some(()));
@@ -367,12 +369,12 @@ fn it_waits_for_events_without_polling() {
     real.timeouts.tick = Duration::from_secs(600);
     for log in [None, Some("/run/xen-migrate/web.log".to_string())] {
         let mut call = sh("sleep 1; echo one >&2; sleep 1");
-        call.log = log;
+        call.log_file = log;
         let before = waits_so_far();
         let mut heard = 0;
         real.watch(&call, &mut |_| {
             heard += 1;
-            Flow::On
+            Flow::Continue
         })
         .unwrap();
         assert_eq!(heard, 1);
@@ -396,14 +398,14 @@ fn the_lines_of_a_program_beside_are_counted_and_it_ends_with_the_watch() {
         "echo $$ >'{}'; echo a; echo b; exec sleep 600",
         pid.display()
     );
-    call.beside = Some(Box::new(sh(&beside)));
+    call.companion = Some(Box::new(sh(&beside)));
     let output = real.watch(&call, &mut |event| {
-        if event == ProgramEvent::LinesBeside(2) {
+        if event == ProgramEvent::CompanionLines(2) {
             fs::write(&observed, "").unwrap();
         }
-        Flow::On
+        Flow::Continue
     });
-    assert!(output.unwrap().ok());
+    assert!(output.unwrap().is_success());
     let pid = fs::read_to_string(pid).unwrap();
     assert!(!fs::exists(format!("/proc/{}", pid.trim())).unwrap());
 }

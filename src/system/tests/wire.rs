@@ -1,11 +1,11 @@
 //! Both ends of the wire, with two named pipes in place of the connection.
 
 use crate::core::migration::stream::{example, example_of};
-use crate::core::pause::{CopyEvent, Steering};
+use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::wire::WireTotals;
 use crate::core::wire::frames::{self, FrameEncoder, Packing};
 use crate::core::wire::options::WireOptions;
-use crate::core::wire::pace::MOST_IN_FLIGHT;
+use crate::core::wire::pace::MAX_IN_FLIGHT;
 use crate::system::relay::relay_frames_between;
 use crate::system::tests::*;
 use crate::system::wire::sender::{XlPipes, send_between};
@@ -62,9 +62,9 @@ impl Source {
 /// Runs `ssh` behind the source's end of the wire, while `xl` plays its part.
 fn send(real: &RealSystem, ssh: &Call, options: &str, xl: impl FnOnce(Source) + Send) -> Output {
     let follower = StreamFollower {
-        guards_end: false,
-        steers: false,
-        on_event: &mut |_| Steering::On,
+        holds_stream_end: false,
+        holds_round_ends: false,
+        on_event: &mut |_| StreamControl::Continue,
     };
     send_followed(real, ssh, options, follower, xl)
 }
@@ -80,7 +80,7 @@ fn send_followed(
     let pipes = XlPipes {
         stream,
         answers: to_answers,
-        log: File::create(real.at(Path::new("/log"))).unwrap(),
+        log: File::create(real.below_root(Path::new("/log"))).unwrap(),
     };
     let source = Source {
         stream: to_stream,
@@ -92,7 +92,7 @@ fn send_followed(
         .wire;
     thread::scope(|scope| {
         scope.spawn(|| xl(source));
-        send_between(real, ssh, options, Packing::Strong, pipes, follower).unwrap()
+        send_between(real, ssh, options, Packing::Zstd, pipes, follower).unwrap()
     })
 }
 
@@ -118,7 +118,7 @@ fn migrate(
             let mut stages = Vec::new();
             let ended = relay_frames_between(real, receiver, input, answers, &mut |stage| {
                 stages.push(stage);
-                Flow::On
+                Flow::Continue
             });
             (ended.unwrap(), stages)
         });
@@ -141,7 +141,7 @@ fn stream(rng: &mut SmallRng, batches: usize) -> Vec<u8> {
 
 fn totals(root: &Path) -> WireTotals {
     let log = fs::read_to_string(root.join("log")).unwrap();
-    WireTotals::of_line(log.trim_end()).expect(&log)
+    WireTotals::parse_log_line(log.trim_end()).expect(&log)
 }
 
 #[test]
@@ -162,14 +162,18 @@ fn xl_receives_what_xl_sent_and_both_holds_are_kept() {
             xl.hears("report GO");
             xl.hears_the_end();
         });
-        assert!(ended.ok() && ended.stderr.is_empty(), "{ended:?}");
-        let holds = [StreamStage::Complete, StreamStage::Ready, StreamStage::Go];
+        assert!(ended.is_success() && ended.stderr.is_empty(), "{ended:?}");
+        let holds = [
+            StreamStage::MemoryComplete,
+            StreamStage::ReceiverReady,
+            StreamStage::PermissionToRun,
+        ];
         assert_eq!(stages, holds);
         assert!(fs::read(root.path().join("received")).unwrap() == sent);
         let totals = totals(root.path());
         assert_eq!(totals.memory, sent.len() as u64);
         assert!(totals.wire < totals.memory, "{options}");
-        assert!(batches < 60 || totals.memory > MOST_IN_FLIGHT);
+        assert!(batches < 60 || totals.memory > MAX_IN_FLIGHT);
     }
 }
 
@@ -194,7 +198,7 @@ fn wherever_xl_pauses_or_ends_all_that_it_wrote_has_arrived() {
                 });
             }
         });
-        assert!(ended.ok() && ended.stderr.is_empty(), "{ended:?}");
+        assert!(ended.is_success() && ended.stderr.is_empty(), "{ended:?}");
         assert!(fs::read(&received).unwrap() == sent, "{seed}");
         assert_eq!(stages, []);
     }
@@ -202,11 +206,11 @@ fn wherever_xl_pauses_or_ends_all_that_it_wrote_has_arrived() {
 
 #[test]
 fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
-    let sent = example(3 * frames::LARGEST);
+    let sent = example(3 * frames::MAX_FRAME_CONTENT);
     let mut encoder = FrameEncoder::default();
-    let pieces = sent.chunks(frames::LARGEST);
+    let pieces = sent.chunks(frames::MAX_FRAME_CONTENT);
     let wire: Vec<u8> = pieces
-        .flat_map(|piece| encoder.encode(piece, Packing::Strong))
+        .flat_map(|piece| encoder.encode(piece, Packing::Zstd))
         .collect();
     let mut damaged = wire.clone();
     *damaged.last_mut().unwrap() ^= 1;
@@ -223,10 +227,10 @@ fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
             panic!("it has come to {stage:?}")
         });
         let ended = ended.unwrap();
-        assert_eq!(ended.ended, ExitStatus::Exit(1));
+        assert_eq!(ended.status, ExitStatus::Exit(1));
         assert!(ended.stderr.contains(reason), "{ended:?}");
         let received = fs::read(root.path().join("received")).unwrap();
-        assert!(received == sent[..3 * frames::LARGEST]);
+        assert!(received == sent[..3 * frames::MAX_FRAME_CONTENT]);
         let mut answers = String::new();
         heard.read_to_string(&mut answers).unwrap();
         assert!(!answers.contains("ready"), "{answers}");
@@ -280,7 +284,7 @@ fn little_is_sent_before_the_first_receipt() {
             }
             real.signals.wait(Duration::from_millis(5));
         }
-        real.signals.pretend();
+        real.signals.simulate_sigterm();
         assert!(taken <= 1 << 20, "{taken}");
     });
 }
@@ -299,14 +303,14 @@ fn the_stream_goes_on_while_its_follower_is_busy() {
     let (written, is_written) = std::sync::mpsc::channel();
     let mut has_gone_on = None;
     let follower = StreamFollower {
-        guards_end: false,
-        steers: false,
+        holds_stream_end: false,
+        holds_round_ends: false,
         on_event: &mut |_| {
             has_gone_on.get_or_insert_with(|| {
                 fs::write(root.path().join("busy"), "").unwrap();
                 is_written.recv_timeout(Duration::from_secs(120)).is_ok()
             });
-            Steering::On
+            StreamControl::Continue
         },
     };
     send_followed(&real, &ssh, "", follower, move |mut xl| {
@@ -354,7 +358,7 @@ fn read_ahead_of(batches: &[Vec<u8>], least: usize) -> usize {
     send(&real, &ssh, "", |mut xl| {
         xl.hears("banner\nready");
         taken = taken_by(&real, &mut xl.stream, &example_of(batches), least);
-        real.signals.pretend();
+        real.signals.simulate_sigterm();
     });
     taken
 }
@@ -379,15 +383,15 @@ fn the_target_unpacks_a_batch_while_its_xl_maps_the_last() {
     let batches = [0, 1024, 2048].map(|first| batch(first, 1024));
     let mut encoder = FrameEncoder::default();
     let wire: Vec<u8> = example_of(&batches)
-        .chunks(frames::LARGEST)
+        .chunks(frames::MAX_FRAME_CONTENT)
         .flat_map(|piece| encoder.encode(piece, Packing::Plain))
         .collect();
     let call = script_in(root.path(), "until [ -e mapped ]; do sleep 0.01; done");
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
     // The first pipe holds frames that are not unpacked yet.
-    let least = batches[0].len() + 4 * frames::LARGEST;
+    let least = batches[0].len() + 4 * frames::MAX_FRAME_CONTENT;
     let taken = thread::scope(|scope| {
-        scope.spawn(|| relay_frames_between(&real, &call, input, answers, &mut |_| Flow::On));
+        scope.spawn(|| relay_frames_between(&real, &call, input, answers, &mut |_| Flow::Continue));
         let taken = taken_by(&real, &mut source, &wire, least);
         fs::write(root.path().join("mapped"), "").unwrap();
         taken
@@ -404,7 +408,7 @@ fn without_frames_both_directions_stay_as_they_are() {
         xl.hears("banner\n\x06");
         xl.stream.write_all(&sent).unwrap();
     });
-    assert_eq!(ended.ended, ExitStatus::Exit(7));
+    assert_eq!(ended.status, ExitStatus::Exit(7));
     assert!(fs::read(root.path().join("received")).unwrap() == sent);
 }
 
@@ -441,29 +445,29 @@ fn sigterm_ends_ssh_and_xl_sees_both_directions_end() {
         let (root, real) = system();
         let ended = send(&real, &script_in(root.path(), ssh), "", |mut xl| {
             xl.hears("banner\n");
-            real.signals.pretend();
+            real.signals.simulate_sigterm();
             assert_eq!(xl.answers.read(&mut [0]).unwrap(), 0);
             while xl.stream.write_all(&[1; 4096]).is_ok() {}
         });
-        assert!(matches!(ended.ended, ExitStatus::Signal(_)), "{ended:?}");
+        assert!(matches!(ended.status, ExitStatus::Signal(_)), "{ended:?}");
     }
 }
 
 #[test]
 fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     let (root, real) = system();
-    let sent = example(4 * frames::LARGEST);
+    let sent = example(4 * frames::MAX_FRAME_CONTENT);
     let mut encoder = FrameEncoder::default();
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
-    let first = encoder.encode(&sent[..frames::LARGEST], Packing::Fast);
+    let first = encoder.encode(&sent[..frames::MAX_FRAME_CONTENT], Packing::Lz4);
     source.write_all(&first).unwrap();
-    real.signals.pretend();
+    real.signals.simulate_sigterm();
     let call = receiver(root.path(), sent.len());
     let ended = relay_frames_between(&real, &call, input, answers, &mut |stage| {
         panic!("it has come to {stage:?}")
     });
     let ended = ended.unwrap();
-    assert_eq!(ended.ended, ExitStatus::Exit(1));
+    assert_eq!(ended.status, ExitStatus::Exit(1));
     assert_eq!(ended.stderr, "stopped as asked");
 }
 
@@ -476,17 +480,17 @@ fn xl_cannot_finish_a_round_that_is_held_back_and_sees_the_stream_end_at_a_stop(
     let round = &whole[..whole.len() - 56];
     let (is_written, mut ticks) = (AtomicBool::new(false), None);
     let follower = StreamFollower {
-        guards_end: false,
-        steers: true,
+        holds_stream_end: false,
+        holds_round_ends: true,
         on_event: &mut |event| {
-            if matches!(event, CopyEvent::RoundEnds { .. }) {
+            if matches!(event, MemoryCopyEvent::RoundEnds { .. }) {
                 ticks = Some(0);
             }
             ticks = ticks.map(|count| count + 1);
             match ticks {
-                None => Steering::On,
-                Some(..20) => Steering::Hold,
-                Some(_) => Steering::Stop,
+                None => StreamControl::Continue,
+                Some(..20) => StreamControl::Hold,
+                Some(_) => StreamControl::Stop,
             }
         },
     };
@@ -495,21 +499,25 @@ fn xl_cannot_finish_a_round_that_is_held_back_and_sees_the_stream_end_at_a_stop(
         is_written.store(xl.stream.write_all(round).is_ok(), Ordering::SeqCst);
         xl.hears_the_end();
     });
-    assert!(matches!(ended.ended, ExitStatus::Signal(_)), "{ended:?}");
+    assert!(matches!(ended.status, ExitStatus::Signal(_)), "{ended:?}");
     assert!(!is_written.into_inner());
 }
 
 /// What reaches ssh of a whole stream, if the follower answers its end in that way.
-fn sent_with_a_guarded_end(answer: Steering) -> Vec<u8> {
+fn sent_with_a_guarded_end(answer: StreamControl) -> Vec<u8> {
     let (root, real) = system();
     let whole = example(8);
     let mut is_complete = false;
     let follower = StreamFollower {
-        guards_end: true,
-        steers: false,
+        holds_stream_end: true,
+        holds_round_ends: false,
         on_event: &mut |event| {
-            is_complete |= matches!(event, CopyEvent::Complete { .. });
-            if is_complete { answer } else { Steering::On }
+            is_complete |= matches!(event, MemoryCopyEvent::Complete { .. });
+            if is_complete {
+                answer
+            } else {
+                StreamControl::Continue
+            }
         },
     };
     let ssh = script_in(root.path(), "exec cat 3>&1 >sent");
@@ -522,6 +530,6 @@ fn sent_with_a_guarded_end(answer: Steering) -> Vec<u8> {
 #[test]
 fn the_end_of_a_guarded_stream_goes_out_only_when_the_follower_agrees() {
     let whole = example(8);
-    assert_eq!(sent_with_a_guarded_end(Steering::On), whole);
-    assert!(sent_with_a_guarded_end(Steering::Stop).len() < whole.len());
+    assert_eq!(sent_with_a_guarded_end(StreamControl::Continue), whole);
+    assert!(sent_with_a_guarded_end(StreamControl::Stop).len() < whole.len());
 }

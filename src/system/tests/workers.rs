@@ -8,20 +8,24 @@ fn run(real: &RealSystem, mut jobs: Vec<Vec<&str>>) -> Vec<String> {
     let mut heard = Vec::new();
     jobs.reverse();
     real.run_workers(&mut |event| match event {
-        WorkerEvent::Free => {
-            if real.stopping() {
+        WorkerEvent::SlotFree => {
+            if real.is_stop_requested() {
                 return None;
             }
             jobs.pop()
                 .map(|argv| argv.into_iter().map(String::from).collect())
         }
-        WorkerEvent::Line { who, to, line } => {
+        WorkerEvent::Line {
+            worker: who,
+            to,
+            line,
+        } => {
             if !line.is_empty() {
                 heard.push(format!("{who} {to:?} {line}"));
             }
             None
         }
-        WorkerEvent::Ended { who, code } => {
+        WorkerEvent::Ended { worker: who, code } => {
             heard.push(format!("{who} ended {code:?}"));
             None
         }
@@ -69,7 +73,7 @@ fn without_work_or_after_sigterm_no_worker_starts() {
             "0 ended Some(1)"
         ]
     );
-    real.signals.pretend();
+    real.signals.simulate_sigterm();
     assert_eq!(
         run(&real, vec![vec!["a", "--exact", "no test has this name"]]),
         [] as [String; 0]

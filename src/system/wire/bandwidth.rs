@@ -6,7 +6,7 @@
 
 use crate::core::wire::options::Rate;
 use crate::core::wire::pace;
-use crate::system::files::OpenedFolder;
+use crate::system::files::FileInFolder;
 use crate::system::real::RealSystem;
 use fs2::FileExt as _;
 use rustix::fs::OFlags;
@@ -26,25 +26,25 @@ pub(super) struct Bandwidth {
     rate: Rate,
     /// The file with the bookings. `None`: it cannot be opened, and this migration keeps the limit
     /// on its own.
-    shared: Option<File>,
+    bookings_file: Option<File>,
     /// The time of [`host_clock`] until which the link is booked, as far as this migration knows.
-    booked: Duration,
+    booked_until: Duration,
 }
 
 impl Bandwidth {
     pub(super) fn new(real: &RealSystem, rate: Rate) -> Bandwidth {
-        let shared = OpenedFolder::made(real, Path::new(&path(rate)))
+        let shared = FileInFolder::creating_folder(real, Path::new(&path(rate)))
             .and_then(|folder| folder.open(OFlags::RDWR | OFlags::CREATE));
         Bandwidth {
             rate,
-            shared: shared.ok(),
-            booked: Duration::ZERO,
+            bookings_file: shared.ok(),
+            booked_until: Duration::ZERO,
         }
     }
 
     /// Waits for as long as these bytes take at the limit. False: no wait was needed.
     #[expect(clippy::disallowed_methods, reason = "this thread only sends")]
-    pub(super) fn pay_for(&mut self, bytes: usize) -> bool {
+    pub(super) fn throttle(&mut self, bytes: usize) -> bool {
         let wait = self.book(bytes, host_clock());
         std::thread::sleep(wait);
         !wait.is_zero()
@@ -53,16 +53,16 @@ impl Bandwidth {
     /// Books the link for these bytes, and returns how long to wait.
     fn book(&mut self, bytes: usize, now: Duration) -> Duration {
         // Never waits for the lock: its holder may be a stopped process.
-        let shared = self.shared.as_ref();
+        let shared = self.bookings_file.as_ref();
         let shared = shared.filter(|file| file.try_lock_exclusive().is_ok());
         let by_all = shared.and_then(|file| read_time(file).ok());
-        let booked = self.booked.max(by_all.unwrap_or_default());
-        self.booked = pace::book(booked, now, bytes, self.rate);
+        let booked = self.booked_until.max(by_all.unwrap_or_default());
+        self.booked_until = pace::book_link(booked, now, bytes, self.rate);
         if let Some(file) = shared {
-            let _ = file.write_all_at(&(self.booked.as_nanos() as u64).to_le_bytes(), 0);
+            let _ = file.write_all_at(&(self.booked_until.as_nanos() as u64).to_le_bytes(), 0);
             let _ = fs2::FileExt::unlock(file);
         }
-        self.booked.saturating_sub(now)
+        self.booked_until.saturating_sub(now)
     }
 }
 

@@ -3,9 +3,9 @@
 //! follower lets it go on. The [`Reporter`] is in the thread that reads from xl, and the
 //! [`Listener`] in the follower's thread.
 
-use crate::core::migration::stream::{CopyRound, Mark, Stream};
-use crate::core::pause::{CopyEvent, Steering};
-use crate::core::wire::receipts::PER_RECEIPT;
+use crate::core::migration::stream::{CopyRound, StreamMark, StreamParser};
+use crate::core::pause::{MemoryCopyEvent, StreamControl};
+use crate::core::wire::receipts::BYTES_PER_RECEIPT;
 use crate::system::signals::is_readable;
 use crate::system::{Flow, StreamFollower};
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
@@ -15,7 +15,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 /// How much of a round is held back: more than a pipe holds, so that xl cannot finish it.
-const TAIL: u64 = 68 * 1024;
+const ROUND_TAIL_BYTES: u64 = 68 * 1024;
 
 /// How often a follower that steers is asked while nothing happens.
 const STEERING_INTERVAL: Duration = Duration::from_millis(10);
@@ -29,18 +29,18 @@ pub(super) fn connect(
     let (bell, ring) = io::pipe()?;
     let reporter = Reporter {
         events: to_listener,
-        ring,
+        wakeup: ring,
         released,
-        holds: follower.steers,
-        holds_end: follower.guards_end,
-        round: Stream::default().round(),
+        holds_round_ends: follower.holds_round_ends,
+        holds_stream_end: follower.holds_stream_end,
+        round: StreamParser::default().round(),
         is_end_emitted: false,
-        own_receipts: (!has_receipts).then_some(0),
+        self_confirmed: (!has_receipts).then_some(0),
     };
     let listener = Listener {
         follower,
         events,
-        bell: Some(bell),
+        wakeup: Some(bell),
         release,
         is_held: false,
         confirmed: 0,
@@ -50,28 +50,35 @@ pub(super) fn connect(
 
 /// The side of the thread that reads from xl.
 pub(super) struct Reporter {
-    events: Sender<CopyEvent>,
+    events: Sender<MemoryCopyEvent>,
     /// Wakes the listener, which waits for descriptors.
-    ring: PipeWriter,
+    wakeup: PipeWriter,
     /// Gets a message when the stream may go on.
     released: Receiver<()>,
     /// Whether the end of each round waits for the follower.
-    pub holds: bool,
+    pub holds_round_ends: bool,
     /// Whether the end of the whole stream waits for the follower.
-    holds_end: bool,
+    holds_stream_end: bool,
     round: CopyRound,
     /// Whether the end of this round has been reported.
     is_end_emitted: bool,
-    /// If the target sends no receipts, what has gone to ssh counts as confirmed. This is the
-    /// position that was last reported so. `None` if the target sends receipts.
-    own_receipts: Option<u64>,
+    /// The position in the stream that was last reported as confirmed, if the target sends no
+    /// receipts. What has gone to ssh then counts as confirmed. `None` if the target sends
+    /// receipts.
+    self_confirmed: Option<u64>,
 }
 
 impl Reporter {
     /// The part of the buffer that may be filled, so that the end of a round stays with xl.
-    pub(super) fn limited<'b>(&self, stream: &Stream, buffer: &'b mut [u8]) -> &'b mut [u8] {
+    pub(super) fn fillable_part<'b>(
+        &self,
+        stream: &StreamParser,
+        buffer: &'b mut [u8],
+    ) -> &'b mut [u8] {
         let most = match stream.rest_of_round() {
-            Some(rest) if self.holds && rest > TAIL => rest - TAIL,
+            Some(rest) if self.holds_round_ends && rest > ROUND_TAIL_BYTES => {
+                rest - ROUND_TAIL_BYTES
+            }
             _ => u64::MAX,
         };
         let length = most.min(buffer.len() as u64);
@@ -80,52 +87,62 @@ impl Reporter {
 
     /// Notes that xl has written `sent` bytes, which were fed to the stream. Waits if they are the
     /// last ones, and the follower guards the end.
-    pub(super) fn has_read(&mut self, stream: &Stream, sent: u64, mark: Option<Mark>) -> Flow {
+    pub(super) fn on_read(
+        &mut self,
+        stream: &StreamParser,
+        sent: u64,
+        mark: Option<StreamMark>,
+    ) -> Flow {
         if stream.round() != self.round
             && let CopyRound::Pages { number, bytes } = stream.round()
         {
             (self.round, self.is_end_emitted) = (stream.round(), false);
-            self.emit(CopyEvent::Batch {
+            self.emit(MemoryCopyEvent::Batch {
                 round: number,
                 bytes,
-                end: sent.saturating_add(stream.body()),
+                end: sent.saturating_add(stream.bytes_until_header()),
                 is_last: stream.rest_of_round().is_some(),
             });
         }
-        if mark == Some(Mark::Unknown) {
-            self.emit(CopyEvent::UnknownFormat);
+        if mark == Some(StreamMark::UnknownFormat) {
+            self.emit(MemoryCopyEvent::UnknownFormat);
         }
-        if mark == Some(Mark::Complete) {
-            self.emit(CopyEvent::Complete { sent });
-            if self.holds_end && self.released.recv().is_err() {
+        if mark == Some(StreamMark::Complete) {
+            self.emit(MemoryCopyEvent::Complete { sent });
+            if self.holds_stream_end && self.released.recv().is_err() {
                 return Flow::Stop;
             }
         }
-        Flow::On
+        Flow::Continue
     }
 
     /// Notes that `sent` bytes have gone to ssh, or into the queue for it. At the end of a round,
     /// or without receipts, that queue is empty. If a round is about to end and the follower
     /// steers, this waits for the follower.
-    pub(super) fn has_sent(&mut self, stream: &Stream, sent: u64) -> Flow {
-        if self.own_receipts.is_some_and(|at| sent >= at + PER_RECEIPT) {
-            self.own_receipts = Some(sent);
-            self.emit(CopyEvent::Confirmed(sent));
+    pub(super) fn on_sent(&mut self, stream: &StreamParser, sent: u64) -> Flow {
+        if self
+            .self_confirmed
+            .is_some_and(|at| sent >= at + BYTES_PER_RECEIPT)
+        {
+            self.self_confirmed = Some(sent);
+            self.emit(MemoryCopyEvent::Confirmed(sent));
         }
-        let is_ending = stream.rest_of_round().is_some_and(|rest| rest <= TAIL);
-        if self.holds && is_ending && !self.is_end_emitted {
+        let is_ending = stream
+            .rest_of_round()
+            .is_some_and(|rest| rest <= ROUND_TAIL_BYTES);
+        if self.holds_round_ends && is_ending && !self.is_end_emitted {
             self.is_end_emitted = true;
-            self.emit(CopyEvent::RoundEnds { sent });
+            self.emit(MemoryCopyEvent::RoundEnds { sent });
             if self.released.recv().is_err() {
                 return Flow::Stop;
             }
         }
-        Flow::On
+        Flow::Continue
     }
 
-    fn emit(&mut self, event: CopyEvent) {
+    fn emit(&mut self, event: MemoryCopyEvent) {
         if self.events.send(event).is_ok() {
-            let _ = self.ring.write_all(&[0]);
+            let _ = self.wakeup.write_all(&[0]);
         }
     }
 }
@@ -133,9 +150,9 @@ impl Reporter {
 /// The side of the thread that watches ssh.
 pub(super) struct Listener<'a> {
     follower: StreamFollower<'a>,
-    events: Receiver<CopyEvent>,
+    events: Receiver<MemoryCopyEvent>,
     /// The pipe by which the reporter wakes this thread. `None`: the stream has ended.
-    bell: Option<PipeReader>,
+    wakeup: Option<PipeReader>,
     release: Sender<()>,
     /// The reporter waits to be released.
     is_held: bool,
@@ -143,13 +160,13 @@ pub(super) struct Listener<'a> {
 }
 
 impl Listener<'_> {
-    pub(super) fn bell(&self) -> Option<BorrowedFd<'_>> {
-        self.bell.as_ref().map(AsFd::as_fd)
+    pub(super) fn wakeup(&self) -> Option<BorrowedFd<'_>> {
+        self.wakeup.as_ref().map(AsFd::as_fd)
     }
 
     /// How soon [`Listener::follow`] must be called again, even if nothing happens.
     pub(super) fn interval(&self) -> Duration {
-        if self.follower.steers || self.is_held {
+        if self.follower.holds_round_ends || self.is_held {
             STEERING_INTERVAL
         } else {
             Duration::MAX
@@ -159,8 +176,8 @@ impl Listener<'_> {
     /// Tells the follower what has happened, and releases the stream if the follower allows it.
     /// `confirmed` is the number of bytes that all receipts so far confirm.
     pub(super) fn follow(&mut self, confirmed: u64) -> Flow {
-        // Empties the bell's pipe, and drops it once the reporter has closed it.
-        self.bell.take_if(|bell| {
+        // Empties the wakeup pipe, and drops it once the reporter has closed it.
+        self.wakeup.take_if(|bell| {
             let has_rung = is_readable(iter::once(bell.as_fd()), Duration::ZERO) == Ok(true);
             has_rung && matches!(bell.read(&mut [0; 4096]), Ok(0))
         });
@@ -169,31 +186,31 @@ impl Listener<'_> {
         let mut is_up_to_date = true;
         if confirmed > self.confirmed {
             self.confirmed = confirmed;
-            (self.follower.on_event)(CopyEvent::Confirmed(confirmed));
+            (self.follower.on_event)(MemoryCopyEvent::Confirmed(confirmed));
         }
         for event in self.events.try_iter() {
             self.is_held |= match event {
-                CopyEvent::RoundEnds { .. } => true,
-                CopyEvent::Complete { .. } => self.follower.guards_end,
+                MemoryCopyEvent::RoundEnds { .. } => true,
+                MemoryCopyEvent::Complete { .. } => self.follower.holds_stream_end,
                 _ => false,
             };
             // `Confirmed` does not put off the tick. Without frames it comes all the time, and the
             // follower checks its deadline only at a tick.
-            is_up_to_date &= matches!(event, CopyEvent::Confirmed(_));
+            is_up_to_date &= matches!(event, MemoryCopyEvent::Confirmed(_));
             (self.follower.on_event)(event);
         }
         if !is_up_to_date {
-            return Flow::On;
+            return Flow::Continue;
         }
-        match (self.follower.on_event)(CopyEvent::Tick) {
-            Steering::Stop => return Flow::Stop,
-            Steering::On if self.is_held => {
+        match (self.follower.on_event)(MemoryCopyEvent::Tick) {
+            StreamControl::Stop => return Flow::Stop,
+            StreamControl::Continue if self.is_held => {
                 self.is_held = false;
                 let _ = self.release.send(());
             }
-            Steering::On | Steering::Hold => {}
+            StreamControl::Continue | StreamControl::Hold => {}
         }
-        Flow::On
+        Flow::Continue
     }
 }
 
@@ -204,15 +221,15 @@ mod tests {
     #[test]
     fn a_steady_stream_without_receipts_does_not_keep_the_ticks_away() {
         let follower = StreamFollower {
-            guards_end: false,
-            steers: true,
+            holds_stream_end: false,
+            holds_round_ends: true,
             on_event: &mut |event| match event {
-                CopyEvent::Tick => Steering::Stop,
-                _ => Steering::On,
+                MemoryCopyEvent::Tick => StreamControl::Stop,
+                _ => StreamControl::Continue,
             },
         };
         let (mut reporter, mut listener) = connect(follower, false).unwrap();
-        reporter.has_sent(&Stream::default(), PER_RECEIPT);
+        reporter.on_sent(&StreamParser::default(), BYTES_PER_RECEIPT);
         assert_eq!(listener.follow(0), Flow::Stop);
     }
 }

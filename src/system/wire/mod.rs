@@ -22,8 +22,8 @@ const FEW_FRAMES: usize = 2;
 const MORE_FRAMES: usize = 4;
 
 /// Makes room for so many frames. It also works with a smaller pipe.
-fn widen(pipe: impl AsFd, frames: usize) {
-    let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::LARGEST);
+fn resize_pipe(pipe: impl AsFd, frames: usize) {
+    let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::MAX_FRAME_CONTENT);
 }
 
 /// Reads what is there, and waits if nothing is. `None` at the end of the input.

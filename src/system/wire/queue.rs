@@ -4,12 +4,12 @@
 //! the target, it alternates between reading and mapping. With such a queue at each end, the wire
 //! has work while xl maps.
 
-use crate::core::wire::frames::{LARGEST, Piece};
-use crate::core::wire::pace::MOST_QUEUED;
+use crate::core::wire::frames::{MAX_FRAME_CONTENT, Piece};
+use crate::core::wire::pace::MAX_QUEUED_BYTES;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// Bounds the memory, since a short piece takes as much of it as a full one.
-const MOST_PIECES: usize = 2 * MOST_QUEUED / LARGEST;
+const MOST_PIECES: usize = 2 * MAX_QUEUED_BYTES / MAX_FRAME_CONTENT;
 
 /// Each piece travels with a note of the type `T`.
 pub(super) fn queue<T>() -> (QueueInlet<T>, QueueOutlet<T>) {
@@ -43,13 +43,13 @@ impl<T> QueueInlet<T> {
         self.spare.pop().unwrap_or_default()
     }
 
-    /// Adds a piece, and waits until at most `most` bytes are left in the queue. With 0, the outlet
+    /// Adds a piece, and waits until at most `max_bytes` are left in the queue. With 0, the outlet
     /// has then finished this piece. `None`: the outlet has ended.
-    pub(super) fn push(&mut self, piece: Piece, note: T, most: usize) -> Option<()> {
+    pub(super) fn push(&mut self, piece: Piece, note: T, max_bytes: usize) -> Option<()> {
         self.pieces += 1;
         self.bytes += piece.content().len();
         self.to_outlet.send((piece, note)).ok()?;
-        while self.bytes > most || self.pieces >= MOST_PIECES {
+        while self.bytes > max_bytes || self.pieces >= MOST_PIECES {
             let piece = self.done.recv().ok()?;
             self.take_back(piece);
         }

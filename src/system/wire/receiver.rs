@@ -3,9 +3,9 @@
 //! One thread unpacks, and goes on while xl maps a batch and reads nothing. The other writes.
 
 use crate::core::wire::frames::{BadFrame, FrameDecoder};
-use crate::core::wire::pace::MOST_QUEUED;
+use crate::core::wire::pace::MAX_QUEUED_BYTES;
 use crate::system::wire::queue::{QueueInlet, queue};
-use crate::system::wire::{MORE_FRAMES, widen};
+use crate::system::wire::{MORE_FRAMES, resize_pipe};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::os::fd::OwnedFd;
@@ -18,7 +18,7 @@ const BUFFER: usize = 64;
 
 /// How many unpacked bytes may wait in the queue. Together with the 1 MiB in the relay's pipe to
 /// xl, a whole batch is ready when xl reads again.
-const UNPACKED_AHEAD: usize = MOST_QUEUED - 1024 * 1024;
+const UNPACKED_AHEAD: usize = MAX_QUEUED_BYTES - 1024 * 1024;
 
 /// Returns the plain stream, which ends before the first bad frame, and the channel on which that
 /// frame is reported.
@@ -26,8 +26,8 @@ const UNPACKED_AHEAD: usize = MOST_QUEUED - 1024 * 1024;
 /// The threads are not waited for: they may wait for a source that never sends again.
 pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
     let (plain, mut to) = io::pipe()?;
-    widen(&frames, MORE_FRAMES);
-    widen(&to, MORE_FRAMES);
+    resize_pipe(&frames, MORE_FRAMES);
+    resize_pipe(&to, MORE_FRAMES);
     let (mut inlet, outlet) = queue();
     let (report, reported) = channel();
     thread::Builder::new()

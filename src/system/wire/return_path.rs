@@ -26,7 +26,7 @@ struct OpenPath {
     to: File,
     filter: ReceiptFilter,
     /// Takes the receipts to the sending thread. `None`: no more will come.
-    confirm: Option<Sender<u64>>,
+    receipt_sender: Option<Sender<u64>>,
     confirmed: u64,
 }
 
@@ -36,24 +36,24 @@ impl ReturnPath {
             from,
             to,
             filter: ReceiptFilter::Banner,
-            confirm,
+            receipt_sender: confirm,
             confirmed: 0,
         }))))
     }
 
     /// Copies what is there. Returns the bytes of all receipts so far, or `None` if it is closed.
-    pub(super) fn copy(&self) -> Option<u64> {
+    pub(super) fn forward_answers(&self) -> Option<u64> {
         let mut path = self.lock();
-        path.take_if(|path| !path.copy());
+        path.take_if(|path| !path.forward_answers());
         Some(path.as_ref()?.confirmed)
     }
 
     /// Closes the path, unless xl may have heard that the target is ready: then it is too late to
     /// end the stream. Returns whether this call has closed it.
-    pub(super) fn give_up(&self) -> bool {
+    pub(super) fn close_unless_target_ready(&self) -> bool {
         let given_up = self
             .lock()
-            .take_if(|path| path.filter != ReceiptFilter::Over);
+            .take_if(|path| path.filter != ReceiptFilter::PastReceipts);
         given_up.is_some()
     }
 
@@ -68,22 +68,22 @@ impl ReturnPath {
 
 impl OpenPath {
     /// Copies what is there. False: ssh or xl has closed its end.
-    fn copy(&mut self) -> bool {
+    fn forward_answers(&mut self) -> bool {
         let mut buffer = [0; 4096];
         while is_readable(iter::once(self.from.as_fd()), Duration::ZERO) == Ok(true) {
             let Some(bytes) = read_some(&mut self.from, &mut buffer) else {
                 return false;
             };
-            let (answers, confirmed) = match &self.confirm {
+            let (answers, confirmed) = match &self.receipt_sender {
                 Some(_) => self.filter.split(bytes),
                 None => (bytes.to_vec(), 0),
             };
             self.confirmed += confirmed;
-            if let Some(confirm) = &self.confirm {
+            if let Some(confirm) = &self.receipt_sender {
                 let _ = confirm.send(confirmed);
             }
-            if self.filter == ReceiptFilter::Over {
-                self.confirm = None;
+            if self.filter == ReceiptFilter::PastReceipts {
+                self.receipt_sender = None;
             }
             if self.to.write_all(&answers).is_err() {
                 return false;

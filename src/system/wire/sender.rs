@@ -1,13 +1,13 @@
 //! The source's end of the wire: runs ssh for `xl migrate`, see
 //! [`System::send_stream`].
 //!
-//! One thread takes the memory stream from xl ([`Intake`]), and one packs it for ssh. The third
-//! takes the answers back, and watches ssh and the signals. Each direction ends for xl when it ends
-//! for ssh.
+//! One thread takes the memory stream from xl ([`StreamReader`]), and one packs it for ssh. The
+//! third takes the answers back, and watches ssh and the signals. Each direction ends for xl when
+//! it ends for ssh.
 
 use crate::core::migration::stream::CopyRound;
 use crate::core::wire::WireTotals;
-use crate::core::wire::choice::{Backlog, Chooser};
+use crate::core::wire::choice::{Backlog, PackingChooser};
 use crate::core::wire::frames::{FrameEncoder, Packing, Piece};
 use crate::core::wire::options::{Compression, WireOptions};
 use crate::core::wire::pace;
@@ -15,10 +15,10 @@ use crate::core::wire::receipts::RecentReceipts;
 use crate::system::real::{RealSystem, now};
 use crate::system::wire::bandwidth::Bandwidth;
 use crate::system::wire::events::{self, Listener};
-use crate::system::wire::intake::{Intake, StreamPlace};
+use crate::system::wire::intake::{StreamPosition, StreamReader};
 use crate::system::wire::queue::queue;
 use crate::system::wire::return_path::ReturnPath;
-use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, widen};
+use crate::system::wire::{FEW_FRAMES, MORE_FRAMES, resize_pipe};
 use crate::system::{Call, CallError, Flow, Output, StreamFollower, System};
 use crate::system::{process, transport};
 use rustix::process::{Pid, Signal};
@@ -64,7 +64,7 @@ pub(crate) fn send(
     strongest: Packing,
     follower: StreamFollower<'_>,
 ) -> Result<Output, CallError> {
-    let _ = rustix::thread::set_name(transport::SENDER);
+    let _ = rustix::thread::set_name(transport::SENDER_PROCESS_NAME);
     let xl = XlPipes::of_this_process().map_err(|why| process::not_started(ssh, &why))?;
     send_between(real, ssh, options, strongest, xl, follower)
 }
@@ -92,39 +92,39 @@ pub(crate) fn send_between(
     let watched = from_ssh.try_clone();
     let watched = watched.map_err(|why| process::not_started(ssh, &why))?;
     let answers = ReturnPath::new(from_ssh.into(), xl.answers, has_frames.then_some(confirm));
-    let tally = Arc::new(Mutex::new(Tally {
+    let tally = Arc::new(Mutex::new(TotalsCounter {
         totals: WireTotals::default(),
         log: Some(xl.log),
     }));
     match compression {
-        Compression::Never => widen(&to_ssh, FEW_FRAMES),
-        Compression::Auto | Compression::Always => widen(&to_ssh, MORE_FRAMES),
+        Compression::Never => resize_pipe(&to_ssh, FEW_FRAMES),
+        Compression::Auto | Compression::Always => resize_pipe(&to_ssh, MORE_FRAMES),
     }
     // The pipe from xl stays small in two cases. With a bandwidth limit, what waits in it when the
     // domU is suspended would go slowly. And the end of a round can be held back only if it does
     // not fit into the pipe.
-    if options.limit().is_none() && !reporter.holds {
-        widen(&xl.stream, FEW_FRAMES);
+    if options.limit().is_none() && !reporter.holds_round_ends {
+        resize_pipe(&xl.stream, FEW_FRAMES);
     }
     let (inlet, outlet) = queue();
     let read_ahead = Arc::new(AtomicUsize::new(0));
-    let intake = Intake {
+    let intake = StreamReader {
         from: xl.stream,
         queue: inlet,
         read_ahead: Arc::clone(&read_ahead),
         reporter,
     };
-    let mut pump = Pump {
+    let mut pump = PieceSender {
         to: to_ssh,
         compression,
-        chooser: Chooser::new(compression, strongest),
+        chooser: PackingChooser::new(compression, strongest),
         encoder: FrameEncoder::default(),
         bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
         was_held_back: false,
         receipts,
         answers: answers.clone(),
         confirmed: 0,
-        recent: RecentReceipts::default(),
+        recent_receipts: RecentReceipts::default(),
         began: now(),
         read_ahead,
         tally: Arc::clone(&tally),
@@ -161,37 +161,42 @@ fn supervise(
         let status = process::exit_status(ssh, child)?;
         // After a signal no more answers are passed on. If xl heard "ready" from an ssh that is
         // about to end, it would not resume the guest.
-        if real.stopping() {
-            answers.give_up();
+        if real.is_stop_requested() {
+            answers.close_unless_target_ready();
         }
-        let confirmed = answers.copy();
+        let confirmed = answers.forward_answers();
         if let Some(status) = status {
             return Ok(status);
         }
-        let is_given_up = confirmed.is_some_and(|bytes| listener.follow(bytes) == Flow::Stop)
-            && answers.give_up();
+        let follower_wants_stop = match confirmed {
+            Some(bytes) => listener.follow(bytes) == Flow::Stop,
+            None => false,
+        };
+        let is_given_up = follower_wants_stop && answers.close_unless_target_ready();
         if confirmed.is_none() || is_given_up {
             from_ssh = None;
         }
-        if (is_given_up || real.stopping()) && kill_at.is_none() {
+        if (is_given_up || real.is_stop_requested()) && kill_at.is_none() {
             let _ = rustix::process::kill_process(Pid::from_child(child), Signal::TERM);
-            kill_at = Some(now() + real.timeouts.term);
+            kill_at = Some(now() + real.timeouts.after_sigterm);
         }
         if kill_at.is_some_and(|time| now() >= time) {
             let _ = child.kill();
         }
-        let at_most = exit.as_ref().map_or(process::POLL, |_| real.timeouts.tick);
-        let bell = listener.bell().filter(|_| from_ssh.is_some());
+        let at_most = exit
+            .as_ref()
+            .map_or(process::POLL_INTERVAL, |_| real.timeouts.tick);
+        let bell = listener.wakeup().filter(|_| from_ssh.is_some());
         let fds = from_ssh.iter().chain(&exit).map(AsFd::as_fd).chain(bell);
         real.signals.wait_for(fds, at_most.min(listener.interval()));
     }
 }
 
 /// Packs the pieces of the memory stream, and writes them to ssh.
-struct Pump {
+struct PieceSender {
     to: ChildStdin,
     compression: Compression,
-    chooser: Chooser,
+    chooser: PackingChooser,
     encoder: FrameEncoder,
     bandwidth: Option<Bandwidth>,
     /// The last piece had to wait for the bandwidth limit.
@@ -200,15 +205,15 @@ struct Pump {
     answers: ReturnPath,
     /// The bytes of the stream that the target has confirmed.
     confirmed: u64,
-    recent: RecentReceipts,
+    recent_receipts: RecentReceipts,
     began: Instant,
-    /// See [`Intake::read_ahead`].
+    /// See [`StreamReader::read_ahead`].
     read_ahead: Arc<AtomicUsize>,
-    tally: Arc<Mutex<Tally>>,
+    tally: Arc<Mutex<TotalsCounter>>,
 }
 
-impl Pump {
-    fn send(&mut self, piece: &mut Piece, place: StreamPlace) -> io::Result<()> {
+impl PieceSender {
+    fn send(&mut self, piece: &mut Piece, place: StreamPosition) -> io::Result<()> {
         let mut backlog = self.wait_for_room(place.round);
         backlog.has_waited |= self.was_held_back;
         let length = piece.content().len();
@@ -217,7 +222,7 @@ impl Pump {
             Compression::Never => piece.content(),
             Compression::Auto | Compression::Always => self.encoder.encode_in_place(piece, packing),
         };
-        self.chooser.note(packing, length, bytes.len());
+        self.chooser.record_sent(packing, length, bytes.len());
         lock(&self.tally).add(length, bytes.len());
         // The totals are reported before the last piece is written, because xl does not wait for
         // this process to end.
@@ -226,7 +231,7 @@ impl Pump {
         }
         self.to.write_all(bytes)?;
         self.was_held_back = match &mut self.bandwidth {
-            Some(limit) if pace::is_limited(place.round) => limit.pay_for(bytes.len()),
+            Some(limit) if pace::is_bandwidth_limited(place.round) => limit.throttle(bytes.len()),
             _ => false,
         };
         Ok(())
@@ -254,7 +259,7 @@ impl Pump {
         loop {
             match self.receipts.recv_timeout(RECEIPTS_ARE_LATE) {
                 Ok(bytes) => return Some(bytes),
-                Err(RecvTimeoutError::Timeout) => self.answers.copy()?,
+                Err(RecvTimeoutError::Timeout) => self.answers.forward_answers()?,
                 Err(RecvTimeoutError::Disconnected) => return None,
             };
         }
@@ -263,8 +268,8 @@ impl Pump {
     fn confirm(&mut self, bytes: u64) {
         if bytes > 0 {
             self.confirmed += bytes;
-            self.recent.add(now() - self.began, bytes);
-            let read_ahead = pace::read_ahead(&self.recent);
+            self.recent_receipts.add(now() - self.began, bytes);
+            let read_ahead = pace::read_ahead(&self.recent_receipts);
             self.read_ahead.store(read_ahead, Ordering::Relaxed);
         }
     }
@@ -272,17 +277,17 @@ impl Pump {
     /// How many bytes may be without a receipt.
     fn window(&mut self, round: CopyRound) -> u64 {
         let most = pace::window(round, self.confirmed);
-        most.min(self.recent.window(now() - self.began))
+        most.min(self.recent_receipts.window(now() - self.began))
     }
 }
 
 /// Counts what is sent, and writes it to xl's log once.
-struct Tally {
+struct TotalsCounter {
     totals: WireTotals,
     log: Option<File>,
 }
 
-impl Tally {
+impl TotalsCounter {
     fn add(&mut self, memory: usize, wire: usize) {
         self.totals.memory += memory as u64;
         self.totals.wire += wire as u64;
@@ -295,6 +300,6 @@ impl Tally {
     }
 }
 
-fn lock(tally: &Mutex<Tally>) -> MutexGuard<'_, Tally> {
+fn lock(tally: &Mutex<TotalsCounter>) -> MutexGuard<'_, TotalsCounter> {
     tally.lock().unwrap_or_else(PoisonError::into_inner)
 }

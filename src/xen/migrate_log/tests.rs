@@ -13,7 +13,7 @@ fn a_success_says_the_same_whatever_it_is_worth() {
         recorded("xl-4.17-migrate-success-dead-disk.stderr.txt"),
         recorded("xl-4.20-migrate-success.stderr.txt"),
     ] {
-        assert!(is_success(text) && text.lines().any(hands_over));
+        assert!(is_success(text) && text.lines().any(is_handover_line));
     }
 }
 
@@ -88,16 +88,16 @@ fn reasons_of_a_migration() {
             "after the target was told to start",
         ),
     ] {
-        let found = why(text).unwrap_or_default();
+        let found = migration_failure_reason(text).unwrap_or_default();
         assert!(!is_success(text) && found.contains(reason), "{found}");
-        assert_eq!(text.lines().any(hands_over), handed_over, "{text}");
+        assert_eq!(text.lines().any(is_handover_line), handed_over, "{text}");
     }
     // The usage, and a target that lost power: no message has a reason.
     for text in [
         recorded("xl-4.17-migrate-too-few-operands.stderr.txt"),
         recorded("xl-4.17-migrate-target-powered-off.stderr.txt"),
     ] {
-        assert_eq!(why(text), None);
+        assert_eq!(migration_failure_reason(text), None);
     }
 }
 
@@ -161,7 +161,7 @@ fn reasons_of_a_creation() {
             "libxl: error",
         ),
     ] {
-        let found = why(text).unwrap_or_default();
+        let found = migration_failure_reason(text).unwrap_or_default();
         assert!(
             found.starts_with(reason) || found.contains(reason),
             "{found}"
@@ -172,10 +172,14 @@ fn reasons_of_a_creation() {
         recorded("xl-4.17-shutdown-wait.stderr.txt"),
         "",
     ] {
-        assert_eq!(why(quiet), None);
+        assert_eq!(migration_failure_reason(quiet), None);
     }
     let missing = recorded("xl-4.17-create-no-such-file.stderr.txt");
-    assert_eq!(why(missing), None, "its one line says it all");
+    assert_eq!(
+        migration_failure_reason(missing),
+        None,
+        "its one line says it all"
+    );
 }
 
 #[test]
@@ -196,11 +200,11 @@ fn nothing_panics_on_a_log_cut_at_any_byte_or_shaken() {
     for text in all {
         let bytes = text.as_bytes();
         for end in 0..=bytes.len() {
-            why(&String::from_utf8_lossy(&bytes[..end]));
+            migration_failure_reason(&String::from_utf8_lossy(&bytes[..end]));
         }
         let inputs = (0..=bytes.len(), damage(any::<u8>()));
         check(200, inputs, |(end, damage)| {
-            why(&String::from_utf8_lossy(&damaged(&bytes[..end], &damage)));
+            migration_failure_reason(&String::from_utf8_lossy(&damaged(&bytes[..end], &damage)));
         });
     }
 }
@@ -212,7 +216,7 @@ fn what_our_other_end_says_comes_first() {
                 libxl: error: libxl_utils.c:505:libxl_read_exactly: file/stream truncated reading ready message from migration receiver stream\n\
                 Migration failed, resuming at sender.\n";
     assert_eq!(
-        why(text).as_deref(),
+        migration_failure_reason(text).as_deref(),
         Some("the target refused: web is not let in: r0 did not become Primary here")
     );
 }

@@ -56,7 +56,7 @@ fn numbers<const N: usize>(text: &str) -> Option<[u32; N]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::cpu::Mismatch;
+    use crate::core::cpu::CpuMismatch;
     use crate::xen::testing::recorded;
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(hvm.mismatch(&hvm), None);
         assert_eq!(
             hvm.mismatch(&pv),
-            Some(Mismatch::Features(vec!["smep", "umip", "page1gb"]))
+            Some(CpuMismatch::Features(vec!["smep", "umip", "page1gb"]))
         );
         assert_eq!(policy(text, "Domain 1"), None);
         assert_eq!(

@@ -1,12 +1,12 @@
 //! Reads `xl info` and `xm info`.
 
-use crate::xen::parse::Misread;
+use crate::xen::parse::UnparsedOutput;
 
 /// What the toolstack reports about its host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Info {
+pub struct XenInfo {
     /// The full version of the hypervisor: `4.17.7`. (The line `version` is that of the kernel.)
-    pub xen: String,
+    pub xen_version: String,
     /// The free memory in MiB, less outstanding claims. With autoballoon `xl` can get more from
     /// Domain-0.
     pub free_memory_mib: Option<u64>,
@@ -22,7 +22,7 @@ pub struct Info {
 ///
 /// `xl info` exits 0 even if it cannot reach the hypervisor. Then `xen_major` is missing, which is
 /// an error here.
-pub(crate) fn info(text: &str) -> Result<Info, Misread> {
+pub(crate) fn info(text: &str) -> Result<XenInfo, UnparsedOutput> {
     let value = |key: &str| {
         text.lines().find_map(|line| {
             let (name, value) = line.split_once(':')?;
@@ -35,8 +35,8 @@ pub(crate) fn info(text: &str) -> Result<Info, Misread> {
     };
     let extra = value("xen_extra").unwrap_or_default();
     let caps = value("virt_caps").map(|caps| caps.split_whitespace().map(String::from));
-    Ok(Info {
-        xen: format!("{}.{}{extra}", number("xen_major")?, number("xen_minor")?),
+    Ok(XenInfo {
+        xen_version: format!("{}.{}{extra}", number("xen_major")?, number("xen_minor")?),
         free_memory_mib: match value("free_memory") {
             Some(_) => Some(number("free_memory")?),
             None => None,

@@ -4,7 +4,9 @@ use crate::core::domu_config::DomuConfig;
 use crate::core::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::xen::parse::needs::needs;
 use crate::xen::parse::settings;
-use crate::xen::parse::{Long, Misread, add_bridge, misread, script_name};
+use crate::xen::parse::{
+    StoredDomainConfig, UnparsedOutput, add_bridge, quote_unparsed, script_name,
+};
 use serde_json::Value;
 
 /// Reads `xl list -l`.
@@ -12,30 +14,31 @@ use serde_json::Value;
 /// Up to 4.4 it has all defaults (`null`, -1, `"<default>"`), later versions leave them out. A flag
 /// is a number, or `"True"` or `"False"`. A domain whose configuration cannot be read is missing:
 /// compare with `xl list`.
-pub fn domains(text: &str) -> Result<Vec<Long>, Misread> {
-    let understood = |value| domain(value).ok_or_else(|| misread(&value.to_string()));
+pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
+    let understood = |value| domain(value).ok_or_else(|| quote_unparsed(&value.to_string()));
     match read(text)? {
         Value::Array(domains) => domains.iter().map(understood).collect(),
-        other => Err(misread(&other.to_string())),
+        other => Err(quote_unparsed(&other.to_string())),
     }
 }
 
 /// Reads `xl create -n`.
-pub fn config(text: &str) -> Result<DomuConfig, Misread> {
+pub fn config(text: &str) -> Result<DomuConfig, UnparsedOutput> {
     let value = read(text)?;
     // Older versions put it into an object with the id, as in `xl list -l`.
     let config = value.get("config").unwrap_or(&value);
-    let long = long_of_config(config, None).ok_or_else(|| misread(&config.to_string()))?;
+    let stored =
+        parse_stored_config(config, None).ok_or_else(|| quote_unparsed(&config.to_string()))?;
     Ok(DomuConfig {
-        settings: settings::of_xl(config, &long.disks),
-        name: long.name,
-        disks: long.disks,
-        bridges: long.bridges,
-        needs: long.needs,
+        settings: settings::of_xl(config, &stored.disks),
+        name: stored.name,
+        disks: stored.disks,
+        bridges: stored.bridges,
+        needs: stored.needs,
     })
 }
 
-fn read(text: &str) -> Result<Value, Misread> {
+fn read(text: &str) -> Result<Value, UnparsedOutput> {
     if text.trim_start().starts_with('(') {
         // This format has neither scripts nor bridges (`xl_sxp.c`), so `drbd:web` could not be told
         // from another disk.
@@ -45,16 +48,16 @@ fn read(text: &str) -> Result<Value, Misread> {
     serde_json::from_str(text).map_err(|error| error.to_string())
 }
 
-fn domain(value: &Value) -> Option<Long> {
+fn domain(value: &Value) -> Option<StoredDomainConfig> {
     let id = match &value["domid"] {
         Value::Null => None,
         id => Some(u32::try_from(id.as_u64()?).ok()?),
     };
-    long_of_config(&value["config"], id)
+    parse_stored_config(&value["config"], id)
 }
 
 /// Reads the JSON config of one domain.
-fn long_of_config(config: &Value, id: Option<u32>) -> Option<Long> {
+fn parse_stored_config(config: &Value, id: Option<u32>) -> Option<StoredDomainConfig> {
     let (create, build) = (&config["c_info"], &config["b_info"]);
     let mut bridges = Vec::new();
     for nic in entries(&config["nics"])? {
@@ -64,7 +67,7 @@ fn long_of_config(config: &Value, id: Option<u32>) -> Option<Long> {
         add_bridge(&mut bridges, bridge, text("script"), &backend);
     }
     let (kind, disks) = (kind(create, build), disks(config)?);
-    Some(Long {
+    Some(StoredDomainConfig {
         name: name(config)?,
         id,
         uuid: create["uuid"].as_str().map(str::to_ascii_lowercase),
@@ -94,7 +97,7 @@ fn entries(value: &Value) -> Option<&[Value]> {
 fn kind(create: &Value, build: &Value) -> Option<String> {
     let word = match create["type"].as_str().unwrap_or_default() {
         // Xen 4.4 to 4.9 had PVH as a kind of PV.
-        "pv" if yes(&create["pvh"]) == Some(true) => "pvh",
+        "pv" if parse_flag(&create["pvh"]) == Some(true) => "pvh",
         "" => ["pv", "pvh", "hvm"]
             .into_iter()
             .find(|kind| build.get(format!("type.{kind}")).is_some())?,
@@ -112,8 +115,8 @@ fn disk(value: &Value) -> Option<DomainDisk> {
         vdev: text("vdev").filter(|vdev| !vdev.is_empty())?.to_string(),
         target: text("pdev_path")?.to_string(),
         script: script_name(text("script")?),
-        cdrom: yes(&value["is_cdrom"])?,
-        writable: yes(&value["readwrite"])?,
+        cdrom: parse_flag(&value["is_cdrom"])?,
+        writable: parse_flag(&value["readwrite"])?,
         backend_domain: backend_domain(value),
     })
 }
@@ -129,7 +132,7 @@ fn backend_domain(device: &Value) -> Option<String> {
 }
 
 /// A flag in any form that libxl has used; without a value it is off. `None`: this is no flag.
-fn yes(value: &Value) -> Option<bool> {
+fn parse_flag(value: &Value) -> Option<bool> {
     match value {
         Value::Null => Some(false),
         Value::Bool(yes) => Some(*yes),

@@ -1,11 +1,11 @@
 //! Reads `xl list`, `xm list` and `xl vm-list`.
 
 use crate::core::xen::{Domain, DomainState, ShutdownReason, Toolstack};
-use crate::xen::parse::{Misread, misread};
+use crate::xen::parse::{UnparsedOutput, quote_unparsed};
 
 /// The domains in a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Listing {
+pub(crate) struct DomainListing {
     pub domains: Vec<Domain>,
     /// The names of managed `xm` domains that are halted: they have neither an id nor a state.
     pub halted: Vec<String>,
@@ -15,20 +15,20 @@ pub(crate) struct Listing {
 ///
 /// Both programs always print a header, Domain-0 and a final newline, so a list without one of them
 /// is incomplete, which is an error.
-pub(crate) fn list(ts: Toolstack, text: &str) -> Result<Listing, Misread> {
+pub(crate) fn list(ts: Toolstack, text: &str) -> Result<DomainListing, UnparsedOutput> {
     let mut lines = text.lines();
     let header = lines.next().unwrap_or_default().trim_end();
     if !(header.starts_with("Name ") && header.contains(" ID ") && header.ends_with("Time(s)")) {
-        return Err(misread(header));
+        return Err(quote_unparsed(header));
     }
-    let mut listing = Listing::default();
+    let mut listing = DomainListing::default();
     for line in lines.filter(|line| !line.trim().is_empty()) {
         if let Some(domain) = domain(ts, line) {
             listing.domains.push(domain);
-        } else if let Some(name) = halted(line).filter(|_| ts == Toolstack::Xm) {
+        } else if let Some(name) = halted_domain_name(line).filter(|_| ts == Toolstack::Xm) {
             listing.halted.push(name);
         } else {
-            return Err(misread(line));
+            return Err(quote_unparsed(line));
         }
     }
     if text.ends_with('\n') && listing.domains.iter().any(|domain| domain.id == 0) {
@@ -76,14 +76,14 @@ fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
 /// The name in the line of a managed domain that is halted. Its id and its state are blank. The
 /// positions of the other columns (`%-40s %3s %5d … %10s %8.1f`, the narrowest of all versions)
 /// show that these two are blank, and that no other one is missing.
-fn halted(line: &str) -> Option<String> {
+fn halted_domain_name(line: &str) -> Option<String> {
     let (name, rest) = line.split_once(' ')?;
-    let (before, rest) = gap(rest);
+    let (before, rest) = split_leading_spaces(rest);
     let (memory, rest) = rest.split_once(' ')?;
     let memory_ends = name.chars().count() + 1 + before + memory.len();
-    let (_, rest) = gap(rest);
+    let (_, rest) = split_leading_spaces(rest);
     let (vcpus, rest) = rest.split_once(' ')?;
-    let (state_width, time) = gap(rest);
+    let (state_width, time) = split_leading_spaces(rest);
     let are_numbers = memory.parse::<u64>().is_ok()
         && vcpus.parse::<u64>().is_ok()
         && is_seconds(time.trim_end());
@@ -100,7 +100,7 @@ fn is_seconds(word: &str) -> bool {
 }
 
 /// The number of leading spaces, and the text after them.
-fn gap(text: &str) -> (usize, &str) {
+fn split_leading_spaces(text: &str) -> (usize, &str) {
     let rest = text.trim_start_matches(' ');
     (text.len() - rest.len(), rest)
 }

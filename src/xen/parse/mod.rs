@@ -20,18 +20,18 @@ use crate::core::xen::{DomainDisk, open_vswitch_bridge};
 use crate::system::shortened;
 
 /// What was not understood, for a message.
-pub type Misread = String;
+pub type UnparsedOutput = String;
 
 /// Quotes what was not understood. The quote ends before a password, which a domU's config may
 /// have.
-pub(crate) fn misread(part: &str) -> Misread {
+pub(crate) fn quote_unparsed(part: &str) -> UnparsedOutput {
     let harmless = part.split_inclusive("passw").next().unwrap_or_default();
     format!("{:?}", shortened(harmless, 200))
 }
 
-/// The stored configuration of a domain.
+/// The stored configuration of a domain, as `xl list -l` or `xm list --long` prints it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Long {
+pub struct StoredDomainConfig {
     /// The domain's name. `xl` 4.2 to 4.4 prints the name at the creation, even after a rename, so
     /// identify the domain by its id.
     pub name: String,

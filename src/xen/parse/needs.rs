@@ -38,7 +38,7 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         boot_files: boot_files(build),
         qemu: kind == Some("hvm") && !has_stub_domain && own_qemu.is_none(),
         pool: pool.filter(|name| *name != "Pool-0").map(String::from),
-        pinned_from: pinned_from(build),
+        needed_cpu_number: highest_required_cpu(build),
         pci: items(&config["pcidevs"]).map(pci_address).collect(),
         usb: items(&config["usbdevs"]).next().is_some(),
         vnuma: items(&build["vnuma_nodes"]).next().is_some(),
@@ -160,7 +160,7 @@ fn scripts(config: &Value) -> Vec<String> {
 
 /// The CPU number that a host must reach to run every pinned vCPU. Each needs only the lowest of
 /// its CPUs.
-fn pinned_from(build: &Value) -> u32 {
+fn highest_required_cpu(build: &Value) -> u32 {
     items(&build["vcpu_hard_affinity"])
         .filter_map(|cpus| items(cpus).filter_map(Value::as_u64).min())
         .filter_map(|cpu| u32::try_from(cpu).ok())
@@ -261,7 +261,7 @@ mod tests {
         let needs = needs(&config, Some("pvh"), &[]);
         assert_eq!(needs.pool.as_deref(), Some("fast"));
         assert_eq!(
-            (needs.pinned_from, needs.vnuma, needs.qemu),
+            (needs.needed_cpu_number, needs.vnuma, needs.qemu),
             (6, true, false)
         );
         assert_eq!(needs.files, ["/etc/xen/scripts/vif-vlan"]);

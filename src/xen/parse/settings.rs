@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The keys that are not compared: what `xl` draws at random, takes from `xl.conf`, or computes
 /// from other keys; and the keys that [`of_xl`] reads itself.
-const LEFT_OUT: [&str; 13] = [
+const IGNORED_KEYS: [&str; 13] = [
     "uuid",
     "ms_vm_genid",
     "claim_mode",
@@ -67,7 +67,7 @@ fn add_all(settings: &mut Settings, path: &str, value: &Value) {
     match value {
         Value::Object(members) => {
             for (name, member) in members {
-                if LEFT_OUT.contains(&name.as_str()) {
+                if IGNORED_KEYS.contains(&name.as_str()) {
                     continue;
                 }
                 let is_group = ["c_info", "b_info", "u"].contains(&name.as_str());
@@ -126,7 +126,10 @@ pub(crate) fn of_xm(text: &str) -> Settings {
             (key, rest) = (name, value);
             values.remove(key);
         }
-        values.entry(key).or_default().push_str(&bare(rest));
+        values
+            .entry(key)
+            .or_default()
+            .push_str(&normalized_line(rest));
     }
     let mut settings = Settings::default();
     for (key, value) in values.iter().filter(|(_, value)| !value.is_empty()) {
@@ -143,7 +146,7 @@ fn assignment(line: &str) -> Option<(&str, &str)> {
 }
 
 /// The line without its comment, its quotes, and the spaces outside of quotes.
-fn bare(line: &str) -> String {
+fn normalized_line(line: &str) -> String {
     let mut kept = String::new();
     let mut quote = None;
     for c in line.chars() {

@@ -6,21 +6,23 @@ use crate::core::domu_config::settings::Settings;
 use crate::core::needs::Needs;
 use crate::core::xen::DomainDisk;
 use crate::xen::parse::needs::disk_files;
-use crate::xen::parse::{Long, Misread, add_bridge, misread, script_name};
+use crate::xen::parse::{
+    StoredDomainConfig, UnparsedOutput, add_bridge, quote_unparsed, script_name,
+};
 use serde_json::Value;
 
 /// Reads `xm list --long`.
-pub fn domains(text: &str) -> Result<Vec<Long>, Misread> {
-    let domain = |sexp: &Value| domain(sexp).ok_or_else(|| misread(&sexp.to_string()));
+pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
+    let domain = |sexp: &Value| domain(sexp).ok_or_else(|| quote_unparsed(&sexp.to_string()));
     read(text)
-        .ok_or_else(|| misread(text))?
+        .ok_or_else(|| quote_unparsed(text))?
         .iter()
         .map(domain)
         .collect()
 }
 
 /// Reads `xm create -n` (`create.py`, `make_config`).
-pub fn config(text: &str) -> Result<DomuConfig, Misread> {
+pub fn config(text: &str) -> Result<DomuConfig, UnparsedOutput> {
     let config = || {
         let all = read(text)?;
         // The config file is a program, which may print other text.
@@ -36,11 +38,11 @@ pub fn config(text: &str) -> Result<DomuConfig, Misread> {
             disks: devices(vm).filter_map(disk).collect::<Option<_>>()?,
         })
     };
-    config().ok_or_else(|| misread(text))
+    config().ok_or_else(|| quote_unparsed(text))
 }
 
 /// Reads the S-expression of one domain.
-fn domain(sexp: &Value) -> Option<Long> {
+fn domain(sexp: &Value) -> Option<StoredDomainConfig> {
     if head(sexp) != Some("domain") || devices(sexp).count() != children(sexp, "device").count() {
         return None;
     }
@@ -60,7 +62,7 @@ fn domain(sexp: &Value) -> Option<Long> {
         kind => kind,
     };
     let disks: Vec<DomainDisk> = devices(sexp).filter_map(disk).collect::<Option<_>>()?;
-    Some(Long {
+    Some(StoredDomainConfig {
         name: value(sexp, "name")?.to_string(),
         id,
         uuid: value(sexp, "uuid").map(str::to_ascii_lowercase),
@@ -178,17 +180,17 @@ fn value<'a>(sexp: &'a Value, name: &str) -> Option<&'a str> {
 /// Reads all S-expressions of a text: a list becomes an array, and a word a string. Lists may be
 /// nested 60 deep; those of xend are 6 deep.
 fn read(text: &str) -> Option<Vec<Value>> {
-    let mut open: Vec<Vec<Value>> = vec![Vec::new()];
+    let mut open_lists: Vec<Vec<Value>> = vec![Vec::new()];
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         let sexp = match c {
             c if c.is_whitespace() => continue,
-            '(' if open.len() > 60 => return None,
+            '(' if open_lists.len() > 60 => return None,
             '(' => {
-                open.push(Vec::new());
+                open_lists.push(Vec::new());
                 continue;
             }
-            ')' => Value::Array(open.pop()?),
+            ')' => Value::Array(open_lists.pop()?),
             '\'' | '"' => Value::String(quoted(&mut chars, c)?),
             c => {
                 let mut word = c.to_string();
@@ -199,9 +201,9 @@ fn read(text: &str) -> Option<Vec<Value>> {
                 Value::String(word)
             }
         };
-        open.last_mut()?.push(sexp);
+        open_lists.last_mut()?.push(sexp);
     }
-    open.pop().filter(|_| open.is_empty())
+    open_lists.pop().filter(|_| open_lists.is_empty())
 }
 
 /// Reads a string as Python's `repr` prints it, from after the opening quote. Bytes beyond ASCII

@@ -4,14 +4,14 @@ use super::*;
 use crate::core::xen::ShutdownReason::{Crash, Poweroff, Suspend, Unknown};
 use crate::core::xen::Toolstack::{Xl, Xm};
 use crate::core::xen::{BlockDevice, Domain, ShutdownReason, Toolstack};
-use crate::xen::parse::list::{Listing, list, uuid};
+use crate::xen::parse::list::{DomainListing, list, uuid};
 use crate::xen::testing::recorded;
 
-fn listed(ts: Toolstack, text: &str) -> Listing {
+fn listed(ts: Toolstack, text: &str) -> DomainListing {
     list(ts, text).unwrap_or_else(|misread| panic!("{misread:?}"))
 }
 
-fn named<'a>(listing: &'a Listing, name: &str) -> &'a Domain {
+fn named<'a>(listing: &'a DomainListing, name: &str) -> &'a Domain {
     listing
         .domains
         .iter()
@@ -19,7 +19,7 @@ fn named<'a>(listing: &'a Listing, name: &str) -> &'a Domain {
         .unwrap_or_else(|| panic!("{name} is not in {listing:?}"))
 }
 
-fn shutdown_of(listing: &Listing, name: &str) -> Option<ShutdownReason> {
+fn shutdown_of(listing: &DomainListing, name: &str) -> Option<ShutdownReason> {
     named(listing, name).state.shutdown
 }
 
@@ -38,7 +38,7 @@ fn a_running_guest_often_has_no_letter_at_all() {
     let both = listed(Xl, recorded("xl-4.17-list-one-domu.txt"));
     let vm1 = named(&both, "vm1");
     assert_eq!((vm1.id, vm1.memory), (1, 128));
-    assert!(!vm1.state.running && !vm1.state.blocked && vm1.state.executes());
+    assert!(!vm1.state.running && !vm1.state.blocked && vm1.state.is_executing());
     assert!(named(&both, "Domain-0").state.running);
 }
 
@@ -54,13 +54,13 @@ fn a_domain_without_a_name_is_a_domain() {
     let left = listed(Xl, recorded("xl-4.17-list-null-name-dying.txt"));
     let null = named(&left, "(null)");
     assert_eq!((null.id, null.memory), (3, 0));
-    assert!(null.state.dying && !null.state.executes());
+    assert!(null.state.dying && !null.state.is_executing());
 }
 
 #[test]
 fn a_paused_guest_does_not_execute() {
     let hog = listed(Xl, recorded("xl-4.17-list-paused-hog.txt"));
-    assert!(named(&hog, "hog").state.paused && !named(&hog, "hog").state.executes());
+    assert!(named(&hog, "hog").state.paused && !named(&hog, "hog").state.is_executing());
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn vm_list_pads_its_names() {
 #[test]
 fn a_host_without_shadow_paging() {
     let info = info::info(recorded("xl-4.17-info.txt")).unwrap();
-    assert_eq!(info.xen, "4.17.7");
+    assert_eq!(info.xen_version, "4.17.7");
     assert_eq!(info.free_memory_mib, Some(816));
     let caps = info.virt_caps.clone().unwrap();
     assert!(caps.contains(&"hap".to_string()) && !caps.contains(&"shadow".to_string()));
@@ -229,7 +229,7 @@ fn a_host_without_shadow_paging() {
 #[test]
 fn xm_info_has_its_colon_at_the_key() {
     let info = info::info(recorded("xm-4.1-info.txt")).unwrap();
-    assert_eq!(info.xen, "4.1.6.1");
+    assert_eq!(info.xen_version, "4.1.6.1");
     assert_eq!(info.free_memory_mib, Some(9051));
     assert_eq!(info.virt_caps, Some(vec!["hvm".to_string()]));
 }

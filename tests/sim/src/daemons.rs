@@ -7,7 +7,7 @@ use crate::Lab;
 use crate::model::{Millis, Pid, Quirk};
 use crate::programs::{self, Ctx};
 use crate::system::SimSystem;
-use xen_drbd::autostart::poll::{Daemon, Turn};
+use xen_drbd::autostart::poll::{AfterTurn, Daemon};
 use xen_drbd::core::names::ResourceName;
 use xen_drbd::core::xen::Toolstack;
 use xen_drbd::host::context::{Context, Environment};
@@ -108,22 +108,22 @@ impl Lab {
             if daemon.state.is_none() {
                 match Daemon::new(&system) {
                     Ok(state) => daemon.state = Some(state),
-                    Err(_) => return Turn::Done,
+                    Err(_) => return AfterTurn::Done,
                 }
             }
             match &mut daemon.state {
-                Some(state) => state.turn(context),
-                None => Turn::Done,
+                Some(state) => state.run_turn(context),
+                None => AfterTurn::Done,
             }
         });
         match ended {
-            Some(Turn::Wait { until, watched }) => {
+            Some(AfterTurn::Wait { until, watched }) => {
                 daemon.until = until.as_millis() as Millis;
                 daemon.watched = watched;
                 daemon.shown = watched_lines(daemon, &before);
                 true
             }
-            Some(Turn::Done) | None => false,
+            Some(AfterTurn::Done) | None => false,
         }
     }
 

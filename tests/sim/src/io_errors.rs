@@ -9,8 +9,8 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 use xen_drbd::applets;
 use xen_drbd::system::{
-    Access, Call, CallError, Flow, Holder, LockError, LockGuard, LockSignal, Output, ProgramEvent,
-    SleepEnd, StreamStage, System, WorkerEvent,
+    Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
+    ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
 };
 
 /// More programs than any command has a reason to run, even one that waits for minutes.
@@ -137,7 +137,7 @@ impl System for WithErrors<'_> {
         self.errors.count(call);
         self.system.run(call)
     }
-    fn access(&self, path: &Path) -> io::Result<Access> {
+    fn access(&self, path: &Path) -> io::Result<FileAccess> {
         self.system.access(path)
     }
     fn resolve(&self, path: &Path) -> io::Result<String> {
@@ -185,11 +185,11 @@ impl System for WithErrors<'_> {
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.system.remove(path)
     }
-    fn lock_holder(&self, name: &str) -> Option<Holder> {
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
         self.system.lock_holder(name)
     }
-    fn reloading(&self) -> bool {
-        self.system.reloading()
+    fn take_reload_request(&self) -> bool {
+        self.system.take_reload_request()
     }
     fn wait(
         &self,
@@ -208,11 +208,11 @@ impl System for WithErrors<'_> {
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool> {
         self.system.signal_lock_holder(lock, what)
     }
-    fn notify(&self, state: &str) {
-        self.system.notify(state);
+    fn notify_service_manager(&self, state: &str) {
+        self.system.notify_service_manager(state);
     }
-    fn stopping(&self) -> bool {
-        self.system.stopping()
+    fn is_stop_requested(&self) -> bool {
+        self.system.is_stop_requested()
     }
     fn log(&self, line: &str) {
         self.system.log(line);

@@ -1,4 +1,4 @@
-//! Receivers whose sender is gone. They give up after [`SENDER_SILENCE`].
+//! Receivers whose sender is gone. They give up after [`SENDER_SILENCE_LIMIT`].
 //!
 //! There are no threads, so such a `migrate2` cannot wait where it is. Like a daemon, it does its
 //! last part while other processes sleep.
@@ -8,8 +8,8 @@ use crate::model::{Fleet, Millis, Pid};
 use crate::{Lab, SimSystem, Stage};
 use xen_drbd::core::drbd::Role;
 use xen_drbd::host::context::{Context, Environment};
-use xen_drbd::migration::receive::Leftovers;
-use xen_drbd::system::SENDER_SILENCE;
+use xen_drbd::migration::receive::FailedReceive;
+use xen_drbd::system::SENDER_SILENCE_LIMIT;
 
 pub(crate) struct WaitingReceiver {
     host: String,
@@ -25,7 +25,7 @@ impl Lab {
             host: host.to_string(),
             pid,
             migration,
-            until: self.clock() + SENDER_SILENCE.as_millis() as Millis,
+            until: self.clock() + SENDER_SILENCE_LIMIT.as_millis() as Millis,
         });
     }
 
@@ -68,7 +68,7 @@ impl Lab {
 }
 
 /// What `migrate2` knows at that stage.
-fn leftovers(fleet: &Fleet, receiver: &WaitingReceiver) -> Option<Leftovers> {
+fn leftovers(fleet: &Fleet, receiver: &WaitingReceiver) -> Option<FailedReceive> {
     let (host, migration) = (
         fleet.host(&receiver.host),
         &fleet.migrations[receiver.migration],
@@ -89,7 +89,7 @@ fn leftovers(fleet: &Fleet, receiver: &WaitingReceiver) -> Option<Leftovers> {
         }
     }
     promoted.dedup();
-    Some(Leftovers {
+    Some(FailedReceive {
         domu: migration.name.parse().ok()?,
         peer: migration.from.parse().ok()?,
         promoted,

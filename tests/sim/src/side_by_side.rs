@@ -232,7 +232,7 @@ pub(crate) fn run_workers(
 ) {
     let mut workers = Children::of(lab);
     loop {
-        while let Some(argv) = foreman(WorkerEvent::Free) {
+        while let Some(argv) = foreman(WorkerEvent::SlotFree) {
             let what = format!("begin {}", argv.join(" "));
             let number = lab.begin(host, pid, &what);
             let worker_host = host.to_string();

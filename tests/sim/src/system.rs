@@ -13,9 +13,9 @@ use std::time::{Duration, SystemTime};
 use xen_drbd::core::message::Message;
 use xen_drbd::messages::Language;
 use xen_drbd::system::{
-    Access, Background, Call, CallError, Console, ExitStatus, Flow, Holder, HolderState, Input,
-    LockError, LockGuard, LockSignal, Output, ProgramEvent, SleepEnd, StreamStage, System, To,
-    WorkerEvent,
+    Background, Call, CallError, Console, ExitStatus, FileAccess, Flow, Input, LockError,
+    LockGuard, LockHolder, LockHolderState, LockSignal, Output, ProgramEvent, SleepEnd,
+    StreamStage, System, To, WorkerEvent,
 };
 
 /// When simulated time begins: 2026-01-01 00:00:00 UTC.
@@ -192,14 +192,14 @@ impl<'a> SimSystem<'a> {
                     watch: Some(watcher),
                     upstream: self.upstream,
                     relay,
-                    keeps_lock: call.keeps_lock.as_deref(),
-                    log: call.log.as_deref(),
+                    keeps_lock: call.inherited_lock.as_deref(),
+                    log: call.log_file.as_deref(),
                 };
                 programs::run(&ctx, &command)
             }
         };
         let printed = printed.map(|mut printed| {
-            if let Some(log) = &call.log {
+            if let Some(log) = &call.log_file {
                 // Both streams go to the log file.
                 printed.err = std::mem::take(&mut printed.out) + &printed.err;
                 self.lab.write(&self.host, log, &printed.err);
@@ -248,7 +248,7 @@ impl<'a> SimSystem<'a> {
 
 fn output(ended: ExitStatus, stdout: &str, stderr: &str) -> Output {
     Output {
-        ended,
+        status: ended,
         stdout: stdout.to_string(),
         stderr: stderr.to_string(),
     }
@@ -263,10 +263,14 @@ pub(crate) fn report_worker(
 ) {
     for (to, text) in [(To::Out, &printed.out), (To::Err, &printed.err)] {
         for line in text.lines() {
-            foreman(WorkerEvent::Line { who, to, line });
+            foreman(WorkerEvent::Line {
+                worker: who,
+                to,
+                line,
+            });
         }
     }
-    foreman(WorkerEvent::Ended { who, code });
+    foreman(WorkerEvent::Ended { worker: who, code });
 }
 
 fn timed_out(call: &Call, limit: Duration, said: &str) -> CallError {
@@ -297,10 +301,10 @@ impl SimSystem<'_> {
     }
 }
 
-fn holder_of(lock: &Lock) -> Holder {
-    let mut holder = Holder::awake(&lock.purpose);
+fn holder_of(lock: &Lock) -> LockHolder {
+    let mut holder = LockHolder::running(&lock.purpose);
     if !lock.holders.contains(&lock.taker) {
-        holder.state = HolderState::Gone;
+        holder.state = LockHolderState::Exited;
     }
     holder
 }
@@ -313,20 +317,20 @@ struct Delayed<'a> {
 }
 
 impl Background for Delayed<'_> {
-    fn answer(&mut self) -> Option<Result<Output, CallError>> {
+    fn try_result(&mut self) -> Option<Result<Output, CallError>> {
         self.answer.take_if(|_| self.lab.clock() >= self.due)
     }
 }
 
 impl System for SimSystem<'_> {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
-        let mut nobody = |_: ProgramEvent<'_>| Flow::On;
+        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
         let watcher = self.watcher(call, &mut nobody);
         self.call(call, &watcher, false, None)
     }
 
-    fn start(&self, call: &Call) -> Box<dyn Background + '_> {
-        let mut nobody = |_: ProgramEvent<'_>| Flow::On;
+    fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {
+        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
         let watcher = self.watcher(call, &mut nobody);
         Box::new(Delayed {
             lab: self.lab,
@@ -375,7 +379,7 @@ impl System for SimSystem<'_> {
         call: &Call,
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError> {
-        let mut nobody = |_: ProgramEvent<'_>| Flow::On;
+        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
         let watcher = self.watcher(call, &mut nobody);
         let keeper = Relay {
             lab: self.lab,
@@ -399,17 +403,17 @@ impl System for SimSystem<'_> {
         let what = format!("nap {} ms", time.as_millis());
         let number = self.lab.begin(&self.host, self.pid, &what);
         let until = self.lab.clock() + time.as_millis() as Millis;
-        while self.lab.clock() < until && !self.stopping() {
+        while self.lab.clock() < until && !self.is_stop_requested() {
             // In steps of a second at most, so that a signal ends the sleep in time.
             self.lab.pass((until - self.lab.clock()).min(1000));
             self.lab.run_daemons();
             self.lab.exit_if_killed(&self.host, self.pid);
         }
         self.lab.finish(number, &self.host, self.pid, &what);
-        if self.stopping() {
-            SleepEnd::Stopped
+        if self.is_stop_requested() {
+            SleepEnd::Interrupted
         } else {
-            SleepEnd::Over
+            SleepEnd::Elapsed
         }
     }
 
@@ -433,13 +437,13 @@ impl System for SimSystem<'_> {
         }
     }
 
-    fn access(&self, path: &Path) -> io::Result<Access> {
+    fn access(&self, path: &Path) -> io::Result<FileAccess> {
         let path = path.to_string_lossy();
         self.lab
             .with(|f| match f.resolve_stacked(&self.host, &path) {
-                Some(_) => Ok(Access {
+                Some(_) => Ok(FileAccess {
                     mode: 0o660,
-                    foreign: false,
+                    has_foreign_owner: false,
                 }),
                 None => f.host(&self.host).files.access(&path),
             })
@@ -536,12 +540,12 @@ impl System for SimSystem<'_> {
         }
     }
 
-    fn lock_holder(&self, name: &str) -> Option<Holder> {
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
         self.lab
             .with(|f| f.host(&self.host).locks.get(name).map(holder_of))
     }
 
-    fn reloading(&self) -> bool {
+    fn take_reload_request(&self) -> bool {
         self.lab.with(|f| {
             f.host_mut(&self.host)
                 .process_mut(self.pid)
@@ -566,7 +570,7 @@ impl System for SimSystem<'_> {
             })
         };
         while self.lab.clock() < until {
-            if self.stopping() || asked() {
+            if self.is_stop_requested() || asked() {
                 return Ok(());
             }
             self.sleep(Duration::from_millis((until - self.lab.clock()).min(1000)));
@@ -596,7 +600,7 @@ impl System for SimSystem<'_> {
             return side_by_side::run_workers(self.lab, &self.host, self.pid, foreman);
         }
         let mut who = 0;
-        while let Some(argv) = foreman(WorkerEvent::Free) {
+        while let Some(argv) = foreman(WorkerEvent::SlotFree) {
             let what = format!("begin {}", argv.join(" "));
             let number = self.lab.begin(&self.host, self.pid, &what);
             let (printed, code) = self.lab.run_worker(&self.host, self.pid, &argv);
@@ -614,7 +618,7 @@ impl System for SimSystem<'_> {
         }
         if self
             .lock_holder(lock)
-            .is_some_and(|holder| holder.state == HolderState::Gone)
+            .is_some_and(|holder| holder.state == LockHolderState::Exited)
         {
             return Err(io::ErrorKind::NotFound.into());
         }
@@ -636,7 +640,7 @@ impl System for SimSystem<'_> {
         Ok(found)
     }
 
-    fn notify(&self, state: &str) {
+    fn notify_service_manager(&self, state: &str) {
         self.lab.with(|f| {
             f.log(format!(
                 "{}[{}] notifies {}",
@@ -647,7 +651,7 @@ impl System for SimSystem<'_> {
         });
     }
 
-    fn stopping(&self) -> bool {
+    fn is_stop_requested(&self) -> bool {
         self.lab.with(|f| {
             let clock = f.clock;
             f.host(&self.host)
@@ -669,14 +673,14 @@ impl Console for SimSystem<'_> {
         &self.language
     }
 
-    fn is_attended(&self) -> bool {
+    fn is_interactive(&self) -> bool {
         // The terminal of `cargo test` is not used: without a prepared answer, a test has no
         // operator.
         self.lab.has_answer() || self.reader.is_some() && io::stdin().is_terminal()
     }
 
     fn confirm(&self, question: &Message) -> Option<bool> {
-        if !self.is_attended() {
+        if !self.is_interactive() {
             return None;
         }
         self.print_message(To::Err, question);
@@ -699,8 +703,8 @@ impl Console for SimSystem<'_> {
             | To::Warning
             | To::Step
             | To::Progress { .. }
-            | To::Copied { .. }
-            | To::Paused { .. }
+            | To::CopyTotals { .. }
+            | To::PauseTime { .. }
             | To::Cancelled
             | To::Notice => {
                 if let Some(reader) = self.reader {

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::Duration;
-use xen_drbd::system::{Call, Flow, ProgramEvent, QuietAfter, limit_of_silence};
+use xen_drbd::system::{Call, Flow, ProgramEvent, SilenceLimitAfterLine, limit_of_silence};
 
 /// Passes the events of a running program to the code that watches it, and applies the limits.
 pub(crate) struct Watcher<'w> {
@@ -17,7 +17,7 @@ pub(crate) struct Watcher<'w> {
     seen: RefCell<&'w mut dyn FnMut(ProgramEvent<'_>) -> Flow>,
     limit: Option<Duration>,
     quiet_limit: Cell<Option<Duration>>,
-    quiet_after: Option<QuietAfter>,
+    quiet_after: Option<SilenceLimitAfterLine>,
     turn_limit: Option<Duration>,
     watches_xenstore: bool,
     sent_bytes: Cell<u64>,
@@ -40,10 +40,10 @@ impl<'w> Watcher<'w> {
             pid,
             seen: RefCell::new(seen),
             limit: call.limit,
-            quiet_limit: Cell::new(call.quiet_limit),
-            quiet_after: call.quiet_after,
-            turn_limit: call.turn_limit,
-            watches_xenstore: call.beside.as_ref().is_some_and(|beside| {
+            quiet_limit: Cell::new(call.silence_limit),
+            quiet_after: call.silence_limit_after,
+            turn_limit: call.queue_limit,
+            watches_xenstore: call.companion.as_ref().is_some_and(|beside| {
                 let failure = lab.with(|f| f.take_quirk(host, &beside.to_string()));
                 beside.program == "xenstore-watch" && failure.is_none()
             }),
@@ -65,7 +65,7 @@ impl<'w> Watcher<'w> {
         // If the watching process is killed, its panic must not end processes of other hosts, which
         // are further up on the stack.
         match catch_unwind(AssertUnwindSafe(|| seen(event))) {
-            Ok(Flow::On) => {}
+            Ok(Flow::Continue) => {}
             Ok(Flow::Stop) => self.stopped.set(true),
             Err(payload) if payload.is::<Killed>() => {}
             Err(other) => std::panic::resume_unwind(other),
@@ -89,7 +89,7 @@ impl Watching for Watcher<'_> {
     fn sent(&self, bytes: u64) {
         self.last_event.set(self.clock());
         self.sent_bytes.set(bytes);
-        self.report(ProgramEvent::Sent(bytes));
+        self.report(ProgramEvent::BytesSent(bytes));
     }
 
     fn tick(&self) {
@@ -113,8 +113,8 @@ impl Watching for Watcher<'_> {
 
     fn suspending(&self) {
         if self.watches_xenstore {
-            self.report(ProgramEvent::LinesBeside(1));
-            self.report(ProgramEvent::LinesBeside(2));
+            self.report(ProgramEvent::CompanionLines(1));
+            self.report(ProgramEvent::CompanionLines(2));
         }
     }
 

@@ -2,7 +2,7 @@
 //! the source after a failure, must refuse the move while the guest still runs.
 
 use crate::core::advice::Advice;
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::Role;
@@ -14,7 +14,7 @@ use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that}
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::ResourceName;
 use crate::core::placement::Placement;
-use crate::core::snapshot::{BootSnapshot, DiskSnapshot, DomuSnapshot, resources_of};
+use crate::core::snapshot::{ConfigRequirements, DiskSnapshot, DomuSnapshot, resources_of};
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{self, DiskKind};
@@ -37,13 +37,13 @@ pub(super) fn objections(
 ) -> Vec<Objection> {
     // Only DRBD keeps both hosts from starting the domU, so it needs a disk on DRBD that both can
     // use.
-    if source.running().is_some()
+    if source.running_domain().is_some()
         && source.read_errors.is_empty()
         && storage::all_resources_of(source.disks.iter().as_slice()).is_empty()
     {
         if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
             let advice = storage::own_resource_advice();
-            return vec![Objection::new(Check::Disks, disk.why_local(), advice).certain()];
+            return vec![Objection::new(Check::Disks, disk.why_local(), advice).unignorable()];
         }
         let what = msg!(
             "{} has no disk on DRBD, so nothing would keep it from starting twice",
@@ -52,46 +52,46 @@ pub(super) fn objections(
         let advice = Advice::Do(msg!(
             "If both hosts share its disks, migrate it live with --ignore disks."
         ));
-        return vec![Objection::new(Check::Disks, what, advice).certain()];
+        return vec![Objection::new(Check::Disks, what, advice).unignorable()];
     }
     // The checks of a live migration are made on the domU as it will boot, and those about copying
     // its memory are dropped.
     let booted = as_it_will_boot(source, target, migration);
-    let mut checks = Checks::of_every_migration(&booted, Some(target), migration);
+    let mut checks = Checks::run_common(&booted, Some(target), migration);
     checks
-        .found
+        .objections
         .retain(|objection| !ONLY_LIVE.contains(&objection.check));
     // A problem with a config cannot be ignored. A live migration takes the running configuration
     // along, but a cold move starts the domU from the file.
-    for objection in &mut checks.found {
-        objection.is_certain |= objection.check == Check::Config;
+    for objection in &mut checks.objections {
+        objection.is_unignorable |= objection.check == Check::Config;
     }
-    checks.both_can_move_cold(source, target);
-    if source.running().is_none() {
-        return checks.found;
+    checks.check_cold_move_support(source, target);
+    if source.running_domain().is_none() {
+        return checks.objections;
     }
-    checks.configs_can_boot(source, target);
-    checks.no_shared_disk_is_new(source, target);
+    checks.check_configs_can_boot(source, target);
+    checks.check_no_new_shared_disk(source, target);
     if checks
-        .found
+        .objections
         .iter()
         .all(|objection| objection.check != Check::Drbd)
     {
-        checks.absent_disks_can_be_disconnected(source, target);
+        checks.check_absent_hosts(source, target);
     }
     // The gate is asked only if nothing serious was found. It would repeat what is wrong with the
     // disks in use.
-    if checks.found.iter().all(Objection::can_be_ignored) {
-        checks.starts_are_permitted(source, target);
+    if checks.objections.iter().all(Objection::can_be_ignored) {
+        checks.check_both_starts(source, target);
     }
     if checks
-        .found
+        .objections
         .iter()
         .all(|objection| objection.check != Check::Config)
     {
-        checks.differences(target);
+        checks.check_config_differences(target);
     }
-    checks.found
+    checks.objections
 }
 
 /// Sets `can_move_cold` in the objections to a live migration, if a cold move would pass all
@@ -105,14 +105,17 @@ pub(crate) fn note_if_cold_works(
 ) {
     // A cold move is not suggested if drbd.conf only rules out dual-primary mode. That is better
     // corrected than worked around.
-    if migration.transfer == Transfer::Cold || found.iter().all(|it| it.check == Check::DualPrimary)
+    if migration.transfer == Transfer::Cold
+        || found
+            .iter()
+            .all(|objection| objection.check == Check::DualPrimary)
     {
         return;
     }
     let mut cold = Migration::planned(
         source,
         &migration.to,
-        migration.is_fetched,
+        migration.is_reverse,
         Transfer::Cold,
         migration.now,
     );
@@ -128,7 +131,7 @@ pub(crate) fn note_if_cold_works(
 /// may be the very reason for it.
 pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
     let wanted = source.config.found()?.settings.as_ref()?.memory()?;
-    let freed = source.running()?.domain.memory;
+    let freed = source.running_domain()?.domain.memory;
     let room = source.memory_available().saturating_add(freed);
     (wanted > room).then(|| {
         msg!(
@@ -150,25 +153,28 @@ pub(super) fn as_it_will_boot(
     let owner = config_owner(source, target, migration);
     let mut booted = source.clone();
     // The Xen that builds the domain decides how large its page tables are.
-    booted.xen.clone_from(&target.xen);
-    if let Some(boot) = owner.boot() {
+    booted.xen_version.clone_from(&target.xen_version);
+    if let Some(boot) = owner.config_requirements() {
         if owner.toolstack == Toolstack::Xl {
             booted.needs = boot.needs.clone();
-            booted.bridges_used = Asked::Yes(boot.bridges.clone());
+            booted.bridges_used = IfRequested::Known(boot.bridges.clone());
         }
         let is_new =
             |disk: &&DiskSnapshot| source.disks.iter().all(|other| other.target != disk.target);
         let local = boot.disks.iter().filter(|disk| disk.is_local());
         booted.disks.to_mut().extend(local.filter(is_new).cloned());
     }
-    let settings = owner.config.found().and_then(|it| it.settings.as_ref());
+    let settings = owner
+        .config
+        .found()
+        .and_then(|config| config.settings.as_ref());
     if let Some(memory) = settings.and_then(|settings| settings.memory()) {
-        for copy in &mut booted.copies {
-            copy.domain.memory = memory;
+        for domain in &mut booted.domains {
+            domain.domain.memory = memory;
         }
     }
     // The snapshot may also have resources that only the config names. Keep those in use.
-    if source.running().is_some() {
+    if source.running_domain().is_some() {
         let in_use = resources_of(&source.disks);
         booted
             .replicas
@@ -207,32 +213,32 @@ fn config_owner<'a>(
 impl Checks<'_> {
     /// Checks that both hosts have a version that knows cold moves, and that the domU is not marked
     /// as stopped on either.
-    fn both_can_move_cold(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    fn check_cold_move_support(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let domu = &source.domu;
         for host in [source, target] {
-            if !host.contact().has(Ability::ColdMove) {
+            if !host.capabilities().supports(Ability::ColdMove) {
                 let what = msg!("xen-migrate on {} is too old for --cold", host.host);
                 let advice = Advice::Do(msg!("Install the same version on both hosts."));
-                self.object(Check::Protocol, what, advice);
+                self.add_objection(Check::Protocol, what, advice);
             }
         }
         if source.is_kept_off() || target.is_kept_off() {
             let what = msg!("{} is marked as stopped", domu);
-            let start = OwnCommand::Start(domu).fix().on(&source.host);
-            self.object(Check::Domu, what, start);
+            let start = OwnCommand::Start(domu).as_fix().on(&source.host);
+            self.add_objection(Check::Domu, what, start);
         }
     }
 
     /// Checks that the config has no shared disk that the guest does not use yet. Only a start asks
     /// every host whether another domU uses a shared disk. The start after a failed move must not
     /// wait for that, so the guest has to have all such disks already.
-    fn no_shared_disk_is_new(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let written = || source.disks.iter().filter(|disk| disk.is_written());
+    fn check_no_new_shared_disk(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let written = || source.disks.iter().filter(|disk| disk.is_writable_disk());
         let in_use: Vec<&str> = written().filter_map(shared_identity).collect();
         let is_new = |disk: &&DiskSnapshot| {
-            disk.is_written()
+            disk.is_writable_disk()
                 && written().all(|other| other.target != disk.target)
-                && shared_identity(disk).is_some_and(|it| !in_use.contains(&it))
+                && shared_identity(disk).is_some_and(|identity| !in_use.contains(&identity))
         };
         for host in [source, config_owner(source, target, self.migration)] {
             if let Some(disk) = config_disks(host).unwrap_or_default().iter().find(is_new) {
@@ -246,8 +252,8 @@ impl Checks<'_> {
                 let advice = Advice::Do(msg!(
                     "Remove it there, or first stop and start the domU with it."
                 ));
-                self.found
-                    .push(Objection::new(Check::Config, what, advice).certain());
+                self.objections
+                    .push(Objection::new(Check::Config, what, advice).unignorable());
                 return;
             }
         }
@@ -256,13 +262,13 @@ impl Checks<'_> {
     /// Checks that both hosts have a config that can start the domU. Only DRBD keeps the two hosts
     /// from both starting the domU, so each config needs all disks in use. Without one it would
     /// also boot on old data. That cannot be ignored.
-    fn configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        if source.config.is_missing() {
+    fn check_configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        if source.config.is_known_absent() {
             let what = msg!("{} has no config file for {}", source.host, source.domu);
             let advice = Advice::Do(msg!(
                 "It is needed to start the domU again after a failure."
             ));
-            return self.object(Check::Domu, what, advice);
+            return self.add_objection(Check::Domu, what, advice);
         }
         let mut hosts = vec![source];
         if !self.migration.copies_config(source, target) {
@@ -270,23 +276,27 @@ impl Checks<'_> {
         }
         for host in hosts {
             let Some(config) = host.config.found() else {
-                if self.found.iter().all(|it| it.check != Check::Config) {
-                    let source_config = source.config.found().into_iter();
-                    self.found.extend(
-                        source_config
-                            .map(|it| precheck::no_config(source, it, &host.host).certain()),
-                    );
+                let is_reported = self
+                    .objections
+                    .iter()
+                    .any(|other| other.check == Check::Config);
+                if !is_reported && let Some(source_config) = source.config.found() {
+                    let objection =
+                        precheck::no_config_objection(source, source_config, &host.host);
+                    self.objections.push(objection.unignorable());
                 }
                 continue;
             };
-            // `Checks::configs` reports a config that cannot be read.
-            if config.trouble.is_some() {
+            // `Checks::check_configs` reports a config that cannot be read.
+            if config.read_error.is_some() {
                 continue;
             }
             let missing = disks_missing_in_config(source, target, host);
-            let obstacle = host.boot().and_then(|boot| boot.obstacle.as_ref());
+            let obstacle = host
+                .config_requirements()
+                .and_then(|boot| boot.obstacle.as_ref());
             let (what, advice) = if !missing.is_empty() {
-                configs::lacks_disks(host, config, &missing)
+                configs::describe_missing_disks(host, config, &missing)
             } else if let Some(why) = obstacle {
                 let what = msg!(
                     "{} cannot be started on {}: {}",
@@ -298,16 +308,16 @@ impl Checks<'_> {
             } else {
                 continue;
             };
-            self.found
-                .push(Objection::new(Check::Config, what, advice).certain());
+            self.objections
+                .push(Objection::new(Check::Config, what, advice).unignorable());
         }
     }
 
     /// Checks that each absent host with a disk can be disconnected for the move. Any other start
     /// without a host that has a disk depends on answers over ssh, which may fail or change once
     /// the guest is down.
-    fn absent_disks_can_be_disconnected(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let with_absent_thirds = thirds::to_disconnect(source, target);
+    fn check_absent_hosts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let with_absent_thirds = thirds::resources_to_disconnect(source, target);
         for resource in &source.replicas {
             let links = resource.links();
             let absent = links
@@ -319,20 +329,20 @@ impl Checks<'_> {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
                     resource.replica.resource,
-                    link.called()
+                    link.display_name()
                 );
                 let advice = Advice::Do(msg!("Migrate it live, or wait until that host is back."));
-                return self.object(Check::Drbd, what, advice);
+                return self.add_objection(Check::Drbd, what, advice);
             }
         }
     }
 
     /// Checks that the gate would permit the start on the target, and the start on the source after
     /// a failure. It is asked about both hosts as they will be after the shutdown.
-    fn starts_are_permitted(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    fn check_both_starts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let leaving = self
             .migration
-            .entry_when_leaving(&source.domu, &self.migration.opened);
+            .entry_when_leaving(&source.domu, &self.migration.affected_resources);
         let arriving = StateEntry {
             state: MigrationState::Arriving,
             host: source.host.clone(),
@@ -345,21 +355,25 @@ impl Checks<'_> {
             for peer in &mut resource.replica.peers {
                 let is_source =
                     DrbdLink::of(peer, Some(&resource.configured)).is_to_partner(&source.host);
-                if is_source && leaving.open.contains(&resource.replica.resource) {
+                if is_source
+                    && leaving
+                        .resources_to_restore
+                        .contains(&resource.replica.resource)
+                {
                     peer.role = Role::Secondary;
                 }
             }
         }
         // The host that does not run this command must also accept the request for its part of the
         // move.
-        self.found.extend(if self.migration.is_fetched {
+        self.objections.extend(if self.migration.is_reverse {
             permission::refusal_to_halt(source, &target.host)
         } else {
             permission::refusal_to_boot(source, target, self.migration)
         });
         let in_use = source.disks.iter().as_slice();
         let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
-        let with_absent_thirds = thirds::to_disconnect(source, target);
+        let with_absent_thirds = thirds::resources_to_disconnect(source, target);
         let arrival = StartCause::ColdArrival;
         if self.check_start(
             &released,
@@ -381,8 +395,8 @@ impl Checks<'_> {
         }
     }
 
-    /// Asks the gate whether `host` could start the domU after its shutdown, and adds an objection
-    /// if not.
+    /// Asks the gate whether `host` could start the domU after its shutdown, and returns the
+    /// answer. Adds an objection if not.
     fn check_start(
         &mut self,
         host: &DomuSnapshot,
@@ -399,9 +413,9 @@ impl Checks<'_> {
             }
         }
         let others = host
-            .boot()
+            .config_requirements()
             .into_iter()
-            .flat_map(|boot: &BootSnapshot| &boot.other_replicas);
+            .flat_map(|boot: &ConfigRequirements| &boot.other_replicas);
         let (replicas, configured): (Vec<_>, Vec<_>) = own
             .iter()
             .chain(others)
@@ -414,7 +428,7 @@ impl Checks<'_> {
             .map(|resource| (resource.replica.clone(), resource.configured.clone()))
             .unzip();
         let partner_without_domu = vec![DomuSnapshot {
-            copies: Vec::new(),
+            domains: Vec::new(),
             ..partner.clone()
         }];
         let permit = may_start(&StartFacts {
@@ -422,23 +436,23 @@ impl Checks<'_> {
             domu: &host.domu,
             disks,
             placement: Placement::UNKNOWN,
-            copies: vec![],
+            domains: vec![],
             state_entry: Some(entry),
-            closed: None,
+            why_host_takes_no_domus: None,
             replicas: &replicas,
-            ours: &[],
+            interrupted_claims: &[],
             configured: &configured,
             trust_quorum: false,
             dead_peers: &[],
             doubts: &[],
-            outlived: &[],
-            local_users: &host.disk_users,
-            busy: None,
+            outlived_peer_disks: &[],
+            local_disk_users: &host.disk_users,
+            lock_holder: None,
             read_errors: &host.read_errors,
             answers: &PeerAnswers {
                 were_asked: true,
                 snapshots: partner_without_domu.clone(),
-                earlier: partner_without_domu,
+                first_snapshots: partner_without_domu,
                 disconnected_for_move: with_absent_thirds.to_vec(),
                 ..PeerAnswers::default()
             },
@@ -455,13 +469,13 @@ impl Checks<'_> {
         );
         let advice = match evidence.advice.into_iter().next() {
             // An absent host that shares the resource cannot be disconnected for the move.
-            Some(_) if storage::needs_answers(disks) => {
+            Some(_) if storage::start_needs_all_sharing_hosts(disks) => {
                 Advice::Do(msg!("Migrate it live, or wait until that host is back."))
             }
             Some(advice) => advice.on(&host.host),
             None => fix_that(),
         };
-        self.object(Check::Drbd, what, advice);
+        self.add_objection(Check::Drbd, what, advice);
         false
     }
 }
@@ -478,11 +492,14 @@ fn disks_missing_in_config(
     // If `host` has not reported the disks of its config, those of an equal config on the target
     // will do.
     let disks = config_disks(host).or_else(|| config_disks(target).filter(|_| are_configs_equal));
-    let settings = host.config.found().and_then(|it| it.settings.as_ref());
+    let settings = host
+        .config
+        .found()
+        .and_then(|config| config.settings.as_ref());
     let mut missing = Vec::new();
     for used in &source.disks {
         let resource = match used.kind() {
-            DiskKind::Own(resource) => resource,
+            DiskKind::OwnResource(resource) => resource,
             DiskKind::Shared(_) => {
                 let is_same = |disk: &DiskSnapshot| {
                     (disk.writable || !used.writable)
@@ -493,7 +510,7 @@ fn disks_missing_in_config(
                 }
                 continue;
             }
-            DiskKind::OneHost(..) | DiskKind::Outside => continue,
+            DiskKind::OneHostAtATime(..) | DiskKind::NotOnDrbd => continue,
         };
         let is_usable = match disks {
             Some(disks) => {
@@ -527,12 +544,12 @@ mod tests {
         there.disks = here.disks.clone();
         there.replicas[0].configured.peers = vec![ConfiguredPeer {
             hosts: vec![here.host.to_string()],
-            connected: true,
+            has_connection: true,
             ..ConfiguredPeer::default()
         }];
-        here.config.to_mut().as_mut().unwrap().boot = Some(BootSnapshot {
+        here.config.to_mut().as_mut().unwrap().requirements = Some(ConfigRequirements {
             disks: here.disks.iter().cloned().collect(),
-            ..BootSnapshot::default()
+            ..ConfigRequirements::default()
         });
         (here, there)
     }
@@ -543,12 +560,12 @@ mod tests {
         found.iter().map(|objection| objection.check).collect()
     }
 
-    fn boot(host: &mut DomuSnapshot) -> &mut BootSnapshot {
+    fn boot(host: &mut DomuSnapshot) -> &mut ConfigRequirements {
         host.config
             .to_mut()
             .as_mut()
             .unwrap()
-            .boot
+            .requirements
             .as_mut()
             .unwrap()
     }
@@ -558,8 +575,8 @@ mod tests {
     #[test]
     fn what_only_a_live_migration_needs_is_not_checked() {
         let cases: [Spoil; 2] = [
-            |here, _| here.copies[0].kind = Some("pv".to_string()),
-            |_, there| there.xen = "4.14.0".to_string(),
+            |here, _| here.domains[0].guest_type = Some("pv".to_string()),
+            |_, there| there.xen_version = "4.14.0".to_string(),
         ];
         for spoil in cases {
             let mut both = hosts();
@@ -597,11 +614,14 @@ mod tests {
                 Check::Drbd,
             ),
             (
-                |_, there| there.disks = Asked::Yes(vec![disk(Some("r1"))]),
+                |_, there| there.disks = IfRequested::Known(vec![disk(Some("r1"))]),
                 Check::Config,
             ),
             (|_, there| there.version = "0.1.0".into(), Check::Protocol),
-            (|here, _| here.config = Asked::Yes(None), Check::Domu),
+            (
+                |here, _| here.config = IfRequested::Known(None),
+                Check::Domu,
+            ),
             (
                 |here, _| boot(here).disks = vec![disk(Some("r1"))],
                 Check::Config,

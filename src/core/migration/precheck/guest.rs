@@ -2,37 +2,37 @@
 //! memory, CPU, files and bridges for it to arrive and to reboot there.
 
 use crate::core::advice::Advice;
-use crate::core::cpu::{Cpuid, Mismatch};
+use crate::core::cpu::{CpuMismatch, Cpuid};
 use crate::core::message::Message;
 use crate::core::migration::is_older_xen;
 use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::names::join;
 use crate::core::network;
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::msg;
 
 /// How many missing CPU features a message names.
-const MOST_FEATURES: usize = 6;
+const MAX_FEATURES: usize = 6;
 
 impl Checks<'_> {
     /// Checks what keeps the domU from migrating to any host.
-    pub(super) fn can_migrate(&mut self) {
+    pub(super) fn check_guest_can_migrate(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
         if here.offers.as_ref().is_some_and(|offers| offers.is_arm) {
             let what = msg!("Xen on ARM cannot migrate a running domU");
             let cold = Advice::Do(msg!("Move it with --cold."));
-            self.found
-                .push(Objection::new(Check::Versions, what, cold).certain());
+            self.objections
+                .push(Objection::new(Check::Versions, what, cold).unignorable());
         }
-        if kind(here) == Some("pv") && here.pv_live == Some(false) {
+        if guest_type(here) == Some("pv") && here.can_live_migrate_pv == Some(false) {
             let what = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
             let set = msg!(
                 "Set type=\"pvh\" in the config of {}, and restart it.",
                 domu
             );
             let objection = Objection::new(Check::Versions, what, Advice::Do(set));
-            self.found.push(objection.certain());
+            self.objections.push(objection.unignorable());
         }
         if !here.needs.pci.is_empty() {
             let devices = join(&here.needs.pci, ", ");
@@ -40,26 +40,32 @@ impl Checks<'_> {
             let tool = here.toolstack;
             let detach = format!("{tool} pci-detach {domu} {}", here.needs.pci[0]);
             let advice = Advice::If(msg!("it can do without"), detach).on(&here.host);
-            self.object(Check::Devices, what, advice);
+            self.add_objection(Check::Devices, what, advice);
         }
         if here.needs.vnuma {
             let what = msg!("Xen cannot migrate a domU with vNUMA");
             let remove = msg!("Remove vnuma from the config of {}, and restart it.", domu);
-            self.object(Check::Devices, what, Advice::Do(remove));
+            self.add_objection(Check::Devices, what, Advice::Do(remove));
         }
-        self.cached_disks();
+        self.check_cached_disks();
     }
 
     /// Checks for disks with a write cache in qemu. The source writes that only when the guest
     /// already runs on the target.
-    fn cached_disks(&mut self) {
+    fn check_cached_disks(&mut self) {
         let here = self.here;
-        if here.running().is_none() {
+        if here.running_domain().is_none() {
             return;
         }
         // A source with an older version does not report such disks. The config on the target shows
         // them then.
-        let of_config = || self.there?.boot()?.needs.cached_disks.as_ref();
+        let of_config = || {
+            self.there?
+                .config_requirements()?
+                .needs
+                .cached_disks
+                .as_ref()
+        };
         let cached = here.needs.cached_disks.as_ref().or_else(of_config);
         for path in cached.into_iter().flatten() {
             let what = msg!(
@@ -68,25 +74,25 @@ impl Checks<'_> {
             );
             let advice = msg!("For live migrations, give it a raw disk without backendtype=qdisk.");
             let objection = Objection::new(Check::Disks, what, Advice::Do(advice));
-            self.found.push(objection.certain());
+            self.objections.push(objection.unignorable());
         }
     }
 
     /// Checks that the target has all that the domU needs.
-    pub(super) fn fits(&mut self, there: &DomuSnapshot) {
-        self.memory(there);
-        self.xen(there);
-        self.cpu(there);
-        self.pool(there);
-        self.pinning(there);
-        self.bridges(there);
-        self.files(there);
+    pub(super) fn check_guest_fits_target(&mut self, there: &DomuSnapshot) {
+        self.check_memory(there);
+        self.check_xen_version(there);
+        self.check_cpu(there);
+        self.check_cpu_pool(there);
+        self.check_cpu_pinning(there);
+        self.check_bridges(there);
+        self.check_files(there);
     }
 
-    fn memory(&mut self, there: &DomuSnapshot) {
+    fn check_memory(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let (needed, free) = (here.memory_needed(), there.memory_available());
-        if here.copy(CopyName::Plain).is_some() && free < needed {
+        if here.domain_named(DomainNameKind::Plain).is_some() && free < needed {
             let what = msg!(
                 "{} has {} MiB free, {} needs {} MiB",
                 to,
@@ -95,29 +101,34 @@ impl Checks<'_> {
                 needed
             );
             let advice = Advice::Do(msg!("Free memory on {}.", to));
-            self.object(Check::Memory, what, advice);
+            self.add_objection(Check::Memory, what, advice);
         }
     }
 
-    fn xen(&mut self, there: &DomuSnapshot) {
+    fn check_xen_version(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
-        if is_older_xen(&there.xen, &here.xen) {
-            let what = msg!("{} has an older Xen ({}, here {})", to, there.xen, here.xen);
+        if is_older_xen(&there.xen_version, &here.xen_version) {
+            let what = msg!(
+                "{} has an older Xen ({}, here {})",
+                to,
+                there.xen_version,
+                here.xen_version
+            );
             let upgrade = Advice::Do(msg!("Upgrade Xen on {}.", to));
-            self.object(Check::Versions, what, upgrade);
+            self.add_objection(Check::Versions, what, upgrade);
         }
     }
 
     /// Checks that the target's CPU has all that the domU booted with.
-    fn cpu(&mut self, there: &DomuSnapshot) {
+    fn check_cpu(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
         let Some(mismatch) =
-            cpuids(self.here, there).and_then(|(ours, offered)| ours.mismatch(offered))
+            cpuids(self.here, there).and_then(|(of_domu, offered)| of_domu.mismatch(offered))
         else {
             return;
         };
         let advice = match mismatch {
-            Mismatch::Controls(_) => {
+            CpuMismatch::SpeculationControls(_) => {
                 msg!("Update the microcode of {}, or boot {} there.", to, domu)
             }
             _ => msg!(
@@ -127,10 +138,19 @@ impl Checks<'_> {
             ),
         };
         let what = match mismatch {
-            Mismatch::Vendor { domu: ours, host } => {
-                msg!("{} booted on a CPU of {}, {} has {}", domu, ours, to, host)
+            CpuMismatch::Vendor {
+                domu: domu_vendor,
+                host,
+            } => {
+                msg!(
+                    "{} booted on a CPU of {}, {} has {}",
+                    domu,
+                    domu_vendor,
+                    to,
+                    host
+                )
             }
-            Mismatch::Features(names) | Mismatch::Controls(names) => {
+            CpuMismatch::Features(names) | CpuMismatch::SpeculationControls(names) => {
                 let names = abridged_list(&names);
                 msg!(
                     "the CPU of {} lacks what {} booted with: {}",
@@ -139,7 +159,7 @@ impl Checks<'_> {
                     names
                 )
             }
-            Mismatch::HighestLeaf => {
+            CpuMismatch::HighestLeaf => {
                 msg!(
                     "the CPU of {} is older than the one that {} booted on",
                     to,
@@ -147,10 +167,10 @@ impl Checks<'_> {
                 )
             }
         };
-        self.object(Check::Cpu, what, Advice::Do(advice));
+        self.add_objection(Check::Cpu, what, Advice::Do(advice));
     }
 
-    fn pool(&mut self, there: &DomuSnapshot) {
+    fn check_cpu_pool(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let Some(offers) = &there.offers else { return };
         if let (Some(pool), Some(pools)) = (&here.needs.pool, &offers.details.pools)
@@ -158,15 +178,15 @@ impl Checks<'_> {
         {
             let what = msg!("{} has no CPU pool {}", to, pool);
             let create = Advice::Do(msg!("Create {} on {}.", pool, to));
-            self.object(Check::Devices, what, create);
+            self.add_objection(Check::Devices, what, create);
         }
     }
 
     /// Checks that the target has the CPUs to which the domU is pinned. Xen cannot build a domain
     /// with a vCPU that has no CPU to run on (`libxl__build_pre`).
-    fn pinning(&mut self, there: &DomuSnapshot) {
+    fn check_cpu_pinning(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
-        let lowest_pinned = self.here.needs.pinned_from;
+        let lowest_pinned = self.here.needs.needed_cpu_number;
         let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
         if highest.is_some_and(|highest| highest < lowest_pinned) {
             let what = msg!(
@@ -176,12 +196,12 @@ impl Checks<'_> {
                 to
             );
             let change = msg!("Change cpus= in the config of {}, and restart it.", domu);
-            self.object(Check::Devices, what, Advice::Do(change));
+            self.add_objection(Check::Devices, what, Advice::Do(change));
         }
     }
 
     /// Checks that the target has the domU's bridges, with their uplinks.
-    fn bridges(&mut self, there: &DomuSnapshot) {
+    fn check_bridges(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         for bridge in &here.bridges_used {
             // A card without `bridge=` is listed with the default bridge. If this host lacks that
@@ -190,12 +210,12 @@ impl Checks<'_> {
             if !is_unused && !there.interfaces.contains(bridge) {
                 let what = msg!("{} has no bridge {}", to, bridge);
                 let create = Advice::Do(msg!("Create {} on {}.", bridge, to));
-                self.object(Check::Bridges, what, create);
+                self.add_objection(Check::Bridges, what, create);
             }
         }
-        for lost in network::lost_by_move(here, there) {
-            self.found.push(Objection {
-                is_for_uplink: true,
+        for lost in network::uplinks_lost_by_move(here, there) {
+            self.objections.push(Objection {
+                is_lost_uplink: true,
                 ..Objection::new(Check::Bridges, lost.describe(to), lost.advice().on(to))
             });
         }
@@ -203,14 +223,14 @@ impl Checks<'_> {
 
     /// Checks that the target has the files and programs that the domU needs, to arrive and to
     /// reboot.
-    fn files(&mut self, there: &DomuSnapshot) {
+    fn check_files(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let Some(offers) = &there.offers else { return };
         let is_missing = |path: &&String| offers.details.files.get(*path) == Some(&false);
         // A disk that the guest writes to has checks of its own: a new one or a copy would not do.
         let is_no_disk = |path: &&String| {
             let mut disks = here.disks.iter();
-            !disks.any(|disk| disk.is_written() && disk.target == **path)
+            !disks.any(|disk| disk.is_writable_disk() && disk.target == **path)
         };
         for path in here
             .needs
@@ -220,14 +240,14 @@ impl Checks<'_> {
             .filter(is_no_disk)
         {
             let what = msg!("{} has no {}", to, path);
-            self.object(Check::Files, what, how_to_provide(here, there, path));
+            self.add_objection(Check::Files, what, how_to_provide(here, there, path));
         }
         // Files for a reboot count as `Check::Config`, which an evacuation at shutdown ignores: a
         // domU that cannot reboot is better than one that is stopped.
         for path in here.needs.boot_files.iter().filter(is_missing) {
             let what = msg!("{} could not reboot on {}, which has no {}", domu, to, path);
             let copy = Advice::Do(msg!("Copy {} to {}.", path, to));
-            self.object(Check::Config, what, copy);
+            self.add_objection(Check::Config, what, copy);
         }
         // If qemu is not found here either, it is in a place that we do not know, and may be there
         // on the target too.
@@ -235,7 +255,7 @@ impl Checks<'_> {
         if here.needs.qemu && has_qemu_here && !offers.qemu {
             let what = msg!("{} has no qemu, which an HVM domU needs", to);
             let install = msg!("Install it on {} (Debian: qemu-system-xen).", to);
-            self.object(Check::Config, what, Advice::Do(install));
+            self.add_objection(Check::Config, what, Advice::Do(install));
         }
     }
 }
@@ -243,14 +263,14 @@ impl Checks<'_> {
 /// What is unwise about a migration, but will not make it fail.
 pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
     let (domu, to) = (&here.domu, &there.host);
-    let mut found = Vec::new();
+    let mut warnings = Vec::new();
     if let Some((of_domu, offered)) = cpuids(here, there)
         && of_domu.mismatch(offered).is_none()
     {
         let missing = of_domu.missing_mitigations(offered);
         if !missing.is_empty() {
             let names = abridged_list(&missing);
-            found.push(msg!(
+            warnings.push(msg!(
                 "the CPU of {} lacks mitigations that {} uses: {}",
                 to,
                 domu,
@@ -258,38 +278,42 @@ pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message
             ));
         }
     }
-    if here.toolstack == Toolstack::Xm && here.config.found().is_some() && there.config.is_missing()
+    if here.toolstack == Toolstack::Xm
+        && here.config.found().is_some()
+        && there.config.is_known_absent()
     {
-        found.push(msg!(
+        warnings.push(msg!(
             "without its config {} cannot start {} in an emergency",
             to,
             domu
         ));
     }
     if here.needs.usb {
-        found.push(msg!(
+        warnings.push(msg!(
             "{} has a USB device of {}, which stays there",
             domu,
             here.host
         ));
     }
-    found
+    warnings
 }
 
 /// The CPUID of the domU, and the most that the target can give it.
 fn cpuids<'a>(here: &'a DomuSnapshot, there: &'a DomuSnapshot) -> Option<(&'a Cpuid, &'a Cpuid)> {
-    let offered = there.details()?.cpuid.for_kind(kind(here)?)?;
+    let offered = there.details()?.cpuid.for_kind(guest_type(here)?)?;
     Some((here.needs.cpuid.as_ref()?, offered))
 }
 
 /// `pv`, `pvh` or `hvm`, if it is known.
-fn kind(here: &DomuSnapshot) -> Option<&str> {
-    here.copy(CopyName::Plain)?.kind.as_deref()
+fn guest_type(here: &DomuSnapshot) -> Option<&str> {
+    here.domain_named(DomainNameKind::Plain)?
+        .guest_type
+        .as_deref()
 }
 
 fn abridged_list(names: &[&str]) -> String {
-    if names.len() > MOST_FEATURES {
-        format!("{}, ...", names[..MOST_FEATURES].join(", "))
+    if names.len() > MAX_FEATURES {
+        format!("{}, ...", names[..MAX_FEATURES].join(", "))
     } else {
         names.join(", ")
     }
@@ -302,7 +326,7 @@ fn how_to_provide(here: &DomuSnapshot, there: &DomuSnapshot, path: &str) -> Advi
         .find(|disk| disk.cdrom && disk.target == path);
     match drive {
         // Only an emulated drive can be emptied.
-        Some(drive) if kind(here) == Some("hvm") && here.toolstack == Toolstack::Xl => {
+        Some(drive) if guest_type(here) == Some("hvm") && here.toolstack == Toolstack::Xl => {
             let eject = format!("xl cd-eject {} {}", here.domu, drive.vdev);
             Advice::If(msg!("the CD is not needed"), eject).on(&here.host)
         }

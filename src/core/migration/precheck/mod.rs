@@ -1,5 +1,5 @@
-//! The checks before a migration. All of them are made, so that all failed ones are printed at
-//! once.
+//! Decides from the snapshots of both hosts whether a migration may begin. A failed check becomes
+//! an [`Objection`]. All checks are made, so that all failed ones are printed at once.
 
 mod cold;
 mod guest;
@@ -155,9 +155,9 @@ pub struct Objection {
     /// A cold move to the same host would pass all checks.
     pub can_move_cold: bool,
     /// The domU would run on the target, but its clients could not reach it.
-    pub is_for_uplink: bool,
+    pub is_lost_uplink: bool,
     /// The migration would fail, so `--ignore` does not apply.
-    is_certain: bool,
+    is_unignorable: bool,
 }
 
 impl Objection {
@@ -168,8 +168,8 @@ impl Objection {
             advice,
             unreachable: false,
             can_move_cold: false,
-            is_for_uplink: false,
-            is_certain: false,
+            is_lost_uplink: false,
+            is_unignorable: false,
         }
     }
 
@@ -181,15 +181,15 @@ impl Objection {
     }
 
     /// Marks the objection as one that `--ignore` does not apply to.
-    fn certain(self) -> Objection {
+    fn unignorable(self) -> Objection {
         Objection {
-            is_certain: true,
+            is_unignorable: true,
             ..self
         }
     }
 
     fn can_be_ignored(&self) -> bool {
-        Check::IGNORABLE.contains(&self.check) && !self.is_certain
+        Check::IGNORABLE.contains(&self.check) && !self.is_unignorable
     }
 
     /// Whether `--ignore` ignores it.
@@ -204,12 +204,12 @@ pub(crate) fn ignored_checks(
     there: Option<&DomuSnapshot>,
     typed: &[Check],
 ) -> Vec<Check> {
-    let listed = [Some(here), there]
+    let in_entries = [Some(here), there]
         .into_iter()
         .flatten()
-        .flat_map(|snapshot| &snapshot.ignored)
+        .flat_map(|snapshot| &snapshot.ignored_checks)
         .filter_map(|word| word.parse().ok());
-    unique(typed.iter().copied().chain(listed))
+    unique(typed.iter().copied().chain(in_entries))
 }
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is
@@ -234,17 +234,17 @@ pub(crate) fn all_objections(
 ) -> Vec<Objection> {
     let mut found = match (migration.transfer, there) {
         (Transfer::Live, _) => {
-            let mut checks = Checks::of_every_migration(here, there, migration);
+            let mut checks = Checks::run_common(here, there, migration);
             if let Some(there) = there {
-                checks.differences(there);
+                checks.check_config_differences(there);
             }
-            if there.is_none() || here.contact().is_keyless() {
-                checks.without_the_key();
+            if there.is_none() || here.capabilities().is_keyless() {
+                checks.check_disks_without_key();
             }
-            checks.found
+            checks.objections
         }
         (Transfer::Cold, Some(there)) => cold::objections(here, there, migration),
-        (Transfer::Cold, None) => vec![no_key(&migration.to)],
+        (Transfer::Cold, None) => vec![no_key_objection(&migration.to)],
     };
     // A busy domU, one that exists twice, or an interrupted migration can be the cause of all other
     // objections. So only that cause is reported.
@@ -259,17 +259,17 @@ pub(crate) fn all_objections(
 }
 
 /// The two hosts of a migration, and the objections found so far. Each method that checks something
-/// adds to `found`.
+/// adds to `objections`.
 struct Checks<'a> {
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
     migration: &'a Migration,
-    found: Vec<Objection>,
+    objections: Vec<Objection>,
 }
 
 impl<'a> Checks<'a> {
     /// Makes the checks that live migrations and cold moves have in common.
-    fn of_every_migration(
+    fn run_common(
         here: &'a DomuSnapshot,
         there: Option<&'a DomuSnapshot>,
         migration: &'a Migration,
@@ -278,25 +278,25 @@ impl<'a> Checks<'a> {
             here,
             there,
             migration,
-            found: vec![],
+            objections: vec![],
         };
-        checks.source();
-        checks.replicas();
-        checks.can_migrate();
+        checks.check_source();
+        checks.check_replicas();
+        checks.check_guest_can_migrate();
         if let Some(there) = there {
-            checks.target(there);
+            checks.check_target(there);
         }
         checks
     }
 
-    fn object(&mut self, check: Check, what: Message, advice: Advice) {
-        self.found.push(Objection::new(check, what, advice));
+    fn add_objection(&mut self, check: Check, what: Message, advice: Advice) {
+        self.objections.push(Objection::new(check, what, advice));
     }
 }
 
 /// The checks to report as passed when there is no objection: all that could be made, except the
 /// ignored ones.
-pub(crate) fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
+pub(crate) fn passed_checks(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
     let all = Check::ALL.into_iter();
     let made = all.filter(|(_, _, needs_target)| there.is_some() || !needs_target);
     made.map(|(check, ..)| check)
@@ -306,15 +306,15 @@ pub(crate) fn passed(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Che
 
 /// The checks that `--ignore` would have to name to get past these objections; `None` if one of
 /// them cannot be ignored.
-pub(crate) fn to_ignore(objections: &[Objection]) -> Option<Vec<Check>> {
+pub(crate) fn checks_to_ignore(objections: &[Objection]) -> Option<Vec<Check>> {
     let can_be_ignored = objections.iter().all(Objection::can_be_ignored);
     can_be_ignored.then(|| unique(objections.iter().map(|o| o.check)))
 }
 
 /// The hint with the `--ignore` options that get past these objections; empty if one of them cannot
 /// be ignored.
-pub(crate) fn ignoring(objections: &[Objection]) -> Message {
-    let Some(checks) = to_ignore(objections) else {
+pub(crate) fn ignore_hint(objections: &[Objection]) -> Message {
+    let Some(checks) = checks_to_ignore(objections) else {
         return Message::default();
     };
     let options = checks.iter().map(|check| format!("--ignore {check}"));
@@ -335,8 +335,8 @@ pub(crate) fn target_is_this_host(to: &HostName) -> Objection {
     )
 }
 
-pub(crate) fn no_key(host: &HostName) -> Objection {
-    let setup = OwnCommand::Setup(host.as_str()).fix();
+pub(crate) fn no_key_objection(host: &HostName) -> Objection {
+    let setup = OwnCommand::Setup(host.as_str()).as_fix();
     Objection::unreachable(msg!("there is no migration key for {}", host), setup)
 }
 
@@ -352,22 +352,26 @@ pub(crate) fn memory_needed(
     }
 }
 
-pub(crate) fn no_config(here: &DomuSnapshot, ours: &ConfigSnapshot, to: &HostName) -> Objection {
+pub(crate) fn no_config_objection(
+    here: &DomuSnapshot,
+    source_config: &ConfigSnapshot,
+    to: &HostName,
+) -> Objection {
     Objection::new(
         Check::Config,
         msg!("{} has no config file for {}", to, here.domu),
-        Advice::Do(msg!("Copy {} to {}.", ours.path, to)),
+        Advice::Do(msg!("Copy {} to {}.", source_config.path, to)),
     )
 }
 
 /// The objection that `migrate2` on the host that has the domU would not send it to `us`.
-pub(crate) fn would_not_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
-    if there.in_flight() || there.may_be_fetched_by(us) {
+pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
+    if there.has_unfinished_migration() || there.may_be_fetched_by(us) {
         return None;
     }
     let (host, domu) = (&there.host, &there.domu);
     let add = format!("echo '{domu}  {us}  --live' >>{}", migrate_tab::PATH);
-    let advice = match there.listed {
+    let advice = match there.table_hosts {
         // A second entry would make both invalid.
         Some(_) => Advice::Do(msg!("Add {} to its entry on {}.", us, host)),
         None => Advice::Fix(add).on(host),
@@ -388,7 +392,7 @@ pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool
     let has_no_root_ssh = there
         .details()
         .is_some_and(|details| details.root_ssh == Some(false));
-    there.contact().is_keyless() && (needs_migrate2 || has_no_root_ssh)
+    there.capabilities().is_keyless() && (needs_migrate2 || has_no_root_ssh)
 }
 
 /// The advice for a migration that does not arrive. After a cut link the receiver may wait for

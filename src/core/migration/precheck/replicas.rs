@@ -24,91 +24,93 @@ pub(super) type DiskProblem = (Message, Advice);
 
 impl Checks<'_> {
     /// Checks all disks of the domU.
-    pub(super) fn replicas(&mut self) {
+    pub(super) fn check_replicas(&mut self) {
         let here = self.here;
         // With an incomplete snapshot the disks may be unknown. The check of the source reports
         // that.
         if !here.read_errors.is_empty() {
             return;
         }
-        self.stacked_disks();
-        for (name, domu) in &here.shared {
+        self.check_stacked_disks();
+        for (name, domu) in &here.resources_used_by_others {
             let what = msg!("DRBD resource {} is also used by {}", name, domu);
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
-            self.object(Check::Drbd, what, advice);
+            self.add_objection(Check::Drbd, what, advice);
         }
         // Third hosts that both ends have lost are left out of the checks. But not if the source
         // has no key, because it cannot see then that the target has lost them, too.
-        let is_blind = self.migration.transfer == Transfer::Live && here.contact().is_keyless();
+        let is_source_keyless =
+            self.migration.transfer == Transfer::Live && here.capabilities().is_keyless();
         for resource in &here.replicas {
-            let (mut ours, mut theirs) = match self.there {
-                Some(there) if is_blind => (
+            let (mut on_source, mut on_target) = match self.there {
+                Some(there) if is_source_keyless => (
                     resource.clone(),
                     there.replica(&resource.replica.resource).cloned(),
                 ),
-                Some(there) => as_pair(resource, &here.host, there),
+                Some(there) => without_absent_thirds(resource, &here.host, there),
                 None => (resource.clone(), None),
             };
             // Only the target needs a disk, so failed disks of the source and of third hosts are
             // treated as UpToDate.
-            ours.replica = with_data_of_peers(&ours.replica);
-            for third in resource.thirds(&self.migration.to) {
-                let peers = ours.replica.peers.iter_mut();
+            on_source.replica = with_data_of_peers(&on_source.replica);
+            for third in resource.links_to_thirds(&self.migration.to) {
+                let peers = on_source.replica.peers.iter_mut();
                 peers
                     .filter(|peer| third.peer.is_some_and(|other| other.name == peer.name))
                     .for_each(overlook_lost_disks);
             }
-            if let Some(theirs) = &mut theirs {
-                theirs
+            if let Some(on_target) = &mut on_target {
+                on_target
                     .replica
                     .peers
                     .iter_mut()
                     .for_each(overlook_lost_disks);
             }
-            self.replica(&ours, theirs.as_ref());
+            self.check_replica(&on_source, on_target.as_ref());
         }
     }
 
     /// Checks one resource on the source, and on the target if that has shown it.
-    fn replica(&mut self, resource: &ResourceSnapshot, on_target: Option<&ResourceSnapshot>) {
+    fn check_replica(&mut self, resource: &ResourceSnapshot, on_target: Option<&ResourceSnapshot>) {
         let (here, replica, to) = (self.here, &resource.replica, &self.migration.to);
         let name = &replica.resource;
-        let partner = resource.configured.peer_towards(to);
+        let partner = resource.configured.peer_on_or_only_peer(to);
         if partner.is_some_and(|partner| partner.diskless)
             || on_target.is_some_and(|resource| resource.configured.is_diskless())
         {
-            return self.problem(Check::Drbd, Some(no_disk(name, to)));
+            return self.add_problem(Check::Drbd, Some(no_disk(name, to)));
         }
-        if let Some(problem) = failed_disk(resource, to) {
-            return self.problem(Check::Drbd, Some(problem));
+        if let Some(problem) = failed_disk_problem(resource, to) {
+            return self.add_problem(Check::Drbd, Some(problem));
         }
         let mut ends = [Some(resource), on_target].into_iter().flatten();
-        let is_down_there = on_target.is_some_and(|it| !it.replica.is_up())
-            && self.there.is_some_and(|it| it.read_errors.is_empty());
+        let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
+            && self.there.is_some_and(|there| there.read_errors.is_empty());
         let link_advice = if ends.any(|end| end.replica.is_standalone()) {
             Some(Advice::recover(&here.domu))
         } else if is_down_there {
             // That is the cause, and is reported below.
             None
         } else {
-            Some(restore_link())
+            Some(advice_to_restore_link())
         };
-        let role = (!here.copies.is_empty()).then_some(Role::Primary);
-        self.problem(
+        let role = (!here.domains.is_empty()).then_some(Role::Primary);
+        self.add_problem(
             Check::Drbd,
-            condition(here, resource, role, link_advice.as_ref()),
+            replica_problem(here, resource, role, link_advice.as_ref()),
         );
-        self.problem(Check::Drbd, self.mismatch(resource));
-        let dual_primary = protocol(resource, to).or_else(|| two_primaries(here, resource));
-        self.problem(Check::DualPrimary, dual_primary);
+        self.add_problem(Check::Drbd, self.mismatch_problem(resource));
+        let dual_primary =
+            protocol_problem(resource, to).or_else(|| dual_primary_problem(here, resource));
+        self.add_problem(Check::DualPrimary, dual_primary);
         let Some(there) = self.there.filter(|there| there.read_errors.is_empty()) else {
             return;
         };
         let Some(on_target) = on_target else {
             let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
-            let file = &resource.configured;
-            let advice = if file.hosts().next().is_some() && !file.has_host(to) {
-                only_with_disks()
+            let configured = &resource.configured;
+            let advice = if configured.hosts().next().is_some() && !configured.has_host(to) {
+                advice_to_use_hosts_with_disks()
             } else {
                 Advice::Do(msg!(
                     "Copy its file in /etc/drbd.d to {}, then run drbdadm up {} there.",
@@ -116,21 +118,21 @@ impl Checks<'_> {
                     name
                 ))
             };
-            return self.object(Check::Drbd, what, advice);
+            return self.add_objection(Check::Drbd, what, advice);
         };
         // The target's connections are checked only if all is well here, or the resource is down
         // here. Otherwise the problem with the connection, the resync or the disk was already
         // reported for this host.
         let is_well = replica.is_connected() && replica.is_up_to_date() && !is_resyncing(replica);
-        let link_advice = (is_well || !replica.is_up()).then(restore_link);
-        let target_problem = condition(
+        let link_advice = (is_well || !replica.is_up()).then(advice_to_restore_link);
+        let target_problem = replica_problem(
             there,
             on_target,
             Some(Role::Secondary),
             link_advice.as_ref(),
         );
-        self.problem(Check::Drbd, target_problem);
-        self.problem(Check::Drbd, device(here, &there.host, on_target));
+        self.add_problem(Check::Drbd, target_problem);
+        self.add_problem(Check::Drbd, device_problem(here, &there.host, on_target));
         if always_allows_two(resource, to) != always_allows_two(on_target, &here.host) {
             let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
             let advice = Advice::Do(msg!(
@@ -138,38 +140,38 @@ impl Checks<'_> {
                 name,
                 name
             ));
-            self.object(Check::DualPrimary, what, adjust_both(resource, advice));
+            self.add_objection(Check::DualPrimary, what, adjust_both(resource, advice));
         }
     }
 
     /// Why the disk of the target may not be the same as that of the source.
-    fn mismatch(&self, resource: &ResourceSnapshot) -> Option<DiskProblem> {
+    fn mismatch_problem(&self, resource: &ResourceSnapshot) -> Option<DiskProblem> {
         let here = self.here;
         match self
             .there
             .and_then(|there| mismatch_of(&resource.replica.resource, here, there))
         {
-            Some(found) if found.is_harmless() => None,
-            Some(found) => Some((found.message(), found.advice(&here.domu))),
-            None => differences(here, resource, &self.migration.to),
+            Some(mismatch) if mismatch.is_harmless() => None,
+            Some(mismatch) => Some((mismatch.message(), mismatch.advice(&here.domu))),
+            None => differing_blocks_problem(here, resource, &self.migration.to),
         }
     }
 
     /// Adds an objection if there is a problem.
-    pub(super) fn problem(&mut self, check: Check, problem: Option<DiskProblem>) {
+    pub(super) fn add_problem(&mut self, check: Check, problem: Option<DiskProblem>) {
         if let Some((what, advice)) = problem {
-            self.object(check, what, advice);
+            self.add_objection(check, what, advice);
         }
     }
 
     /// Objects to `phy:` disks. Only migrate2 promotes them on the target, and it cannot be used
     /// without a migration key.
-    pub(super) fn without_the_key(&mut self) {
+    pub(super) fn check_disks_without_key(&mut self) {
         let is_phy = |d: &&DiskSnapshot| d.promoter == Promoter::Nobody && d.resource.is_some();
         if let Some(phy) = self.here.disks.iter().find(is_phy) {
             let what = msg!("disk {} is phy:, which needs the migration key", phy.vdev);
-            let setup = OwnCommand::Setup(self.migration.to.as_str()).fix();
-            self.object(Check::Drbd, what, setup.on(&self.here.host));
+            let setup = OwnCommand::Setup(self.migration.to.as_str()).as_fix();
+            self.add_objection(Check::Drbd, what, setup.on(&self.here.host));
         }
     }
 }
@@ -185,7 +187,7 @@ pub(crate) fn thirds_to_ask<'a>(
         if !resource.replica.volumes.iter().any(|v| v.disk.is_lost()) {
             continue;
         }
-        for link in resource.thirds(to) {
+        for link in resource.links_to_thirds(to) {
             if let Some(host) = link.host().filter(|_| link.is_up_to_date()) {
                 found.push((&resource.replica.resource, host.clone()));
             }
@@ -209,18 +211,18 @@ pub(crate) fn objections_of_thirds(
                 target.host,
                 name
             );
-            let see = OwnCommand::Ping(host.as_str()).see();
+            let see = OwnCommand::Ping(host.as_str()).as_see();
             objections.push(Objection::new(Check::Drbd, what, see));
             continue;
         };
-        if let Some(found) = mismatch_of(name, third, target)
-            && !found.is_harmless()
-            && !found.has_missed_writes_on(&third.host)
+        if let Some(mismatch) = mismatch_of(name, third, target)
+            && !mismatch.is_harmless()
+            && !mismatch.has_missed_writes_on(&third.host)
         {
             objections.push(Objection::new(
                 Check::Drbd,
-                found.message(),
-                found.advice(&source.domu),
+                mismatch.message(),
+                mismatch.advice(&source.domu),
             ));
         }
     }
@@ -239,16 +241,16 @@ fn mismatch_of<'a>(
 }
 
 /// A resource on the source and on the target, without the third hosts that are away.
-fn as_pair(
-    ours: &ResourceSnapshot,
+fn without_absent_thirds(
+    on_source: &ResourceSnapshot,
     source: &HostName,
     target: &DomuSnapshot,
 ) -> (ResourceSnapshot, Option<ResourceSnapshot>) {
-    match thirds::without_absent(ours, source, target) {
-        Some((ours, theirs)) => (ours, Some(theirs)),
+    match thirds::replicas_without_absent(on_source, source, target) {
+        Some((on_source, on_target)) => (on_source, Some(on_target)),
         None => (
-            ours.clone(),
-            target.replica(&ours.replica.resource).cloned(),
+            on_source.clone(),
+            target.replica(&on_source.replica.resource).cloned(),
         ),
     }
 }
@@ -263,7 +265,10 @@ fn overlook_lost_disks(peer: &mut Peer) {
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
 /// and so depend on that host.
-pub(super) fn failed_disk(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
+pub(super) fn failed_disk_problem(
+    resource: &ResourceSnapshot,
+    to: &HostName,
+) -> Option<DiskProblem> {
     let name = &resource.replica.resource;
     let mut volumes = resource.peer_towards(to)?.volumes.iter();
     let lost = volumes.find(|volume| !volume.client && volume.disk.is_lost())?;
@@ -276,32 +281,37 @@ pub(super) fn failed_disk(resource: &ResourceSnapshot, to: &HostName) -> Option<
     Some((what, Advice::replace_disk(name).on(to)))
 }
 
-pub(super) fn restore_link() -> Advice {
+pub(super) fn advice_to_restore_link() -> Advice {
     Advice::Do(msg!("Restore the network link between the hosts."))
 }
 
-pub(super) fn only_with_disks() -> Advice {
+pub(super) fn advice_to_use_hosts_with_disks() -> Advice {
     Advice::Do(msg!("Run the domU only on hosts that have its disks."))
 }
 
 fn no_disk(name: &ResourceName, host: &HostName) -> DiskProblem {
     let what = msg!("{} has no disk on {} (disk none)", name, host);
-    (what, only_with_disks())
+    (what, advice_to_use_hosts_with_disks())
 }
 
 /// Whether drbd.conf has `allow-two-primaries` for the connection to this host.
 fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    let file = &resource.configured;
-    file.peer_on(host)
+    let configured = &resource.configured;
+    configured
+        .peer_on(host)
         .and_then(|peer| peer.options.as_ref())
-        .unwrap_or(&file.options)
+        .unwrap_or(&configured.options)
         .two_primaries
 }
 
 /// The problem of a connection with another protocol than C. DRBD allows two Primaries only with
 /// protocol C, and `on-congestion` only with protocol A (`drbd_nl.c`, `_check_net_options`).
-fn protocol(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
-    let protocol = resource.configured.peer_towards(to)?.protocol.as_ref()?;
+fn protocol_problem(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
+    let protocol = resource
+        .configured
+        .peer_on_or_only_peer(to)?
+        .protocol
+        .as_ref()?;
     let name = &resource.replica.resource;
     let what = msg!(
         "{} uses protocol {}, but a live migration needs protocol C",
@@ -315,17 +325,17 @@ fn protocol(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
     Some((what, adjust_both(resource, Advice::Do(advice))))
 }
 
-/// Passes advice to adjust a resource on both hosts through [`connect::checked`], because `drbdadm
+/// Passes advice to adjust a resource on both hosts through [`connect::guard_adjust_advice`], because `drbdadm
 /// adjust` also connects. The state here counts only if it is connected: otherwise either host may
 /// be StandAlone.
 fn adjust_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
     let connected = Some(&resource.replica).filter(|replica| replica.is_connected());
-    connect::checked(advice, Some(&resource.configured), connected)
+    connect::guard_adjust_advice(advice, Some(&resource.configured), connected)
 }
 
 /// The problem of blocks that differ between the two disks. On the target the guest would read
 /// other data than it does here.
-pub(super) fn differences(
+pub(super) fn differing_blocks_problem(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
     to: &HostName,
@@ -335,14 +345,18 @@ pub(super) fn differences(
         .replica
         .peers
         .iter()
-        .filter(|peer| partner.is_none_or(|partner| partner.is(peer)))
-        .find_map(|peer| verify::differences(end, resource, peer))
+        .filter(|peer| partner.is_none_or(|partner| partner.matches_kernel_peer(peer)))
+        .find_map(|peer| verify::report_differing_blocks(end, resource, peer))
 }
 
 /// The problem of a device that is another one on the target. If the config names a disk as
 /// `/dev/drbd7`, that must be the same resource on the target: drbd.conf can set another `device`
 /// for each host.
-fn device(here: &DomuSnapshot, to: &HostName, on_target: &ResourceSnapshot) -> Option<DiskProblem> {
+fn device_problem(
+    here: &DomuSnapshot,
+    to: &HostName,
+    on_target: &ResourceSnapshot,
+) -> Option<DiskProblem> {
     let name = &on_target.replica.resource;
     let disks = here.disks.iter();
     let disks = disks.filter(|disk| disk.resource.as_ref() == Some(name));
@@ -361,7 +375,7 @@ fn device(here: &DomuSnapshot, to: &HostName, on_target: &ResourceSnapshot) -> O
 /// The first problem of a replica. `role`: the role that it must have, if any. `link_advice`: the
 /// advice if a connection is down; with `None` the connections, the quorum and suspended I/O are
 /// not checked.
-pub(super) fn condition(
+pub(super) fn replica_problem(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
     role: Option<Role>,
@@ -371,7 +385,7 @@ pub(super) fn condition(
     let (name, host) = (&replica.resource, &end.host);
     let fix = |command: &str| {
         let fix = Advice::Fix(format!("drbdadm {command} {name}"));
-        connect::checked(fix, Some(&resource.configured), Some(replica)).on(host)
+        connect::guard_adjust_advice(fix, Some(&resource.configured), Some(replica)).on(host)
     };
     if !replica.is_up() {
         return Some((msg!("{} is down on {}", name, host), fix("up")));
@@ -385,17 +399,21 @@ pub(super) fn condition(
         };
         return Some((what, advice));
     }
-    if let Some(line) = &replica.strange {
+    if let Some(line) = &replica.unrecognized_line {
         return Some((
             msg!("DRBD reports something unknown about {}: {}", name, line),
             Advice::Do(msg!("Install a newer version of xen-drbd.")),
         ));
     }
     // DRBD 8 has only one peer, even if drbd.conf names several.
-    let mut unknown = resource.configured.unshown_peers(replica).into_iter();
-    if let Some(peer) = unknown.find(|p| p.connected && end.major_version == Some(DrbdVersion::V9))
+    let mut unknown = resource
+        .configured
+        .peers_missing_in_kernel(replica)
+        .into_iter();
+    if let Some(peer) =
+        unknown.find(|p| p.has_connection && end.major_version == Some(DrbdVersion::V9))
     {
-        let peer = peer.called();
+        let peer = peer.display_name();
         let what = msg!(
             "{} on {} does not use its peer {} of drbd.conf",
             name,
@@ -407,23 +425,24 @@ pub(super) fn condition(
     let is_empty = |p: &Peer| p.connection == Connection::Connected && p.volumes.is_empty();
     if replica.peers.is_empty()
         || replica.volumes.is_empty()
-        || !resource.configured.unshown_volumes(replica).is_empty()
+        || !resource
+            .configured
+            .volumes_missing_in_kernel(replica)
+            .is_empty()
         || replica.peers.iter().any(is_empty)
     {
         let what = msg!("{} on {} lacks a peer or a volume of drbd.conf", name, host);
         return Some((what, fix("adjust")));
     }
-    let connection = |link_advice| {
-        replica
-            .peers
-            .iter()
-            .find_map(|peer| connection(name, peer, link_advice))
-    };
-    if let Some(problem) = link_advice.and_then(connection) {
-        return Some(problem);
-    }
-    if let Some(problem) = standstill(replica, host).filter(|_| link_advice.is_some()) {
-        return Some(problem);
+    if let Some(link_advice) = link_advice {
+        for peer in &replica.peers {
+            if let Some(problem) = connection_problem(name, peer, link_advice) {
+                return Some(problem);
+            }
+        }
+        if let Some(problem) = blocked_io_problem(replica, host) {
+            return Some(problem);
+        }
     }
     // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That is
     // no further problem, because the lost connection is already reported.
@@ -451,7 +470,7 @@ pub(super) fn condition(
 }
 
 /// The problem of a replica on which DRBD does not serve the guest.
-fn standstill(replica: &Replica, host: &HostName) -> Option<DiskProblem> {
+fn blocked_io_problem(replica: &Replica, host: &HostName) -> Option<DiskProblem> {
     let name = &replica.resource;
     if replica.volumes.iter().any(|v| v.quorum == Some(false)) {
         let what = msg!("{} has no quorum on {}", name, host);
@@ -474,7 +493,11 @@ fn standstill(replica: &Replica, host: &HostName) -> Option<DiskProblem> {
 }
 
 /// Checks the connection to one peer, and the peer's disks.
-fn connection(name: &ResourceName, peer: &Peer, link_advice: &Advice) -> Option<DiskProblem> {
+fn connection_problem(
+    name: &ResourceName,
+    peer: &Peer,
+    link_advice: &Advice,
+) -> Option<DiskProblem> {
     let peer_name = if peer.is_named() {
         Message::plain(&peer.name)
     } else {
@@ -500,7 +523,7 @@ fn connection(name: &ResourceName, peer: &Peer, link_advice: &Advice) -> Option<
 }
 
 /// Why a host cannot enable dual-primary mode for this resource.
-fn two_primaries(end: &DomuSnapshot, resource: &ResourceSnapshot) -> Option<DiskProblem> {
+fn dual_primary_problem(end: &DomuSnapshot, resource: &ResourceSnapshot) -> Option<DiskProblem> {
     let name = &resource.replica.resource;
     Some(match (&resource.options, end.major_version) {
         (_, None) => (

@@ -2,74 +2,85 @@
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::migration::by_hand::go_on;
+use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
+use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::{
     Check, Checks, fix_that, recover_if_it_does_not_arrive, target_is_this_host, try_later,
 };
-use crate::core::migration::unfinished;
-use crate::core::snapshot::{CopyName, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::msg;
 
 impl Checks<'_> {
     /// Checks the source: the domU runs there, and has no unfinished migration.
-    pub(super) fn source(&mut self) {
+    pub(super) fn check_source(&mut self) {
         let (here, domu, to) = (self.here, &self.here.domu, &self.migration.to);
         if to.same_host(&here.host) {
-            self.found.push(target_is_this_host(to));
+            self.objections.push(target_is_this_host(to));
         }
         if let Some(entry) = here
             .state_entry
             .as_ref()
             .filter(|entry| entry.is_unfinished())
         {
-            self.object(Check::Interrupted, unfinished(entry), Advice::recover(domu));
+            self.add_objection(
+                Check::Interrupted,
+                describe_unfinished(entry),
+                Advice::recover(domu),
+            );
         }
-        if let Some(holder) = &here.busy {
-            let found = msg!("{} is locked by {}", domu, holder);
-            self.object(Check::Busy, found, try_later());
+        if let Some(holder) = &here.locked_by {
+            let what = msg!("{} is locked by {}", domu, holder);
+            self.add_objection(Check::Busy, what, try_later());
         }
-        if here.receiving.is_some() {
-            let found = msg!("{} is being migrated to {}", domu, here.host);
-            self.object(Check::Busy, found, recover_if_it_does_not_arrive(domu));
+        if here.receive_lock_holder.is_some() {
+            let what = msg!("{} is being migrated to {}", domu, here.host);
+            self.add_objection(Check::Busy, what, recover_if_it_does_not_arrive(domu));
         }
-        let stale = here.copies.iter().find(|c| c.called != CopyName::Plain);
-        if let Some(copy) = stale {
-            let (name, state) = (&copy.domain.name, copy.domain.state.to_message());
-            let found = msg!("stale domain {} ({})", name, state);
-            self.object(Check::Domu, found, Advice::recover(domu));
+        let stale = here
+            .domains
+            .iter()
+            .find(|c| c.name_kind != DomainNameKind::Plain);
+        if let Some(domain) = stale {
+            let (name, state) = (&domain.domain.name, domain.domain.state.to_message());
+            let what = msg!("stale domain {} ({})", name, state);
+            self.add_objection(Check::Domu, what, Advice::recover(domu));
         }
-        match here.copy(CopyName::Plain) {
+        match here.domain_named(DomainNameKind::Plain) {
             None if stale.is_some() => {}
             None => {
-                let found = msg!("{} is not running on {}", domu, here.host);
-                self.object(Check::Domu, found, how_to_start(here));
+                let what = msg!("{} is not running on {}", domu, here.host);
+                self.add_objection(Check::Domu, what, how_to_start(here));
             }
-            Some(copy) if copy.domain.state.executes() => {}
-            Some(copy) => {
-                let state = &copy.domain.state;
+            Some(domain) if domain.domain.state.is_executing() => {}
+            Some(domain) => {
+                let state = &domain.domain.state;
                 let paused = state.paused && state.shutdown.is_none() && !state.dying;
                 // If there is a domain on the target, unpausing this one could make the domU run
                 // twice. Then the check of the target reports it.
-                if !(paused && self.there.is_some_and(|there| !there.copies.is_empty())) {
-                    let found = msg!("{} is {}", domu, state.to_message());
-                    self.object(Check::Domu, found, go_on(here, copy));
+                if !(paused && self.there.is_some_and(|there| !there.domains.is_empty())) {
+                    let what = msg!("{} is {}", domu, state.to_message());
+                    self.add_objection(
+                        Check::Domu,
+                        what,
+                        advice_to_unpause_or_destroy(here, domain),
+                    );
                 }
             }
         }
         // A snapshot without the disks or the config gives the other checks nothing to object to.
         // That must not count as having passed them.
         for end in [here].into_iter().chain(self.there) {
-            if self.found.is_empty() && end.read_errors.is_empty() && !end.is_complete() {
-                let found = msg!(
+            if self.objections.is_empty() && end.read_errors.is_empty() && !end.is_complete() {
+                let what = msg!(
                     "{} has not shown the disks and the config of {}",
                     end.host,
                     domu
                 );
-                self.object(Check::Domu, found, try_later());
+                self.add_objection(Check::Domu, what, try_later());
             }
         }
         for what in &here.read_errors {
-            self.object(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
+            self.add_objection(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
         }
     }
 }
@@ -80,6 +91,6 @@ fn how_to_start(here: &DomuSnapshot) -> Advice {
     if here.config.found().is_some() && here.state_entry.is_none() && here.is_stopped_everywhere() {
         here.how_to_start()
     } else {
-        OwnCommand::Where(&here.domu).see()
+        OwnCommand::Where(&here.domu).as_see()
     }
 }

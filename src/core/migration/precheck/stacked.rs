@@ -6,57 +6,62 @@ use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::drbd::Role;
 use crate::core::message::Message;
-use crate::core::migration::precheck::replicas::{self, restore_link};
+use crate::core::migration::precheck::replicas::{self, advice_to_restore_link};
 use crate::core::migration::precheck::{Check, Checks, Objection};
 use crate::core::migration::{Transfer, is_older_xen};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::shared::{SharedSplit, check_handover};
+use crate::core::storage::shared::{SharedSplitBrain, check_handover};
 use crate::core::storage::{
-    DiskAtPath, DiskKind, Exclusive, Stack, needs_answers, own_resource_advice,
+    DiskAtPath, DiskKind, DiskStack, ExclusiveReason, own_resource_advice,
+    start_needs_all_sharing_hosts,
 };
 use crate::core::xen::Toolstack;
 use crate::msg;
 
 impl<'a> Checks<'a> {
     /// Checks the disks that are no DRBD devices themselves, and the shared resources below them.
-    pub(super) fn stacked_disks(&mut self) {
+    pub(super) fn check_stacked_disks(&mut self) {
         let here = self.here;
-        let objections_before = self.found.len();
+        let objections_before = self.objections.len();
         for resource in &here.shared_replicas {
-            self.shared_resource(resource);
+            self.check_shared_resource(resource);
         }
-        self.resources_of_target();
+        self.check_shared_resources_of_target();
         // The disks are compared only if their resources have passed. Without its resource the
         // target has no volume either.
-        let are_resources_ready = self.found.len() == objections_before;
+        let are_resources_ready = self.objections.len() == objections_before;
         for disk in here.disks.iter().filter(|disk| !disk.cdrom) {
             match (disk.kind(), &disk.stack) {
-                (DiskKind::Own(_) | DiskKind::Shared(_), Some(stack)) if are_resources_ready => {
-                    self.same_disk(disk, stack);
+                (DiskKind::OwnResource(_) | DiskKind::Shared(_), Some(stack))
+                    if are_resources_ready =>
+                {
+                    self.check_same_disk(disk, stack);
                 }
-                (DiskKind::Own(_) | DiskKind::Shared(_), _) => {}
+                (DiskKind::OwnResource(_) | DiskKind::Shared(_), _) => {}
                 _ if !disk.writable => {}
-                (DiskKind::OneHost(stack, why), _) => self.one_host_disk(disk, stack, why),
-                (DiskKind::Outside, _) if disk.is_missing() => {
-                    let what = msg!("{} has no {}", here.host, disk.target);
-                    self.object(Check::Files, what, disk.how_to_activate(Some(&here.host)));
+                (DiskKind::OneHostAtATime(stack, why), _) => {
+                    self.object_to_one_host_disk(disk, stack, why)
                 }
-                (DiskKind::Outside, _) => self.outside_disk(disk),
+                (DiskKind::NotOnDrbd, _) if disk.is_missing() => {
+                    let what = msg!("{} has no {}", here.host, disk.target);
+                    self.add_objection(Check::Files, what, disk.how_to_activate(Some(&here.host)));
+                }
+                (DiskKind::NotOnDrbd, _) => self.object_to_disk_outside_drbd(disk),
             }
         }
-        if here.running().is_some() && !here.disks.iter().any(DiskSnapshot::is_on_drbd) {
+        if here.running_domain().is_some() && !here.disks.iter().any(DiskSnapshot::is_on_drbd) {
             let what = msg!("{} has no disk on DRBD", here.domu);
-            self.object(Check::Disks, what, put_it_on_drbd());
+            self.add_objection(Check::Disks, what, put_it_on_drbd());
         }
         if !here.shared_resources().is_empty() {
-            self.handover_can_be_guarded();
+            self.check_handover_can_be_guarded();
         }
     }
 
     /// Checks the shared resources by the config on the target, if the source has an older version
     /// that does not report what lies below its disks.
-    fn resources_of_target(&mut self) {
-        let is_older = !self.here.contact().has(Ability::SharedDisks);
+    fn check_shared_resources_of_target(&mut self) {
+        let is_older = !self.here.capabilities().supports(Ability::SharedDisks);
         let Some(there) = self.there.filter(|_| is_older) else {
             return;
         };
@@ -65,38 +70,50 @@ impl<'a> Checks<'a> {
             if let Some(Err(what)) =
                 resource.map(|resource| check_handover(resource, &self.here.host))
             {
-                let see = OwnCommand::Status.see();
-                self.object(Check::Drbd, what, see.on(&there.host));
+                let see = OwnCommand::Status.as_see();
+                self.add_objection(Check::Drbd, what, see.on(&there.host));
             }
         }
     }
 
     /// Checks a shared resource on both hosts. None of these checks can be ignored.
-    fn shared_resource(&mut self, resource: &ResourceSnapshot) {
+    fn check_shared_resource(&mut self, resource: &ResourceSnapshot) {
         let (here, to) = (self.here, &self.migration.to);
         let name = &resource.replica.resource;
         let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(self.there).collect();
-        if let Some(split) = SharedSplit::of(name, &ends) {
+        if let Some(split) = SharedSplitBrain::of(name, &ends) {
             let note = split.note();
-            let advice = note.advice.into_iter().next().unwrap_or_else(restore_link);
-            return self.object(Check::Drbd, note.what, advice);
+            let advice = note
+                .advice
+                .into_iter()
+                .next()
+                .unwrap_or_else(advice_to_restore_link);
+            return self.add_objection(Check::Drbd, note.what, advice);
         }
         let Some(peer) = resource
             .peer_towards(to)
             .filter(|_| !lacks_target(resource, self))
         else {
             let what = msg!("by drbd.conf, {} does not share {}", to, name);
-            return self.object(Check::Drbd, what, replicas::only_with_disks());
+            return self.add_objection(
+                Check::Drbd,
+                what,
+                replicas::advice_to_use_hosts_with_disks(),
+            );
         };
         // Only the connection to the target is checked, so third hosts are left out.
         let mut pair = resource.clone();
         pair.replica.peers.retain(|other| other.name == peer.name);
-        pair.configured.peers.retain(|other| other.is(peer));
-        let problem = replicas::failed_disk(&pair, to)
-            .or_else(|| replicas::condition(here, &pair, None, Some(&restore_link())))
-            .or_else(|| replicas::differences(here, &pair, to));
+        pair.configured
+            .peers
+            .retain(|other| other.matches_kernel_peer(peer));
+        let problem = replicas::failed_disk_problem(&pair, to)
+            .or_else(|| {
+                replicas::replica_problem(here, &pair, None, Some(&advice_to_restore_link()))
+            })
+            .or_else(|| replicas::differing_blocks_problem(here, &pair, to));
         if problem.is_some() {
-            return self.problem(Check::Drbd, problem);
+            return self.add_problem(Check::Drbd, problem);
         }
         // A disk that one host at a time can use has an objection of its own.
         if !here.shared_resources().contains(&name) {
@@ -106,25 +123,29 @@ impl<'a> Checks<'a> {
             if *role != Role::Primary {
                 let what = msg!("the shared resource {} is {} on {}", name, role, host);
                 let promote = Advice::Fix(format!("drbdadm primary {name}")).on(host);
-                return self.object(Check::Drbd, what, promote);
+                return self.add_objection(Check::Drbd, what, promote);
             }
         }
         if let Err(what) = check_handover(resource, to) {
-            self.object(Check::Drbd, what, replicas::only_with_disks());
+            self.add_objection(
+                Check::Drbd,
+                what,
+                replicas::advice_to_use_hosts_with_disks(),
+            );
         }
     }
 
     /// Checks that the target has the same data under the path of a shared disk.
-    fn same_disk(&mut self, disk: &DiskSnapshot, ours: &Stack) {
+    fn check_same_disk(&mut self, disk: &DiskSnapshot, source_stack: &DiskStack) {
         let (path, to) = (&disk.target, &self.migration.to);
         // The target is asked only about a domU that could migrate now.
-        if self.here.running().is_none() {
+        if self.here.running_domain().is_none() {
             return;
         }
-        let Some(found) = self.disk_there(disk) else {
-            return self.cannot_compare(disk);
+        let Some(on_target) = self.disk_there(disk) else {
+            return self.object_to_undescribed_disk(disk);
         };
-        if let Some(fault) = &found.mapping_fault {
+        if let Some(fault) = &on_target.mapping_fault {
             let what = msg!("{}: {}", to, fault.describe(path));
             let check = if fault.is_certain() {
                 Check::Files
@@ -133,28 +154,34 @@ impl<'a> Checks<'a> {
             };
             let mut objection = Objection::new(check, what, fault.advice().on(to));
             // The start on the target would be refused.
-            objection.is_certain = self.migration.transfer == Transfer::Cold;
-            self.found.push(objection);
+            objection.is_unignorable = self.migration.transfer == Transfer::Cold;
+            self.objections.push(objection);
             if fault.is_certain() {
                 return;
             }
         }
-        let (what, advice) = match &found.stack {
-            _ if !found.exists => (
+        let (what, advice) = match &on_target.stack {
+            _ if !on_target.exists => (
                 msg!("{} has no {}", to, path),
                 disk.how_to_activate(Some(to)),
             ),
-            Some(theirs) if theirs.identity == ours.identity && theirs.sectors == ours.sectors => {
+            Some(target_stack)
+                if target_stack.identity == source_stack.identity
+                    && target_stack.sectors == source_stack.sectors =>
+            {
                 return;
             }
-            Some(Stack {
+            Some(DiskStack {
                 exclusive: Some(why),
                 ..
-            }) if found.is_volume_of(ours) => disk.exclusive_on(to, why),
-            Some(theirs) if theirs.identity == ours.identity || found.is_volume_of(ours) => {
+            }) if on_target.is_volume_of(source_stack) => disk.exclusive_use_problem(to, why),
+            Some(target_stack)
+                if target_stack.identity == source_stack.identity
+                    || on_target.is_volume_of(source_stack) =>
+            {
                 // The host that shows the smaller size has missed the change, because a volume is
                 // hardly ever made smaller.
-                let is_old_here = ours.sectors < theirs.sectors;
+                let is_old_here = source_stack.sectors < target_stack.sectors;
                 let host = if is_old_here { &self.here.host } else { to };
                 (
                     msg!("{} has another size on {}", path, to),
@@ -168,22 +195,22 @@ impl<'a> Checks<'a> {
                 )),
             ),
         };
-        self.object(Check::Files, what, advice);
+        self.add_objection(Check::Files, what, advice);
     }
 
     /// Objects to a shared disk that the target has not described. That can be ignored only if the
     /// target is unable to: it has an older version, or there is no migration key.
-    fn cannot_compare(&mut self, disk: &DiskSnapshot) {
+    fn object_to_undescribed_disk(&mut self, disk: &DiskSnapshot) {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         let advice = match self.there {
-            None => OwnCommand::Setup(to.as_str()).fix(),
+            None => OwnCommand::Setup(to.as_str()).as_fix(),
             Some(_) if self.can_target_show_disks() => super::try_later(),
             Some(_) => Advice::Do(msg!("Install the same version on both hosts.")),
         };
         let objection = Objection::new(Check::Disks, what, advice);
-        self.found.push(if self.can_target_show_disks() {
-            objection.certain()
+        self.objections.push(if self.can_target_show_disks() {
+            objection.unignorable()
         } else {
             objection
         });
@@ -191,31 +218,37 @@ impl<'a> Checks<'a> {
 
     fn can_target_show_disks(&self) -> bool {
         self.there
-            .is_some_and(|there| there.contact().has(Ability::SharedDisks))
+            .is_some_and(|there| there.capabilities().supports(Ability::SharedDisks))
     }
 
     /// Objects to a disk that only one host can use. `--ignore disks` is for a target that gets the
     /// same disk from this host, over NFS or iSCSI. So the objection can be ignored only if that
     /// may be the case.
-    fn one_host_disk(&mut self, disk: &DiskSnapshot, stack: &Stack, why: &Exclusive) {
+    fn object_to_one_host_disk(
+        &mut self,
+        disk: &DiskSnapshot,
+        stack: &DiskStack,
+        why: &ExclusiveReason,
+    ) {
         let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
         let may_be_exported = match self.disk_there(disk) {
-            _ if *why == Exclusive::LvmPool => false,
-            Some(found) => {
-                found.is_on_network || found.stack.is_none() && found.is_volume_of(stack)
+            _ if *why == ExclusiveReason::LvmPool => false,
+            Some(on_target) => {
+                on_target.is_on_network
+                    || on_target.stack.is_none() && on_target.is_volume_of(stack)
             }
             None => !self.can_target_show_disks(),
         };
-        self.found.push(if may_be_exported {
+        self.objections.push(if may_be_exported {
             objection
         } else {
-            objection.certain()
+            objection.unignorable()
         });
     }
 
     /// Objects to a writable disk outside DRBD. A cold move may have one that is swap space on both
     /// hosts.
-    fn outside_disk(&mut self, disk: &DiskSnapshot) {
+    fn object_to_disk_outside_drbd(&mut self, disk: &DiskSnapshot) {
         let (path, to) = (&disk.target, &self.migration.to);
         let is_swap = disk_at(self.here, disk).is_some_and(|disk| disk.is_swap);
         let is_swap_there = self.disk_there(disk).is_some_and(|disk| disk.is_swap);
@@ -233,9 +266,9 @@ impl<'a> Checks<'a> {
         let details = self.there.and_then(DomuSnapshot::details);
         let is_missing = details.is_some_and(|details| details.files.get(path) == Some(&false));
         let objection = Objection::new(Check::Disks, disk.why_local(), advice.clone());
-        self.found.push(objection);
+        self.objections.push(objection);
         if is_missing {
-            self.object(Check::Files, msg!("{} has no {}", to, path), advice);
+            self.add_objection(Check::Files, msg!("{} has no {}", to, path), advice);
         }
     }
 
@@ -244,39 +277,41 @@ impl<'a> Checks<'a> {
     }
 
     /// Checks that both ends of the memory stream can check the shared resources after the suspend.
-    fn handover_can_be_guarded(&mut self) {
+    fn check_handover_can_be_guarded(&mut self) {
         let here = self.here;
-        let Some(there) = self.there.filter(|_| here.running().is_some()) else {
+        let Some(there) = self.there.filter(|_| here.running_domain().is_some()) else {
             return;
         };
         let is_cold = self.migration.transfer == Transfer::Cold;
         // In a live migration only the source needs a key. In a cold move both do, because each end
         // asks the other before it starts the domU.
         let needs_key = if is_cold { &[here, there][..] } else { &[here] };
-        if let Some(end) = needs_key.iter().find(|end| end.contact().is_keyless()) {
+        if let Some(end) = needs_key.iter().find(|end| end.capabilities().is_keyless()) {
             let other = if end.host == here.host { there } else { here };
             let what = msg!("{} has no migration key", end.host);
-            let setup = OwnCommand::Setup(other.host.as_str()).fix().on(&end.host);
+            let setup = OwnCommand::Setup(other.host.as_str())
+                .as_fix()
+                .on(&end.host);
             if !is_cold {
-                self.object(Check::Disks, what, setup);
-            } else if needs_answers(here.disks.iter().as_slice()) {
-                self.object(Check::Host, what, setup);
+                self.add_objection(Check::Disks, what, setup);
+            } else if start_needs_all_sharing_hosts(here.disks.iter().as_slice()) {
+                self.add_objection(Check::Host, what, setup);
             }
         } else if !is_cold
             && (here.toolstack == Toolstack::Xm
                 || self.migration.own_transport
-                || is_older_xen(&here.xen, "4.6"))
+                || is_older_xen(&here.xen_version, "4.6"))
         {
-            self.object(
+            self.add_objection(
                 Check::Disks,
-                unguarded(),
+                unguarded_handover_message(),
                 Advice::Do(msg!("Move it with --cold.")),
             );
         }
     }
 }
 
-fn unguarded() -> Message {
+fn unguarded_handover_message() -> Message {
     msg!(
         "with xm, option -s or Xen before 4.6, a split brain of a shared resource during the move is not noticed, and loses the guest's last writes"
     )
@@ -284,9 +319,9 @@ fn unguarded() -> Message {
 
 /// Whether drbd.conf names its hosts, and the target is not among them.
 fn lacks_target(resource: &ResourceSnapshot, checks: &Checks<'_>) -> bool {
-    let file = &resource.configured;
-    let is_other = |there: &DomuSnapshot| !file.has_host(&there.host);
-    file.hosts().next().is_some() && checks.there.is_some_and(is_other)
+    let configured = &resource.configured;
+    let is_other = |there: &DomuSnapshot| !configured.has_host(&there.host);
+    configured.hosts().next().is_some() && checks.there.is_some_and(is_other)
 }
 
 fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {

@@ -6,25 +6,25 @@ use crate::core::lifecycle::configs;
 use crate::core::migrate_tab;
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{
-    Check, Checks, fix_that, no_config, recover_if_it_does_not_arrive, try_later,
+    Check, Checks, fix_that, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
 use crate::core::snapshot::ConfigSnapshot;
-use crate::core::snapshot::{CopyName, DomuSnapshot, PROTOCOL, Promoter};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, PROTOCOL, Promoter};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
 impl Checks<'_> {
-    pub(super) fn target(&mut self, there: &DomuSnapshot) {
-        self.disks(there);
-        self.host(there);
-        self.other_copies(there);
-        self.fits(there);
-        self.configs(there);
+    pub(super) fn check_target(&mut self, there: &DomuSnapshot) {
+        self.check_disk_promoters(there);
+        self.check_target_host(there);
+        self.check_domu_absent_on_target(there);
+        self.check_guest_fits_target(there);
+        self.check_configs(there);
     }
 
     /// Checks what the disks need beside DRBD.
-    fn disks(&mut self, there: &DomuSnapshot) {
+    fn check_disk_promoters(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         let disk = |promoter| here.disks.iter().find(|disk| disk.promoter == promoter);
         // migrate2 promotes `phy:` disks, and with option `-s` it is not used.
@@ -34,102 +34,115 @@ impl Checks<'_> {
             let vdev = &disk.vdev;
             let what = msg!("disk {} is phy:, which option -s does not support", vdev);
             let remove = msg!("Remove -s from its entry in {}.", migrate_tab::PATH);
-            self.object(Check::Drbd, what, Advice::Do(remove));
+            self.add_objection(Check::Drbd, what, Advice::Do(remove));
         }
         // Disks with `drbd:` need the hotplug script on both hosts. On the source it demotes the
         // disk when the domU has gone.
         let lacks_script = [here, there].into_iter().find(|end| end.no_block_drbd);
-        if let (Some(disk), Some(end)) = (disk(Promoter::Script), lacks_script) {
+        if let (Some(disk), Some(end)) = (disk(Promoter::HotplugScript), lacks_script) {
             let (vdev, host) = (&disk.vdev, &end.host);
             let what = msg!("block-drbd for disk {} is missing on {}", vdev, host);
             let advice = Advice::Do(msg!(
                 "Install the xen-drbd package there, or name the disk phy:/dev/drbd..."
             ));
-            self.object(Check::Config, what, advice);
+            self.add_objection(Check::Config, what, advice);
         }
     }
 
     /// Checks the target itself: it is the right host, fits this one, and accepts domUs.
-    fn host(&mut self, there: &DomuSnapshot) {
+    fn check_target_host(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &self.migration.to);
         if there.protocol != PROTOCOL {
-            let (theirs, ours) = (&there.version, &here.version);
-            let found = msg!("xen-migrate is {} on {} and {} here", theirs, to, ours);
+            let (on_target, on_source) = (&there.version, &here.version);
+            let what = msg!(
+                "xen-migrate is {} on {} and {} here",
+                on_target,
+                to,
+                on_source
+            );
             let install = msg!("Install the same version on both hosts.");
-            self.object(Check::Protocol, found, Advice::Do(install));
+            self.add_objection(Check::Protocol, what, Advice::Do(install));
         }
         // The name in the table may lead to another machine than is meant, or to this one.
         let is_other = !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
         if is_other || there.host == here.host {
             let getent = Advice::See(format!("getent hosts {to}")).on(&here.host);
-            self.object(Check::Host, msg!("{} leads to {}", to, there.host), getent);
+            self.add_objection(Check::Host, msg!("{} leads to {}", to, there.host), getent);
         }
         let root_ssh = here.details().and_then(|details| details.root_ssh);
         if root_ssh == Some(false) && !self.migration.own_transport {
-            let found = msg!(
+            let what = msg!(
                 "{} has neither a migration key nor root's ssh to {}",
                 here.host,
                 to
             );
-            let setup = OwnCommand::Setup(to.as_str()).fix().on(&here.host);
-            self.object(Check::Host, found, setup);
+            let setup = OwnCommand::Setup(to.as_str()).as_fix().on(&here.host);
+            self.add_objection(Check::Host, what, setup);
         }
         let evacuated = OwnCommand::ReverseEvacuated.to_string();
         let stay_up = Advice::If(msg!("{} stays up", there.host), evacuated).on(&there.host);
         if there.shutting_down {
-            self.object(
+            self.add_objection(
                 Check::Host,
                 msg!("{} is shutting down", there.host),
                 stay_up,
             );
         } else if there.was_just_emptied && self.migration.empties_source {
-            let found = msg!("{} has just been emptied, and may reboot", there.host);
-            self.object(Check::Host, found, stay_up);
+            let what = msg!("{} has just been emptied, and may reboot", there.host);
+            self.add_objection(Check::Host, what, stay_up);
         }
         if let Some(mark) = &there.maintenance {
             let end = OwnCommand::EndMaintenance.to_string();
             let advice = Advice::If(msg!("it is over"), end).on(&there.host);
-            self.object(Check::Host, msg!("{} is {}", there.host, mark), advice);
+            self.add_objection(Check::Host, msg!("{} is {}", there.host, mark), advice);
         }
         if there.toolstack != here.toolstack {
-            let (theirs, ours) = (there.toolstack, here.toolstack);
-            let found = msg!("{} uses {}, this host {}", to, theirs, ours);
+            let (on_target, on_source) = (there.toolstack, here.toolstack);
+            let what = msg!("{} uses {}, this host {}", to, on_target, on_source);
             let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
-            self.object(Check::Toolstack, found, advice);
+            self.add_objection(Check::Toolstack, what, advice);
         }
         for what in &there.read_errors {
-            self.object(Check::Host, msg!("{}: {}", there.host, what), fix_that());
+            self.add_objection(Check::Host, msg!("{}: {}", there.host, what), fix_that());
         }
     }
 
     /// Checks that the target has no domain of the domU, and that no other command works on it
     /// there.
-    fn other_copies(&mut self, there: &DomuSnapshot) {
+    fn check_domu_absent_on_target(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let is_twice = here.exists_twice_with(there);
-        for copy in &there.copies {
-            let is_plain = copy.called == CopyName::Plain;
-            let runs_twice = is_twice && is_plain && here.running().and(there.running()).is_some();
+        for domain in &there.domains {
+            let is_plain = domain.name_kind == DomainNameKind::Plain;
+            let runs_twice =
+                is_twice && is_plain && here.running_domain().and(there.running_domain()).is_some();
             let what = if runs_twice {
                 msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to)
             } else {
-                let state = copy.domain.state.to_message();
-                msg!("{} has a domU {} already ({})", to, copy.domain.name, state)
+                let state = domain.domain.state.to_message();
+                msg!(
+                    "{} has a domU {} already ({})",
+                    to,
+                    domain.domain.name,
+                    state
+                )
             };
-            let advice = match is_plain && !is_twice {
-                _ if runs_twice => Advice::Do(msg!(
+            let advice = if runs_twice {
+                Advice::Do(msg!(
                     "First pause it on both hosts ({}), then: {}",
                     format!("{} pause {domu}", here.toolstack),
                     OwnCommand::Recover(domu).to_string()
-                )),
-                true => Advice::Do(msg!("Rename or stop the one that is not wanted.")),
-                false => Advice::recover(domu),
+                ))
+            } else if is_plain && !is_twice {
+                Advice::Do(msg!("Rename or stop the one that is not wanted."))
+            } else {
+                Advice::recover(domu)
             };
-            self.object(Check::Name, what, advice);
+            self.add_objection(Check::Name, what, advice);
         }
-        if there.receiving.is_some() {
+        if there.receive_lock_holder.is_some() {
             let what = msg!("{} is being migrated to {}", domu, to);
-            self.object(Check::Busy, what, recover_if_it_does_not_arrive(domu));
+            self.add_objection(Check::Busy, what, recover_if_it_does_not_arrive(domu));
         }
         // If `reverse` on the target has asked for this migration, its entry and its lock there are
         // no obstacles. It holds the lock while it waits.
@@ -142,7 +155,7 @@ impl Checks<'_> {
         if let Some(entry) = there
             .state_entry
             .as_ref()
-            .filter(|entry| entry.state.in_flight())
+            .filter(|entry| entry.state.is_in_flight())
         {
             let what = msg!("interrupted migration on {} ({})", to, entry.describe());
             // A migration between two other hosts has to be recovered there. This host knows
@@ -152,34 +165,37 @@ impl Checks<'_> {
             } else {
                 Advice::recover(domu).on(to)
             };
-            self.object(Check::Interrupted, what, advice);
+            self.add_objection(Check::Interrupted, what, advice);
         }
-        if let Some(holder) = &there.busy {
+        if let Some(holder) = &there.locked_by {
             let what = msg!("{} is locked on {} by {}", domu, to, holder);
-            self.object(Check::Busy, what, try_later());
+            self.add_objection(Check::Busy, what, try_later());
         }
     }
 
     /// Checks that the configs of both hosts can be read, and that the target has one that fits.
-    fn configs(&mut self, there: &DomuSnapshot) {
+    fn check_configs(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         for end in [here, there] {
             let config = end.config.found();
-            if let Some((path, why)) = config.and_then(|c| Some((&c.path, c.trouble.as_ref()?))) {
+            if let Some((path, why)) = config.and_then(|c| Some((&c.path, c.read_error.as_ref()?)))
+            {
                 let what = msg!("{} on {} is not readable: {}", path, end.host, why);
                 let advice = Advice::Do(msg!("Correct it on {}.", end.host));
-                self.object(Check::Config, what, advice);
+                self.add_objection(Check::Config, what, advice);
             }
         }
-        let Some(ours) = here.config.found().filter(|c| c.trouble.is_none()) else {
+        let Some(source_config) = here.config.found().filter(|c| c.read_error.is_none()) else {
             return;
         };
         match there.config.found() {
             // `migrate` copies the config to the target.
-            None if here.copies_config_to(there) => {}
+            None if here.should_send_config_to(there) => {}
             // xend needs none to receive or to reboot a domU, see [`super::cautions`].
             None if here.toolstack == Toolstack::Xm => {}
-            None => self.found.push(no_config(here, ours, &there.host)),
+            None => self
+                .objections
+                .push(no_config_objection(here, source_config, &there.host)),
             Some(_) => {}
         }
     }
@@ -187,7 +203,7 @@ impl Checks<'_> {
     /// Compares the configs of the two hosts. A running domU takes its configuration along, so the
     /// file on the target counts only for its next start. The file at its home is the one that is
     /// meant, unless it lacks a disk.
-    pub(super) fn differences(&mut self, there: &DomuSnapshot) {
+    pub(super) fn check_config_differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let Some(how) = configs::difference(here, there) else {
             return;
@@ -214,10 +230,10 @@ impl Checks<'_> {
         if !comes_home {
             let what = msg!("config of {} differs ({})", here.domu, how);
             let advice = configs::advice_for_difference(here, there);
-            self.object(Check::Config, what, advice);
+            self.add_objection(Check::Config, what, advice);
         } else if let Some(config) = there.config.found().filter(|_| !missing.is_empty()) {
-            let (what, advice) = configs::lacks_disks(there, config, &missing);
-            self.object(Check::Config, what, advice);
+            let (what, advice) = configs::describe_missing_disks(there, config, &missing);
+            self.add_objection(Check::Config, what, advice);
         }
     }
 }

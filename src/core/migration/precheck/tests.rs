@@ -1,10 +1,10 @@
 use super::*;
-use crate::core::asked::Asked;
+use crate::core::asked::IfRequested;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replication, Role};
-use crate::core::lock_holder::Holder;
+use crate::core::lock_holder::LockHolder;
 use crate::core::migration::is_older_xen;
 use crate::core::migration::testing::*;
-use crate::core::snapshot::{CopyName, Promoter, ResourceSnapshot};
+use crate::core::snapshot::{DomainNameKind, Promoter, ResourceSnapshot};
 use crate::core::status_file::MigrationState;
 
 fn checks(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Check> {
@@ -25,21 +25,21 @@ fn a_healthy_pair_passes_all_checks() {
 fn each_problem_fails_its_check() {
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
     let cases: [(&str, Check, Spoil); 28] = [
-        ("not here", Check::Domu, |h, _| h.copies.clear()),
+        ("not here", Check::Domu, |h, _| h.domains.clear()),
         ("paused", Check::Domu, |h, _| {
-            h.copies[0].domain.state = state("--p---")
+            h.domains[0].domain.state = state("--p---")
         }),
         ("crashed", Check::Domu, |h, _| {
-            h.copies[0].domain.state = state("---sc-")
+            h.domains[0].domain.state = state("---sc-")
         }),
         ("suspended", Check::Domu, |h, _| {
-            h.copies[0].domain.state = state("---ss-")
+            h.domains[0].domain.state = state("---ss-")
         }),
         ("dying", Check::Domu, |h, _| {
-            h.copies[0].domain.state = state("-----d")
+            h.domains[0].domain.state = state("-----d")
         }),
         ("a leftover here", Check::Domu, |h, _| {
-            h.copies.push(copy(CopyName::MigratedAway, "---ss-"))
+            h.domains.push(copy(DomainNameKind::MigratedAway, "---ss-"))
         }),
         ("in flight", Check::Interrupted, |h, _| {
             h.state_entry = Some(state_entry(MigrationState::Leaving))
@@ -48,16 +48,16 @@ fn each_problem_fails_its_check() {
             t.state_entry = Some(state_entry(MigrationState::Leaving))
         }),
         ("busy", Check::Busy, |h, _| {
-            h.busy = Some(Holder::awake("pid 1"))
+            h.locked_by = Some(LockHolder::running("pid 1"))
         }),
         ("busy there", Check::Busy, |_, t| {
-            t.busy = Some(Holder::awake("pid 1"))
+            t.locked_by = Some(LockHolder::running("pid 1"))
         }),
         ("there already", Check::Name, |_, t| {
-            t.copies.push(copy(CopyName::Plain, "-b----"))
+            t.domains.push(copy(DomainNameKind::Plain, "-b----"))
         }),
         ("leftover there", Check::Name, |_, t| {
-            t.copies.push(copy(CopyName::Incoming, "--p---"))
+            t.domains.push(copy(DomainNameKind::Incoming, "--p---"))
         }),
         ("ourselves", Check::Host, |h, t| t.host = h.host.clone()),
         ("somebody else", Check::Host, |_, t| {
@@ -66,7 +66,7 @@ fn each_problem_fails_its_check() {
         ("no memory", Check::Memory, |_, t| t.free_memory = 100),
         ("no config, and it gets no copy", Check::Config, |_, t| {
             t.replicas.clear();
-            t.config = Asked::Yes(None)
+            t.config = IfRequested::Known(None)
         }),
         ("other config", Check::Config, |_, t| {
             t.config.to_mut().as_mut().unwrap().digest = "x".into()
@@ -75,7 +75,9 @@ fn each_problem_fails_its_check() {
             t.no_block_drbd = true
         }),
         ("no bridge", Check::Bridges, |_, t| t.interfaces.clear()),
-        ("older Xen", Check::Versions, |_, t| t.xen = "4.14.4".into()),
+        ("older Xen", Check::Versions, |_, t| {
+            t.xen_version = "4.14.4".into()
+        }),
         ("xm there", Check::Toolstack, |_, t| {
             t.toolstack = crate::core::xen::Toolstack::Xm
         }),
@@ -93,7 +95,8 @@ fn each_problem_fails_its_check() {
             h.replicas[0].options = None
         }),
         ("a second user", Check::Drbd, |h, _| {
-            h.shared = Asked::Yes(vec![("r0".parse().unwrap(), "db".parse().unwrap())])
+            h.resources_used_by_others =
+                IfRequested::Known(vec![("r0".parse().unwrap(), "db".parse().unwrap())])
         }),
         ("another device there", Check::Drbd, |h, t| {
             h.disks.to_mut()[0].target = "/dev/drbd0".into();
@@ -119,7 +122,7 @@ fn with_xm_a_missing_config_is_only_a_warning() {
     let (mut here, mut there) = pair();
     here.toolstack = crate::core::xen::Toolstack::Xm;
     there.toolstack = here.toolstack;
-    there.config = Asked::Yes(None);
+    there.config = IfRequested::Known(None);
     assert_eq!(checks(&here, Some(&there)), []);
     assert_eq!(cautions(&here, &there).len(), 1);
 }
@@ -127,23 +130,23 @@ fn with_xm_a_missing_config_is_only_a_warning() {
 #[test]
 fn what_would_certainly_fail_cannot_be_ignored() {
     let (mut here, there) = pair();
-    here.copies[0].kind = Some("pv".into());
+    here.domains[0].guest_type = Some("pv".into());
     let found = objections(&here, Some(&there), &migration(), &[Check::Versions]);
     assert_eq!(found.len(), 1);
-    assert!(ignoring(&found).is_empty());
+    assert!(ignore_hint(&found).is_empty());
 }
 
 #[test]
 fn no_command_is_printed_that_starts_a_second_copy() {
     let (mut here, mut there) = pair();
-    here.copies[0].domain.state = state("--p---");
+    here.domains[0].domain.state = state("--p---");
     let advised = |here: &DomuSnapshot, there: &DomuSnapshot| {
         let objections = objections(here, Some(there), &migration(), &[]);
         let mut advice = objections.iter().filter_map(|o| o.advice.command());
         advice.any(|command| command.contains("unpause"))
     };
     assert!(advised(&here, &there));
-    there.copies.push(copy(CopyName::Plain, "-b----"));
+    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
     assert!(!advised(&here, &there));
 }
 
@@ -197,7 +200,7 @@ fn drbd_8_3_needs_the_file_to_allow_two_primaries() {
 fn checks_that_protect_data_cannot_be_ignored() {
     let (mut here, mut there) = pair();
     there.free_memory = 0;
-    there.config = Asked::Yes(None);
+    there.config = IfRequested::Known(None);
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     let left = objections(
         &here,
@@ -217,7 +220,7 @@ fn checks_that_protect_data_cannot_be_ignored() {
 fn a_reverse_that_waits_on_the_target_is_no_problem() {
     let (here, mut there) = pair();
     there.state_entry = Some(state_entry(MigrationState::Returning));
-    there.busy = Some(Holder::awake("pid 1"));
+    there.locked_by = Some(LockHolder::running("pid 1"));
     assert_eq!(checks(&here, Some(&there)), []);
 }
 
@@ -226,7 +229,7 @@ fn a_phy_disk_needs_the_migration_key() {
     let (mut here, _) = pair();
     here.disks.to_mut()[0].promoter = Promoter::Nobody;
     assert_eq!(checks(&here, None), [Check::Drbd]);
-    here.disks.to_mut()[0].promoter = Promoter::Opening;
+    here.disks.to_mut()[0].promoter = Promoter::AutoPromote;
     assert_eq!(checks(&here, None), []);
 }
 
@@ -239,10 +242,10 @@ fn ignored_and_passed_checks_are_listed() {
     let mut ignored = objections(&here, Some(&there), &migration(), &[]);
     ignored.retain(|objection| objection.is_ignored(&without));
     assert_eq!(list(&ignored), [Check::Memory]);
-    let well = passed(Some(&there), &[Check::Memory]);
+    let well = passed_checks(Some(&there), &[Check::Memory]);
     assert!(!well.contains(&Check::Memory) && well.contains(&Check::Config) && well.len() == 16);
     assert!(
-        !passed(None, &[]).contains(&Check::Bridges),
+        !passed_checks(None, &[]).contains(&Check::Bridges),
         "it needs a look at the target"
     );
 }
@@ -265,7 +268,7 @@ fn a_link_that_is_down_is_reported_once() {
 fn a_config_with_an_error_is_not_reported_as_missing() {
     let (here, mut there) = pair();
     if let Some(config) = there.config.to_mut() {
-        config.trouble = Some("line 1:1: x".into());
+        config.read_error = Some("line 1:1: x".into());
     }
     let text = objections(&here, Some(&there), &migration(), &[]);
     assert!(
@@ -279,7 +282,7 @@ fn a_config_with_an_error_is_not_reported_as_missing() {
 #[test]
 fn a_start_is_recommended_only_if_the_domu_certainly_runs_nowhere() {
     let (mut here, there) = pair();
-    here.copies.clear();
+    here.domains.clear();
     here.replicas[0].replica.role = Role::Secondary;
     let advice = |here: &DomuSnapshot| {
         objections(here, Some(&there), &migration(), &[])
@@ -307,13 +310,13 @@ fn versions_are_compared_as_numbers() {
 fn a_short_snapshot_passes_no_checks() {
     let (here, mut there) = pair();
     assert_eq!(objections(&here, Some(&there), &migration(), &[]), []);
-    (there.xen, there.disks) = (String::new(), Asked::No);
+    (there.xen_version, there.disks) = (String::new(), IfRequested::NotRequested);
     let sent = serde_json::to_string(&there).unwrap();
     assert!(sent.contains(r#""disks":[]"#));
     let received = serde_json::from_str::<DomuSnapshot>(&sent)
         .unwrap()
-        .received();
-    assert_eq!(received.disks, Asked::No);
+        .with_omitted_fields_marked();
+    assert_eq!(received.disks, IfRequested::NotRequested);
     let found = objections(&here, Some(&received), &migration(), &[Check::Versions]);
     assert!(found.iter().any(|objection| objection.check == Check::Domu));
 }

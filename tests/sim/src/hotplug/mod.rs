@@ -227,7 +227,7 @@ impl Lab {
     pub(crate) fn run_hotplug_tasks(&self) {
         for host in self.hosts_with_hotplug_tasks() {
             for argv in self.with(|f| std::mem::take(&mut f.host_mut(&host).hotplug.tasks)) {
-                if self.step_of_task(&host, &argv) == Flow::On {
+                if self.step_of_task(&host, &argv) == Flow::Continue {
                     self.start_hotplug_task(&host, &argv);
                 }
             }

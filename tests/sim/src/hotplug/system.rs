@@ -12,8 +12,8 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 use xen_drbd::host::context::Environment;
 use xen_drbd::system::{
-    Call, CallError, Console, ExitStatus, Flow, Holder, LockError, LockGuard, LockSignal, Output,
-    ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
+    Call, CallError, Console, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal,
+    Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
 };
 
 pub(super) struct ScriptSystem<'a> {
@@ -206,13 +206,13 @@ impl System for ScriptSystem<'_> {
         };
         let printed = printed.ok_or_else(|| CallError::NotFound(call.program.clone()))?;
         Ok(Output {
-            ended: ExitStatus::Exit(printed.code),
+            status: ExitStatus::Exit(printed.code),
             stdout: printed.out,
             stderr: printed.err,
         })
     }
 
-    fn end_programs_at(&self, deadline: Duration) {
+    fn set_program_deadline(&self, deadline: Duration) {
         self.deadline.set(deadline);
     }
 
@@ -226,7 +226,7 @@ impl System for ScriptSystem<'_> {
 
     fn sleep(&self, time: Duration) -> SleepEnd {
         self.lab.with(|f| f.pass(time.as_millis() as Millis));
-        SleepEnd::Over
+        SleepEnd::Elapsed
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -257,7 +257,7 @@ impl System for ScriptSystem<'_> {
     }
 
     /// Real processes have real locks.
-    fn lock_holder(&self, name: &str) -> Option<Holder> {
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
         let root = self.lab.with(|f| match &f.host(self.host).files {
             Files::Folder(root) => Some(root.clone()),
             Files::Memory(_) => None,
@@ -267,7 +267,7 @@ impl System for ScriptSystem<'_> {
         };
         let file = File::open(root.join(format!("run/xen-migrate/{name}.lock"))).ok()?;
         FileExt::try_lock_shared(&file).err()?;
-        Some(Holder::awake(io::read_to_string(file).ok()?.trim()))
+        Some(LockHolder::running(io::read_to_string(file).ok()?.trim()))
     }
 
     fn spawn_daemon(&self, argv: &[String]) -> io::Result<()> {
@@ -281,15 +281,15 @@ impl System for ScriptSystem<'_> {
         self.note_in_journal(line);
     }
 
-    fn stopping(&self) -> bool {
+    fn is_stop_requested(&self) -> bool {
         false
     }
 
-    fn reloading(&self) -> bool {
+    fn take_reload_request(&self) -> bool {
         false
     }
 
-    fn notify(&self, _: &str) {}
+    fn notify_service_manager(&self, _: &str) {}
 
     fn random_below(&self, _: u64) -> u64 {
         unimplemented!()

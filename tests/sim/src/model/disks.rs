@@ -57,8 +57,12 @@ impl Fleet {
                 && (!link.seen_disks.contains(&Disk::Diskless) || !is_v9);
             let was_fenced = is_v9
                 && flag == FencingFlag::AsConfigured
-                && replica.configured.net(peer).fencing.guards();
-            (was_fenced || replica.options.net(peer).fencing.guards())
+                && replica
+                    .configured
+                    .net(peer)
+                    .fencing
+                    .prevents_lone_promotion();
+            (was_fenced || replica.options.net(peer).fencing.prevents_lone_promotion())
                 && !self.is_client(peer, resource)
                 && !is_compared
                 && !is_old(&link.seen_disks)

@@ -267,7 +267,7 @@ impl Replica {
         self.disks.iter().all(|disk| *disk == Disk::Consistent)
             && !self.has_good_peer()
             && self.connected().count() < self.peers.len()
-            && absent.all(|(peer, _)| !self.options.net(peer).fencing.guards())
+            && absent.all(|(peer, _)| !self.options.net(peer).fencing.prevents_lone_promotion())
     }
 
     /// A new replica, UpToDate and not up.
@@ -595,7 +595,7 @@ impl Fleet {
             return Some(Refusal::NoQuorum);
         }
         let is_fenced = |(peer, link): (&String, &PeerLink)| {
-            replica.options.net(peer).fencing.guards()
+            replica.options.net(peer).fencing.prevents_lone_promotion()
                 && link.state != Connection::Connected
                 && !fencing::is_old(&link.seen_disks)
         };
@@ -751,7 +751,11 @@ impl Fleet {
         let Some((primary, _)) = primary.filter(|_| v9) else {
             return Ok(());
         };
-        let is_fenced = replica.options.net(primary).fencing.guards();
+        let is_fenced = replica
+            .options
+            .net(primary)
+            .fencing
+            .prevents_lone_promotion();
         if replica.client && is_fenced {
             return Err(Refusal::Declined);
         }

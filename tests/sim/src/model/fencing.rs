@@ -45,7 +45,9 @@ impl Fleet {
         };
         let fencing = replica.options.net(peer).fencing;
         let link = replica.peers.get_mut(peer);
-        let Some(link) = link.filter(|link| fencing.guards() && !is_old(&link.seen_disks)) else {
+        let Some(link) =
+            link.filter(|link| fencing.prevents_lone_promotion() && !is_old(&link.seen_disks))
+        else {
             return false;
         };
         link.suspended = fencing == Fencing::Stonith;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::system::Access;
+use xen_drbd::system::FileAccess;
 
 /// A version such as `4.17`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -337,16 +337,16 @@ impl Files {
         }
     }
 
-    pub fn access(&self, path: &str) -> std::io::Result<Access> {
+    pub fn access(&self, path: &str) -> std::io::Result<FileAccess> {
         let mode = match self {
             Files::Memory(map) => map.get(path).map(|(_, mode)| *mode).ok_or_else(not_there)?,
             Files::Folder(root) => {
                 std::fs::metadata(below(root, path))?.permissions().mode() & 0o7777
             }
         };
-        Ok(Access {
+        Ok(FileAccess {
             mode,
-            foreign: false,
+            has_foreign_owner: false,
         })
     }
 

@@ -51,7 +51,11 @@ impl Conf {
     }
 
     pub fn guards_anywhere(&self) -> bool {
-        self.fencing.guards() || self.towards.values().any(|net| net.fencing.guards())
+        self.fencing.prevents_lone_promotion()
+            || self
+                .towards
+                .values()
+                .any(|net| net.fencing.prevents_lone_promotion())
     }
 }
 

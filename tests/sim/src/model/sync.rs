@@ -189,7 +189,8 @@ impl Fleet {
         let heard = connected && link.silent_since.is_none();
         let guarded_primary = |fleet: &Fleet, h: &str, other: &str| {
             fleet.replica(h, resource).is_some_and(|r| {
-                let is_guarded = r.options.quorum || r.options.net(other).fencing.guards();
+                let is_guarded =
+                    r.options.quorum || r.options.net(other).fencing.prevents_lone_promotion();
                 r.role == Role::Primary && is_guarded && !fleet.is_client(other, resource)
             })
         };

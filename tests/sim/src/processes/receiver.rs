@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use xen_drbd::core::migration::stream::{Mark, Stream};
+use xen_drbd::core::migration::stream::{StreamMark, StreamParser};
 
 /// The sender sends this in place of the domU's config, followed by the index of the migration.
 pub(crate) const MIGRATION_MARK: &str = "simulated migration ";
@@ -98,7 +98,7 @@ fn listen(mut saved: Option<File>) -> (Receiver<StreamEvent>, Receiver<String>) 
     let ((to, events), (tell, config)) = (channel(), channel());
     thread::spawn(move || {
         let mut head = Some(Vec::new());
-        let (mut stream, mut at_the_last_byte) = (Stream::default(), false);
+        let (mut stream, mut at_the_last_byte) = (StreamParser::default(), false);
         let mut buffer = vec![0; 256 * 1024];
         while let Ok(count @ 1..) = std::io::stdin().lock().read(&mut buffer) {
             let bytes = &buffer[..count];
@@ -117,7 +117,7 @@ fn listen(mut saved: Option<File>) -> (Receiver<StreamEvent>, Receiver<String>) 
             } else {
                 stream.feed(bytes)
             };
-            at_the_last_byte |= mark == Some(Mark::Complete);
+            at_the_last_byte |= mark == Some(StreamMark::Complete);
             if at_the_last_byte && passed < count {
                 at_the_last_byte = false;
                 let _ = to.send(StreamEvent::Complete);

@@ -61,7 +61,7 @@ struct RealRelay<'a> {
 
 impl Relaying for RealRelay<'_> {
     fn at_stage(&self, stage: StreamStage) -> Flow {
-        if stage == StreamStage::Ready {
+        if stage == StreamStage::ReceiverReady {
             self.lab.with(|f| f.migrations[self.id].ready = true);
         }
         let mut transport = self.program.transport.borrow_mut();
@@ -70,20 +70,20 @@ impl Relaying for RealRelay<'_> {
         };
         let session = &self.program.session;
         let goes_on = session.unlocked(|| match stage {
-            StreamStage::Unknown => true,
-            StreamStage::Complete => {
+            StreamStage::UnknownFormat => true,
+            StreamStage::MemoryComplete => {
                 transport.write(&xl_stream::tail());
                 transport.wait_for(|| {
                     read_fleet(session.dir()).is_ok_and(|f| f.migrations[self.id].complete)
                 })
             }
-            StreamStage::Ready => transport.next_output().is_some(),
-            StreamStage::Go => {
+            StreamStage::ReceiverReady => transport.next_output().is_some(),
+            StreamStage::PermissionToRun => {
                 transport.write(xl_stream::GO);
                 true
             }
         });
-        if goes_on { Flow::On } else { Flow::Stop }
+        if goes_on { Flow::Continue } else { Flow::Stop }
     }
 }
 

@@ -121,7 +121,11 @@ impl MetaData<'_> {
         let sees_primary = replica
             .connected()
             .any(|(_, l)| l.seen_role == Role::Primary);
-        let is_fenced = replica.options.net(self.peer).fencing.guards();
+        let is_fenced = replica
+            .options
+            .net(self.peer)
+            .fencing
+            .prevents_lone_promotion();
         vec![
             consistent,
             up_to_date,

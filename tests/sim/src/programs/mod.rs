@@ -28,7 +28,7 @@ pub mod xm_migrate;
 
 use crate::Lab;
 use crate::model::Pid;
-use xen_drbd::core::pause::{CopyEvent, Steering};
+use xen_drbd::core::pause::{MemoryCopyEvent, StreamControl};
 use xen_drbd::system::{Flow, StreamStage};
 
 /// The output of a program, and how it ended.
@@ -72,13 +72,13 @@ pub trait Watching {
     /// xl asks the guest to suspend, through xenstore.
     fn suspending(&self) {}
     /// What the transport of xl sees of the rounds.
-    fn copy(&self, _: CopyEvent) -> Steering {
-        Steering::On
+    fn copy(&self, _: MemoryCopyEvent) -> StreamControl {
+        StreamControl::Continue
     }
 }
 
 pub(crate) trait Relaying {
-    /// Called at certain stages of the stream, which continues only with [`Flow::On`].
+    /// Called at certain stages of the stream, which continues only with [`Flow::Continue`].
     fn at_stage(&self, stage: StreamStage) -> Flow;
 }
 

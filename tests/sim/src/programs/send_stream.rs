@@ -6,8 +6,8 @@ use crate::programs::{Ctx, Watching};
 use crate::{Lab, SimSystem};
 use std::cell::{Cell, RefCell};
 use xen_drbd::cli::send_stream::{SendStreamCli, VERB};
-use xen_drbd::core::pause::{CopyEvent, Steering};
-use xen_drbd::migration::governor::Governor;
+use xen_drbd::core::pause::{MemoryCopyEvent, StreamControl};
+use xen_drbd::migration::governor::PauseGovernor;
 
 /// Runs `ssh` with a watcher that stands for the transport. `log` writes a line to xl's log.
 pub(crate) fn around<T>(
@@ -24,7 +24,7 @@ pub(crate) fn around<T>(
         lab.with(|f| f.start_process(host, &command, Stdin::Closed, None))
     });
     let system = SimSystem::new(lab, host, pid.unwrap_or(ctx.caller));
-    let begin = || Governor::new(&system, log, cli);
+    let begin = || PauseGovernor::new(&system, log, cli);
     let governor = match pid {
         Some(pid) => lab.catch_kill(pid, begin),
         None => Some(begin()),
@@ -56,7 +56,7 @@ struct Transport<'a> {
     /// The watcher of xl.
     xl: Option<&'a dyn Watching>,
     /// `None`: the process was killed as it began.
-    governor: RefCell<Option<Governor<'a>>>,
+    governor: RefCell<Option<PauseGovernor<'a>>>,
     has_ended: Cell<bool>,
 }
 
@@ -88,18 +88,18 @@ impl Watching for Transport<'_> {
         self.has_ended.get() || !self.is_alive() || self.xl.is_some_and(Watching::is_stopped)
     }
 
-    fn copy(&self, event: CopyEvent) -> Steering {
+    fn copy(&self, event: MemoryCopyEvent) -> StreamControl {
         let steer = || match self.governor.borrow_mut().as_mut() {
             Some(governor) => governor.on_event(event),
-            None => Steering::Stop,
+            None => StreamControl::Stop,
         };
         let steering = match self.pid {
             Some(_) if self.is_stopped() => None,
             Some(pid) => self.lab.catch_kill(pid, steer),
             None => Some(steer()),
         };
-        let steering = steering.unwrap_or(Steering::Stop);
-        self.has_ended.set(steering == Steering::Stop);
+        let steering = steering.unwrap_or(StreamControl::Stop);
+        self.has_ended.set(steering == StreamControl::Stop);
         steering
     }
 }

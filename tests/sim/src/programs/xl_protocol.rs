@@ -9,7 +9,7 @@ use crate::programs::xl_rounds::Rounds;
 use crate::programs::{Relaying, Watching, xl_create};
 use crate::{Lab, Stage};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use xen_drbd::core::pause::CopyEvent;
+use xen_drbd::core::pause::MemoryCopyEvent;
 use xen_drbd::system::{Flow, StreamStage};
 
 /// Simulates both sides after the receiver has joined the migration, and returns how the receiver
@@ -240,7 +240,7 @@ impl<'a> Protocol<'a> {
         if self.state().target_off {
             return Err(self.before_ready(self.wait_in_vain(Failure::TargetOff), READING_READY));
         }
-        if matches!(answer, Ok(Flow::On)) {
+        if matches!(answer, Ok(Flow::Continue)) {
             return self
                 .check_links()
                 .map_err(|b| self.before_ready(b, READING_READY));
@@ -349,7 +349,7 @@ impl<'a> Protocol<'a> {
         } else if let Some(real) = self.lab.real_programs() {
             real.send_round(self.lab, self.id, 0, 4096);
         } else if let Some(watch) = self.sender_watch {
-            watch.copy(CopyEvent::Complete { sent: memory << 20 });
+            watch.copy(MemoryCopyEvent::Complete { sent: memory << 20 });
         }
         self.check_links()
             .map_err(|b| self.before_ready(b, READING_READY))?;
@@ -368,7 +368,7 @@ impl<'a> Protocol<'a> {
         self.target_says("xc: info: XenStore: mfn 0xfeffc, dom 0, evt 1");
         self.target_says("xc: info: Console: mfn 0xfefff, dom 0, evt 2");
         self.stage(Stage::Received).map_err(early)?;
-        self.at_stage(StreamStage::Complete)?;
+        self.at_stage(StreamStage::MemoryComplete)?;
         self.lab.pass(500);
         if let Err(failed) = self.lab.attach_disks(&self.to, copy) {
             let text = xl_create::not_attached(&failed, copy, 2000 + copy * 7);
@@ -386,7 +386,7 @@ impl<'a> Protocol<'a> {
         self.target_says(
             "migration target: Transfer complete, requesting permission to start domain.",
         );
-        self.at_stage(StreamStage::Ready)
+        self.at_stage(StreamStage::ReceiverReady)
     }
 
     /// Copies the memory at about 100 MiB/s while the guest runs.
@@ -640,8 +640,10 @@ impl<'a> Protocol<'a> {
     /// file instead, and the source cannot know that.
     fn permission(&self) -> Option<End> {
         let relay = self.relay?;
-        let answer = catch_unwind(AssertUnwindSafe(|| relay.at_stage(StreamStage::Go)));
-        if matches!(answer, Ok(Flow::On)) && !self.state().target_off {
+        let answer = catch_unwind(AssertUnwindSafe(|| {
+            relay.at_stage(StreamStage::PermissionToRun)
+        }));
+        if matches!(answer, Ok(Flow::Continue)) && !self.state().target_off {
             return None;
         }
         if self.state().target_off {

@@ -3,7 +3,7 @@
 use crate::Lab;
 use crate::model::{Millis, Quirk};
 use crate::programs::Watching;
-use xen_drbd::core::pause::{CopyEvent, Steering};
+use xen_drbd::core::pause::{MemoryCopyEvent, StreamControl};
 
 const MIB: u64 = 1024 * 1024;
 const PAGE: u64 = 4096;
@@ -70,7 +70,7 @@ impl<'a> Rounds<'a> {
             sent: memory,
             ahead: 0,
         };
-        rounds.tell(CopyEvent::Batch {
+        rounds.tell(MemoryCopyEvent::Batch {
             round: 1,
             bytes: memory,
             end: memory,
@@ -101,7 +101,7 @@ impl<'a> Rounds<'a> {
         self.copied += bytes;
         self.sent += bytes;
         let is_last = self.is_round_over() && !self.size.is_multiple_of(FULL_BATCH);
-        self.tell(CopyEvent::Batch {
+        self.tell(MemoryCopyEvent::Batch {
             round: self.number,
             bytes: self.copied,
             end: self.sent,
@@ -113,12 +113,12 @@ impl<'a> Rounds<'a> {
         if let Some(real) = self.lab.real_programs() {
             real.send_round(self.lab, self.id, self.copied - bytes, bytes);
         }
-        self.tell(CopyEvent::Confirmed(self.sent));
+        self.tell(MemoryCopyEvent::Confirmed(self.sent));
         if is_last {
-            self.tell(CopyEvent::RoundEnds { sent: self.sent });
+            self.tell(MemoryCopyEvent::RoundEnds { sent: self.sent });
         }
         let before = self.lab.clock();
-        while self.tell(CopyEvent::Tick) == Steering::Hold {
+        while self.tell(MemoryCopyEvent::Tick) == StreamControl::Hold {
             self.lab.pass(10);
         }
         self.ahead += self.lab.clock() - before;
@@ -128,13 +128,15 @@ impl<'a> Rounds<'a> {
     }
 
     pub(crate) fn complete(&mut self) {
-        self.tell(CopyEvent::Complete { sent: self.sent });
+        self.tell(MemoryCopyEvent::Complete { sent: self.sent });
     }
 
     /// The transport may change the cap meanwhile.
-    fn tell(&mut self, event: CopyEvent) -> Steering {
+    fn tell(&mut self, event: MemoryCopyEvent) -> StreamControl {
         self.count_writes();
-        let steering = self.watch.map_or(Steering::On, |watch| watch.copy(event));
+        let steering = self
+            .watch
+            .map_or(StreamControl::Continue, |watch| watch.copy(event));
         self.count_writes();
         steering
     }

@@ -65,16 +65,16 @@ fn record_header(kind: u32, body: u32) -> [u8; 8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xen_drbd::core::migration::stream::{Mark, Stream};
+    use xen_drbd::core::migration::stream::{StreamMark, StreamParser};
 
     #[test]
     fn it_is_complete_at_its_last_byte() {
         let mut bytes = head("simulated migration 7");
         bytes.extend(memory(65536));
         bytes.extend([0; 65536]);
-        let mut stream = Stream::default();
+        let mut stream = StreamParser::default();
         assert_eq!(stream.feed(&bytes), (bytes.len(), None));
-        assert_eq!(stream.feed(&tail()), (15, Some(Mark::Complete)));
+        assert_eq!(stream.feed(&tail()), (15, Some(StreamMark::Complete)));
     }
 
     #[test]

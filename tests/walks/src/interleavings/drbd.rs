@@ -124,7 +124,7 @@ impl Pair {
             on: false,
             primary: false,
             two: rules.file.two_primaries,
-            fencing: rules.file.fencing.guards(),
+            fencing: rules.file.fencing.prevents_lone_promotion(),
             link: Link::StandAlone,
             shown: None,
             whole: true,
@@ -205,13 +205,13 @@ impl Pair {
                     disk: peer_disk,
                     replication,
                     client: false,
-                    unsent: None,
-                    done: None,
+                    out_of_sync_kib: None,
+                    sync_progress: None,
                 }],
             }],
             may_promote: None,
             suspended: vec![],
-            strange: None,
+            unrecognized_line: None,
             data_generation: None,
         }
     }
@@ -454,7 +454,7 @@ impl Pair {
     pub fn adjust(&mut self, rules: &Rules, at: usize) {
         let end = &mut self.ends[at];
         end.two = rules.file.two_primaries;
-        end.fencing = rules.file.fencing.guards();
+        end.fencing = rules.file.fencing.prevents_lone_promotion();
         if end.link == Link::StandAlone {
             end.link = Link::Connecting;
         }

@@ -1,12 +1,12 @@
 //! Reboots and a plain `xl create`, with the `block-drbd` of xen-drbd or of drbd-utils. Ours decides
-//! by `core::autostart::hotplug::attach`, and its claim has the steps of `program.rs`.
+//! by `core::autostart::hotplug::decide_attach`, and its claim has the steps of `program.rs`.
 
 use super::drbd::Command;
 use super::program::{Phase, Program, RESOURCE, WEB, Why};
 use super::state::{Domu, Setup, SystemState};
 use super::story::{EventLog, name};
 use xen_drbd::core::start::claim::ClaimStep;
-use xen_drbd::core::start::hotplug::{Attach, AttachFacts, Occasion, attach};
+use xen_drbd::core::start::hotplug::{AttachDecision, AttachFacts, AttachReason, decide_attach};
 
 impl SystemState {
     /// `block-drbd remove` for a guest that reboots.
@@ -19,7 +19,13 @@ impl SystemState {
     }
 
     /// `block-drbd add`.
-    pub fn attach(&mut self, setup: &Setup, at: usize, occasion: Occasion, log: &mut EventLog<'_>) {
+    pub fn attach(
+        &mut self,
+        setup: &Setup,
+        at: usize,
+        occasion: AttachReason,
+        log: &mut EventLog<'_>,
+    ) {
         self.dom0s[at].domu = Domu::None;
         if !setup.has_our_script {
             if self.command(setup, at, Command::Primary, log).is_ok() {
@@ -27,24 +33,24 @@ impl SystemState {
             }
             return;
         }
-        let decision = attach(&AttachFacts {
+        let decision = decide_attach(&AttachFacts {
             domu: &WEB,
-            occasion,
+            reason: occasion,
             replica: &self.pair.replica(&RESOURCE, at),
-            file: &self.file(setup, at),
+            resource_config: &self.file(setup, at),
             state_entry: None,
             is_shared: false,
             trust_quorum: false,
             dead_peers: &[],
-            busy: None,
+            lock_holder: None,
             doubts: &[],
-            errors: &[],
+            read_errors: &[],
         });
         log.add(|| format!("block-drbd on {} decides: {decision:?}", name(at)));
         match decision {
-            Attach::AsItIs => self.open_and_run(at, log),
+            AttachDecision::AlreadyPrimary => self.open_and_run(at, log),
             // The daemon does nothing meanwhile, because it sees the new domain.
-            Attach::Claim(_) => {
+            AttachDecision::Claim(_) => {
                 self.dom0s[at].program = Program::At {
                     action: ClaimStep::FIRST,
                     phase: Phase::Begin,
@@ -52,8 +58,10 @@ impl SystemState {
                     ours: false,
                 };
             }
-            Attach::BesidePrimary | Attach::WithoutPeers => panic!("{decision:?}"),
-            Attach::Refuse(_) => {}
+            AttachDecision::PromoteBesidePrimary | AttachDecision::PromoteWithoutPeers => {
+                panic!("{decision:?}")
+            }
+            AttachDecision::Refuse(_) => {}
         }
     }
 

@@ -394,7 +394,7 @@ fn without_guard_and_second_look_two_run_everywhere() {
                     ..whole
                 },
             );
-            let guarded_by_the_file = !always_two && fencing.guards();
+            let guarded_by_the_file = !always_two && fencing.prevents_lone_promotion();
             assert_eq!(
                 found.broken().contains(&NEVER_TWO),
                 !guarded_by_the_file,

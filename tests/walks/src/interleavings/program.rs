@@ -10,13 +10,14 @@ use super::state::{Domu, Setup, SystemState};
 use super::story::{EventLog, name};
 use std::sync::LazyLock;
 use xen_drbd::core::autostart::boot_state::{BootState, StartOutcome};
-use xen_drbd::core::drbd::{Configured, ConfiguredPeer, ConfiguredVolume, Options};
+use xen_drbd::core::drbd::{ConfiguredPeer, ConfiguredVolume, Options, ResourceConfig};
 use xen_drbd::core::message::Message;
 use xen_drbd::core::names::{DomuName, ResourceName};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::snapshot::{DiskSnapshot, Promoter};
 use xen_drbd::core::start::claim::{
-    ClaimStep, Proof, Stands, fenced, has_runtime_options, holds, stands,
+    ClaimStep, NewDomuState, Proof, check_after_promotion, has_runtime_options, new_domu_state,
+    options_during_claim,
 };
 use xen_drbd::core::start::{Decision, StartFacts, decide};
 use xen_drbd::core::start::{PeerAnswers, StartCause};
@@ -40,7 +41,7 @@ pub static DISKS: LazyLock<[DiskSnapshot; 1]> = LazyLock::new(|| {
 });
 const FILE: &str = "web.cfg";
 /// With two nodes, quorum proves nothing.
-const PROOF: Proof = Proof::EveryPeer;
+const PROOF: Proof = Proof::AllPeersSecondary;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Program {
@@ -239,22 +240,22 @@ impl SystemState {
         decide(&StartFacts {
             domu: &WEB,
             disks: &*DISKS,
-            copies: here.iter().collect(),
+            domains: here.iter().collect(),
             state_entry: None,
             replicas: &[self.pair.replica(&RESOURCE, at)],
-            ours: &self.boot_state(at).guarded_for(&WEB),
+            interrupted_claims: &self.boot_state(at).resources_to_restore_for(&WEB),
             configured: &[self.file(setup, at)],
             trust_quorum: false,
             dead_peers: &[],
             cause: StartCause::Boot,
             placement: Placement::AT_HOME,
-            closed: None,
+            why_host_takes_no_domus: None,
             answers: &PeerAnswers::default(),
             doubts: &[],
-            outlived: &[],
-            local_users: &[],
-            busy: dom0.is_busy(setup).then(|| {
-                xen_drbd::core::lock_holder::Holder::awake(
+            outlived_peer_disks: &[],
+            local_disk_users: &[],
+            lock_holder: dom0.is_busy(setup).then(|| {
+                xen_drbd::core::lock_holder::LockHolder::running(
                     "a command that has outlived its program",
                 )
             }),
@@ -263,8 +264,8 @@ impl SystemState {
     }
 
     /// The resource in the config file: one volume, and the other host.
-    pub fn file(&self, setup: &Setup, at: usize) -> Configured {
-        Configured {
+    pub fn file(&self, setup: &Setup, at: usize) -> ResourceConfig {
+        ResourceConfig {
             resource: RESOURCE.clone(),
             volumes: vec![ConfiguredVolume {
                 number: 0,
@@ -277,7 +278,7 @@ impl SystemState {
             peers: vec![ConfiguredPeer {
                 name: Some(name(other(at)).to_string()),
                 hosts: vec![],
-                connected: true,
+                has_connection: true,
                 ..ConfiguredPeer::default()
             }],
             auto_promote: false,
@@ -288,27 +289,27 @@ impl SystemState {
     /// Adds a look to the diary. Returns whether the domU still waits.
     fn note(&self, at: usize, outcome: StartOutcome, much_later: bool) -> bool {
         let mut boot_state = self.boot_state(at);
-        boot_state.note(FILE, Some("web"), Moment(0), outcome.clone());
+        boot_state.record_outcome(FILE, Some("web"), Moment(0), outcome.clone());
         if much_later {
             // The program looks every six minutes at the latest.
             (1..=3).for_each(|look| {
-                boot_state.note(FILE, Some("web"), Moment(360 * look), outcome.clone())
+                boot_state.record_outcome(FILE, Some("web"), Moment(360 * look), outcome.clone())
             });
         }
-        boot_state.waiting().next().is_some()
+        boot_state.waiting_domus().next().is_some()
     }
 
     fn boot_state(&self, at: usize) -> BootState {
         let mut boot_state = BootState::default();
         if self.dom0s[at].guarded {
-            boot_state.guard(&RESOURCE, &WEB);
+            boot_state.record_options_changed(&RESOURCE, &WEB);
         }
         boot_state
     }
 
     /// Ends a round: the daemon waits, or ends if nothing is left to wait for.
     fn end_round(&mut self, at: usize, waits: bool, log: &mut EventLog<'_>) {
-        self.dom0s[at].program = if waits || self.boot_state(at).must_wait() {
+        self.dom0s[at].program = if waits || self.boot_state(at).has_pending_work() {
             Program::Idle { waits }
         } else {
             Program::Gone
@@ -333,7 +334,7 @@ impl SystemState {
             progress.phase = then.map_or(Phase::Check, |then| Phase::Commands(then, None));
             match done {
                 Ok(()) => {}
-                // `actions::put_options_back` tries again after this error.
+                // `actions::restore_configured_options` tries again after this error.
                 Err(Refusal::BothPrimary) if progress.action == ClaimStep::RestoreOptions => {
                     progress.phase = Phase::Again
                 }
@@ -375,8 +376,8 @@ impl SystemState {
             }
             ClaimStep::SetFencing => match self.pair.options(rules, at) {
                 None => progress.success = Some(false),
-                Some(now) if first => progress.set(setup, &now, &fenced(&now, PROOF)),
-                Some(now) => progress.success = Some(now == fenced(&now, PROOF)),
+                Some(now) if first => progress.set(setup, &now, &options_during_claim(&now, PROOF)),
+                Some(now) => progress.success = Some(now == options_during_claim(&now, PROOF)),
             },
             ClaimStep::RestoreOptions if !has_runtime_options(rules.major_version) => {
                 progress.success = Some(true)
@@ -398,7 +399,7 @@ impl SystemState {
                 progress.success = Some(self.command(setup, at, Command::Secondary, log).is_ok())
             }
             ClaimStep::CheckDrbd => {
-                let seen = holds(
+                let seen = check_after_promotion(
                     &self.pair.replica(&RESOURCE, at),
                     &self.file(setup, at),
                     PROOF,
@@ -429,9 +430,9 @@ impl SystemState {
                     vdev: "51712".into(),
                     state: if self.pair.ends[at].open { 4 } else { 6 },
                 };
-                let stands = stands(here.as_ref(), &[disk]);
+                let stands = new_domu_state(here.as_ref(), &[disk]);
                 log.add(|| format!("{} looks at the disk of web: {stands:?}", name(at)));
-                progress.success = Some(!matches!(stands, Stands::Dead(_)));
+                progress.success = Some(!matches!(stands, NewDomuState::Dead(_)));
             }
             ClaimStep::Destroy => {
                 log.add(|| match progress.ours {
@@ -562,7 +563,7 @@ impl SystemState {
                 log.add(|| format!("{} has stepped back", name(at)));
                 let waits = self.note(
                     at,
-                    StartOutcome::SteppedBack(Message::default().into()),
+                    StartOutcome::RolledBack(Message::default().into()),
                     false,
                 );
                 self.end_round(at, waits, log);

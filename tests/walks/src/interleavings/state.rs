@@ -8,7 +8,7 @@ use stateright::{Model, Property};
 use std::collections::{HashMap, HashSet};
 use std::sync::Mutex;
 use xen_drbd::core::start::claim::ClaimStep;
-use xen_drbd::core::start::hotplug::Occasion;
+use xen_drbd::core::start::hotplug::AttachReason;
 
 #[derive(Debug, Clone)]
 pub struct Setup {
@@ -338,13 +338,13 @@ impl SystemState {
                 next.detach(setup, at, log);
             }
             Action::Rebooted(at) => {
-                next.attach(setup, at, Occasion::Reboot, log);
+                next.attach(setup, at, AttachReason::Reboot, log);
                 next.stayed_down |= !next.runs(at);
             }
             Action::XlCreate(at) => {
                 log.add(|| format!("a person types `xl create` on {}", name(at)));
                 next.left.creates -= 1;
-                next.attach(setup, at, Occasion::Start, log);
+                next.attach(setup, at, AttachReason::Start, log);
             }
             Action::Cut => {
                 log.add(|| "the link is cut; neither end knows".to_string());
@@ -392,7 +392,8 @@ impl SystemState {
             && self.runs(0) != self.runs(1)
             && [0, 1].iter().all(|at| {
                 self.is_done(*at)
-                    && self.pair.ends[*at].fencing == setup.rules.file.fencing.guards()
+                    && self.pair.ends[*at].fencing
+                        == setup.rules.file.fencing.prevents_lone_promotion()
                     && self.pair.ends[*at].primary == self.runs(*at)
             })
     }
@@ -580,7 +581,7 @@ impl Model for Walk {
                 walk.first(ONE_PRIMARY, !w.pair.ends.iter().all(|e| e.primary))
             }),
             Property::always(FENCING_BACK, |walk: &Walk, w: &SystemState| {
-                let file = walk.setup.rules.file.fencing.guards();
+                let file = walk.setup.rules.file.fencing.prevents_lone_promotion();
                 let is_so = [0, 1].iter().all(|at| {
                     !w.is_done(*at) || !w.pair.ends[*at].on || w.pair.ends[*at].fencing == file
                 });

@@ -5,9 +5,9 @@ use super::world::{SOURCE, TARGET};
 use serde_json::{Value, from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
-use xen_drbd::core::drbd::{Configured, Replica};
+use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::start::claim::{Proof, holds, lost_no_peer};
+use xen_drbd::core::start::claim::{Proof, check_after_promotion, check_no_peer_lost};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use xen_drbd::core::status_file::{MigrationState, Moment, StateEntry};
 
@@ -73,8 +73,8 @@ impl Decisions {
         *known.entry((before, now)).or_insert_with(|| {
             let proof = self.proof(before).expect("it was permitted");
             let replica = self.replica(now);
-            holds(&replica, &self.file(now), proof).is_ok()
-                && lost_no_peer(&self.replica(before), &replica).is_ok()
+            check_after_promotion(&replica, &self.file(now), proof).is_ok()
+                && check_no_peer_lost(&self.replica(before), &replica).is_ok()
         })
     }
 
@@ -85,13 +85,13 @@ impl Decisions {
             (StartCause::ColdArrival, MigrationState::Arriving, SOURCE)
         };
         let state_entry = StateEntry {
-            open: vec![RESOURCE.clone()],
+            resources_to_restore: vec![RESOURCE.clone()],
             ..StateEntry::new(&WEB, state, &NAMES[partner].parse().unwrap(), Moment(0))
         };
         let state_entry = view.has_row.then_some(&state_entry);
         let answers = PeerAnswers {
             disconnected_for_move: state_entry
-                .map(|state_entry| state_entry.open.clone())
+                .map(|state_entry| state_entry.resources_to_restore.clone())
                 .unwrap_or_default(),
             ..PeerAnswers::default()
         };
@@ -100,18 +100,18 @@ impl Decisions {
             domu: &WEB,
             disks: &*DISKS,
             placement: Placement::AT_HOME,
-            copies: vec![],
+            domains: vec![],
             state_entry,
-            closed: None,
+            why_host_takes_no_domus: None,
             replicas: &[self.replica(view)],
-            ours: &[],
+            interrupted_claims: &[],
             configured: &[self.file(view)],
             trust_quorum: false,
             dead_peers: &[],
             doubts: &[],
-            outlived: &[],
-            local_users: &[],
-            busy: None,
+            outlived_peer_disks: &[],
+            local_disk_users: &[],
+            lock_holder: None,
             read_errors: &[],
             answers: &answers,
         });
@@ -134,7 +134,7 @@ impl Decisions {
         .unwrap()
     }
 
-    fn file(&self, view: View) -> Configured {
+    fn file(&self, view: View) -> ResourceConfig {
         let peers: Vec<Value> = view
             .peers()
             .map(|peer| json!({"name": NAMES[peer], "hosts": [NAMES[peer]], "connected": true}))

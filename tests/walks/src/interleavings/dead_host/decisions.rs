@@ -6,9 +6,9 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::dead_host::{BitmapUuids, DeadPeer};
 use xen_drbd::core::drbd::generation::VolumeUuids;
-use xen_drbd::core::drbd::{Configured, Replica};
+use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::start::claim::{Proof, holds};
+use xen_drbd::core::start::claim::{Proof, check_after_promotion};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 
 /// The numbers of two data generations; 0 is none.
@@ -21,7 +21,7 @@ pub struct Metadata {
 impl Metadata {
     /// What `failover` saves with the word.
     pub fn uuids(self) -> Option<BitmapUuids> {
-        BitmapUuids::of(&[VolumeUuids {
+        BitmapUuids::if_ahead_of_peer(&[VolumeUuids {
             current: u64::from(self.current) << 8,
             bitmap: u64::from(self.bitmap) << 8,
         }])
@@ -54,18 +54,18 @@ impl Decisions {
                 domu: &WEB,
                 disks: &*DISKS,
                 placement: Placement::AT_HOME,
-                copies: vec![],
+                domains: vec![],
                 state_entry: None,
-                closed: None,
+                why_host_takes_no_domus: None,
                 replicas: &[replica(view)],
-                ours: &[],
+                interrupted_claims: &[],
                 configured: &[file()],
                 trust_quorum: false,
                 dead_peers: dead_peer(view).as_slice(),
                 doubts: &[],
-                outlived: &[],
-                local_users: &[],
-                busy: None,
+                outlived_peer_disks: &[],
+                local_disk_users: &[],
+                lock_holder: None,
                 read_errors: &[],
                 answers: &PeerAnswers::default(),
             })
@@ -78,10 +78,11 @@ impl Decisions {
         let mut known = self.claims.lock().unwrap();
         *known.entry((view, by_word)).or_insert_with(|| {
             if !by_word {
-                return holds(&replica(view), &file(), Proof::EveryPeer).is_ok();
+                return check_after_promotion(&replica(view), &file(), Proof::AllPeersSecondary)
+                    .is_ok();
             }
-            holds(&replica(view), &file(), Proof::CalledDead).is_ok()
-                && dead_peer(view).is_some_and(|dead| dead.check().is_ok())
+            check_after_promotion(&replica(view), &file(), Proof::DeclaredDeadEarlier).is_ok()
+                && dead_peer(view).is_some_and(|dead| dead.check_still_counts().is_ok())
         })
     }
 }
@@ -91,8 +92,8 @@ fn dead_peer(view: View) -> Option<DeadPeer> {
     Some(DeadPeer {
         resource: RESOURCE.clone(),
         host: "other".parse().unwrap(),
-        then: then.uuids()?,
-        now: now.uuids(),
+        uuids_at_declaration: then.uuids()?,
+        uuids_now: now.uuids(),
     })
 }
 
@@ -116,7 +117,7 @@ fn replica(view: View) -> Replica {
     .unwrap()
 }
 
-fn file() -> Configured {
+fn file() -> ResourceConfig {
     from_value(json!({
         "resource": "web", "auto_promote": false,
         "peers": [{"name": "other", "hosts": ["other"], "connected": true}],

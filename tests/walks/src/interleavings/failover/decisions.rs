@@ -12,7 +12,7 @@ use xen_drbd::core::names::HostName;
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start;
 use xen_drbd::core::start::StartFacts;
-use xen_drbd::core::start::claim::{Proof, holds, lost_no_peer};
+use xen_drbd::core::start::claim::{Proof, check_after_promotion, check_no_peer_lost};
 use xen_drbd::core::start::{PeerAnswers, StartCause};
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
@@ -66,7 +66,7 @@ impl Decisions {
             let local = local_facts(&now.here);
             let (before, now) = (before.domu(&WEB), now.domu(&WEB));
             failover::check_unchanged(&plan, before.here(), now.here(), &local).ok()?;
-            Some(!plan.by_force.is_empty())
+            Some(!plan.forced_resources.is_empty())
         })
     }
 
@@ -77,11 +77,11 @@ impl Decisions {
             let now = inventory(None, here, view);
             let (replica, file) = (&now.replicas[0], &now.configured[0]);
             if !claim.by_force {
-                return holds(replica, file, Proof::EveryPeer).is_ok();
+                return check_after_promotion(replica, file, Proof::AllPeersSecondary).is_ok();
             }
             let before = inventory(None, here, claim.before);
-            lost_no_peer(&before.replicas[0], replica).is_ok()
-                && holds(replica, file, Proof::DeadPeers).is_ok()
+            check_no_peer_lost(&before.replicas[0], replica).is_ok()
+                && check_after_promotion(replica, file, Proof::DeadPeers).is_ok()
         })
     }
 }
@@ -103,7 +103,7 @@ fn decide(away_on: Option<usize>, here: usize, findings: Findings) -> Verdict {
         Err(_) => Verdict::Refused,
         Ok(FailoverDecision::AskWitnesses(_)) => Verdict::AskWitnesses,
         Ok(FailoverDecision::Start(plan)) => Verdict::Start {
-            dead: HOSTS.map(|host| plan.dead.contains(&name(host))),
+            dead: HOSTS.map(|host| plan.dead_hosts.contains(&name(host))),
             plan: Box::new(plan),
         },
     }
@@ -151,27 +151,27 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
 
 fn local_facts(here: &Inventory) -> LocalFacts {
     LocalFacts {
-        ahead: vec![],
+        disks_ahead_of_absent_hosts: vec![],
         accepts_old_data: false,
         disks: vec![RESOURCE.clone()],
         permit: start::may_start(&StartFacts {
             domu: &WEB,
             disks: &*DISKS,
-            copies: here.domains.iter().collect(),
+            domains: here.domains.iter().collect(),
             state_entry: None,
             replicas: &here.replicas,
-            ours: &[],
+            interrupted_claims: &[],
             configured: &here.configured,
             trust_quorum: false,
             dead_peers: &[],
             cause: StartCause::Failover,
             placement: Placement::AT_HOME,
-            closed: None,
+            why_host_takes_no_domus: None,
             answers: &PeerAnswers::default(),
             doubts: &[],
-            outlived: &[],
-            local_users: &[],
-            busy: None,
+            outlived_peer_disks: &[],
+            local_disk_users: &[],
+            lock_holder: None,
             read_errors: &[],
         }),
     }

@@ -4,7 +4,7 @@ use super::super::program::WEB;
 use serde_json::{Value, from_value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
-use xen_drbd::core::drbd::{Configured, Replica};
+use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::snapshot::{DiskSnapshot, DomuSnapshot};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
@@ -54,22 +54,22 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         domu: &WEB,
         disks: &[disk()],
         placement: Placement::AT_HOME,
-        copies: vec![],
+        domains: vec![],
         state_entry: entry.as_ref(),
-        closed: None,
+        why_host_takes_no_domus: None,
         replicas: &[replica(&names)],
-        ours: &[],
+        interrupted_claims: &[],
         configured: &[file(&names)],
         trust_quorum: false,
         dead_peers: &[],
         doubts: &[],
-        outlived: &[],
-        local_users: &[],
-        busy: None,
+        outlived_peer_disks: &[],
+        local_disk_users: &[],
+        lock_holder: None,
         read_errors: &[],
         answers: &PeerAnswers {
             were_asked: true,
-            earlier: snapshots(first),
+            first_snapshots: snapshots(first),
             snapshots: snapshots(second),
             ..PeerAnswers::default()
         },
@@ -118,7 +118,7 @@ fn replica(others: &[String]) -> Replica {
     .unwrap()
 }
 
-fn file(others: &[String]) -> Configured {
+fn file(others: &[String]) -> ResourceConfig {
     let peer = |name| json!({"name": name, "hosts": [name], "connected": true});
     let peers: Vec<Value> = others.iter().map(peer).collect();
     from_value(json!({
