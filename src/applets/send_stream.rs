@@ -1,4 +1,9 @@
 //! `xen-drbd send-stream`: the transport of `xl migrate`, which runs ssh and feeds it.
+//!
+//! `xl` writes the guest's memory to the standard input of this process, which passes it on to ssh,
+//! compressed and rate-limited as the options say. A `PauseGovernor` follows the stream. It may
+//! slow the guest or cancel the migration to keep to `--max-pause`, and it checks the resources of
+//! `--shared` before the stream ends.
 
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::wire::frames::Packing;
@@ -6,18 +11,18 @@ use crate::host::context::Context;
 use crate::migration::governor::PauseGovernor;
 use crate::system::{Call, ExitStatus, Input, StreamFollower, To};
 
-/// The exit code of ssh for its own errors.
-const NOT_RUN: i32 = 255;
+/// The exit code of ssh for its own errors. It is also used here if ssh cannot be run or fed.
+const SSH_ERROR: i32 = 255;
 
 /// Runs the transport. Returns the exit code of ssh, or 128 plus the number of its signal.
 pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     let Some((program, args)) = cli.command.split_first() else {
-        return NOT_RUN;
+        return SSH_ERROR;
     };
     let mut ssh = Call::new(program, args);
     ssh.stdin = Input::Inherited;
     ssh.limit = None;
-    let strongest = if cli.zstd {
+    let strongest_packing = if cli.zstd {
         Packing::Zstd
     } else {
         Packing::Lz4
@@ -31,7 +36,7 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     };
     let sent = context
         .system
-        .send_stream(&ssh, cli.wire.into(), strongest, follower);
+        .send_stream(&ssh, cli.wire.into(), strongest_packing, follower);
     governor.finish();
     match sent {
         Ok(output) => match output.status {
@@ -40,7 +45,7 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
         },
         Err(error) => {
             context.console.say(To::Err, &format!("Error: {error}"));
-            NOT_RUN
+            SSH_ERROR
         }
     }
 }

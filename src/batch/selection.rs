@@ -25,14 +25,11 @@ impl BatchRun<'_> {
     /// interrupted migration.
     fn selected_domus(&self) -> Vec<DomuName> {
         let (table, state_entries) = (&self.here.table, &self.here.status_file.state_entries);
-        let in_state = |state: MigrationState| {
-            let is = move |state_entry: &&StateEntry| {
-                state_entry.state == state || state_entry.state.is_in_flight()
-            };
+        let in_state_or_in_flight = |state: MigrationState| {
             state_entries
                 .iter()
-                .filter(is)
-                .map(|state_entry| state_entry.domu.clone())
+                .filter(move |entry| entry.state == state || entry.state.is_in_flight())
+                .map(|entry| entry.domu.clone())
         };
         let which = self.request.selection();
         match self.request {
@@ -40,42 +37,50 @@ impl BatchRun<'_> {
                 let entries = table.entries.iter().map(|entry| entry.domu.clone());
                 let in_table = entries.chain(table.faulty_domus());
                 let taken_over = self.here.taken_over(self.context.system).keys().cloned();
-                let guests = in_state(MigrationState::Visiting).chain(taken_over);
+                let guests = in_state_or_in_flight(MigrationState::Visiting).chain(taken_over);
                 which.selected_domus(in_table.chain(guests))
             }
-            BatchRequest::Reverse(_) => which.selected_domus(in_state(MigrationState::Away)),
+            BatchRequest::Reverse(_) => {
+                which.selected_domus(in_state_or_in_flight(MigrationState::Away))
+            }
         }
     }
 
-    /// Refuses names that this host does not know.
+    /// Refuses names that this host does not know, among the arguments and in `--except`.
     pub(crate) fn check_names(&self) -> Result<(), Failure> {
-        let (context, which) = (self.context, self.request.selection());
-        let named = which.selected_domus([]);
-        let mut names = named.iter();
-        if let Some(domu) = names.find(|domu| !self.here.knows_domu(context.system, domu)) {
-            // In `migrate web dom0-beta` the unknown name is a DRBD peer, and was meant as the
-            // target. If `web` has no entry in the table, report that instead.
-            let in_table = |domu: &&DomuName| self.here.table.entry(domu).is_some();
-            let known = named.iter().find(|domu| self.here.has_domain(domu));
-            return Err(match known.filter(|domu| !in_table(domu)) {
-                Some(known)
-                    if self
-                        .here
-                        .drbd
-                        .peer_names()
-                        .any(|host| host == domu.as_str()) =>
-                {
-                    migrate::no_entry_failure(context.system, &self.here, known)
-                }
-                _ => fleet::domu_not_found(context, &self.here, domu),
-            });
+        // With no domUs for `ALL` to stand for, only the named ones are selected.
+        let named = self.request.selection().selected_domus([]);
+        for domu in &named {
+            if !self.here.knows_domu(self.context.system, domu) {
+                return Err(self.unknown_name_failure(domu, &named));
+            }
         }
+        self.check_excepted_names()
+    }
+
+    /// The failure for `unknown`, which is one of the `named` domUs.
+    fn unknown_name_failure(&self, unknown: &DomuName, named: &[DomuName]) -> Failure {
+        let here = &self.here;
+        // In `migrate web dom0-beta` the unknown name is a DRBD peer, and was meant as the
+        // target. If `web` has no entry in the table, report that instead.
+        if let Some(running) = named.iter().find(|domu| here.has_domain(domu))
+            && here.table.entry(running).is_none()
+            && here.drbd.peer_names().any(|host| host == unknown.as_str())
+        {
+            return migrate::no_entry_failure(self.context.system, here, running);
+        }
+        fleet::domu_not_found(self.context, here, unknown)
+    }
+
+    /// Checks that `--except` names only domUs that the command would otherwise deal with.
+    fn check_excepted_names(&self) -> Result<(), Failure> {
+        let (context, which) = (self.context, self.request.selection());
         let selected = self.selected_domus();
         // `--except` may name the selected domUs, and two more kinds. With `migrate ALL` it may
         // name any domU that runs here, because the command reports each one that stays.
-        let is_all = which.is_all() && matches!(self.request, BatchRequest::Migrate(_));
+        let is_migrate_all = which.is_all() && matches!(self.request, BatchRequest::Migrate(_));
         // With `reverse ALL` it may name any domU of the table that is not here, because the
-        // command looks for those.
+        // command looks for those on the other hosts, unless `--evacuated` is given.
         let is_sought = |domu: &DomuName| {
             matches!(self.request, BatchRequest::Reverse(args) if which.is_all() && !args.evacuated)
                 && self.here.table.entry(domu).is_some()
@@ -86,12 +91,15 @@ impl BatchRun<'_> {
             &which.except,
             KnownNames::Here(&self.here),
             |domu| {
-                selected.contains(domu) || is_sought(domu) || is_all && self.here.has_domain(domu)
+                selected.contains(domu)
+                    || is_sought(domu)
+                    || (is_migrate_all && self.here.has_domain(domu))
             },
         )
     }
 
-    /// Inspects these domUs, here and on the other hosts.
+    /// Inspects these domUs, here and on the other hosts. `reverse ALL` without `--evacuated` also
+    /// looks for domUs that are away although the state file does not say so.
     pub(super) fn inspect(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         match self.request {
             BatchRequest::Migrate(args) => self.inspect_leaving(domus, args),

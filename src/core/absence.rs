@@ -1,13 +1,19 @@
 //! Keeps the proof that a dead host has stayed away valid across resyncs between the surviving
-//! hosts. That proof is the host's bitmap UUID in DRBD's metadata ([`crate::core::dead_host`]).
+//! hosts. This matters only for a resource with three or more disks.
 //!
-//! On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer with the
-//! target's own last generation. On that host alone, this looks as if the peer had been back. The
-//! source keeps its value, though. So survivors with the same data generation compare their values,
-//! and the target notes what its new one stands for. It can then vouch for the source after a
-//! resync the other way.
+//! The proof is the bitmap UUID that DRBD keeps for the dead host: the last data generation that
+//! this host has in common with it. A declaration that the host is dead is saved with that UUID,
+//! and counts only while it is unchanged ([`crate::core::dead_host`]).
 //!
-//! A return of the dead host clears the bitmap UUID on all of them, and no such note matches again.
+//! An example, in which C is dead, and A and B both have the bitmap UUID 10 for it:
+//!
+//! 1. A resyncs B. On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer
+//!    with the target's own last generation, say 20. On B it now looks as if C had been back.
+//! 2. A, the source, still has 10, and tells B so in a [`PeerAbsence`].
+//! 3. Both have the same data generation, so B saves a *note* that its 20 stands for 10
+//!    ([`RewrittenUuids`]). With that, B can do the same for A after a resync the other way.
+//!
+//! If C returns, its bitmap UUID is cleared on all survivors, and no note matches again.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::generation::{ROLE_BIT, VolumeUuids};
@@ -35,8 +41,11 @@ pub struct PeerAbsence {
 pub(crate) struct RewrittenUuids {
     pub resource: ResourceName,
     pub host: HostName,
+    /// The bitmap UUIDs from before the resync.
     original: BitmapUuids,
+    /// The bitmap UUID of each volume when this note was made.
     bitmap: Vec<u64>,
+    /// The current UUID of each volume when this note was made.
     current: Vec<u64>,
 }
 
@@ -46,6 +55,7 @@ pub(crate) struct AbsentPeer {
     pub resource: ResourceName,
     pub host: HostName,
     pub volumes: Vec<VolumeUuids>,
+    /// The saved note, which may no longer apply.
     pub rewritten_uuids: Option<RewrittenUuids>,
 }
 
@@ -61,14 +71,15 @@ impl AbsentPeer {
     /// What this host knows of the absent peer, for another survivor. `declared` has the UUIDs with
     /// which the peer was declared dead here.
     pub(crate) fn to_peer_absence(&self, declared: Option<&BitmapUuids>) -> PeerAbsence {
-        let since = self.away_since();
-        let is_declared_here = declared.is_some() && since.as_ref() == declared;
+        let away_since = self.away_since();
+        let is_declared_here = declared.is_some() && away_since.as_ref() == declared;
         PeerAbsence {
             resource: self.resource.clone(),
             host: self.host.clone(),
             current_uuids: self.current_uuids(),
+            // A note is only made for UUIDs that some survivor has a declaration for.
             is_declared_dead: is_declared_here || self.original_bitmap_uuids().is_some(),
-            away_since: since,
+            away_since,
         }
     }
 
@@ -81,12 +92,13 @@ impl AbsentPeer {
         declared: Option<&BitmapUuids>,
     ) -> Option<RewrittenUuids> {
         let since = survivor_view.away_since.as_ref()?;
-        let is_proof = survivor_view.is_declared_dead || declared == Some(since);
-        let is_needed = !self.to_peer_absence(declared).is_declared_dead
+        let is_backed_by_declaration = survivor_view.is_declared_dead || declared == Some(since);
+        let lacks_proof_here = !self.to_peer_absence(declared).is_declared_dead
             && self.away_since() != survivor_view.away_since;
+        // DRBD clears the bitmap UUID when the peer has been back.
         let has_met_peer = self.bitmap_uuids().contains(&0);
         let has_same_generation = survivor_view.current_uuids == self.current_uuids();
-        if is_proof && is_needed && !has_met_peer && has_same_generation {
+        if is_backed_by_declaration && lacks_proof_here && !has_met_peer && has_same_generation {
             Some(self.note_standing_for(since))
         } else {
             None
@@ -94,8 +106,8 @@ impl AbsentPeer {
     }
 
     /// The note to save after a promotion that has begun a generation without the peer. `before` is
-    /// the metadata from before it. The old note is renewed if only the new generation has made it
-    /// invalid.
+    /// the metadata from before the promotion. A new current UUID can make the old note invalid,
+    /// so the note is renewed if the bitmap UUIDs are still the same.
     pub(crate) fn note_after_promotion(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
         let original = before.original_bitmap_uuids()?;
         let is_note_invalid = self.original_bitmap_uuids().is_none();

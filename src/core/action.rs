@@ -17,8 +17,8 @@ pub enum Side {
     There,
 }
 
-/// What the receiver does before the domU may run. Empty if `xl` does not use `migrate2` as its
-/// transport.
+/// What the receiver, `migrate2` on the target, does before the domU may run there. Empty if `xl`
+/// does not send the memory through `migrate2`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReceiveChecks {
     /// To be promoted when the memory is complete, so after the domU was suspended on the source.
@@ -46,19 +46,19 @@ pub enum Action {
         home: Option<HostName>,
     },
     /// Allow two Primaries, with fencing: DRBD does not promote while the peer is unreachable. Also
-    /// disconnect from the third hosts that are away.
+    /// disconnect from the third hosts that are unreachable.
     AllowTwoPrimaries(ResourceName),
-    /// Before a cold move: disconnect from the third hosts, which must be away.
+    /// Before a cold move: disconnect from the third hosts, which must be unreachable.
     DisconnectThirdHosts(ResourceName),
     /// Restore the options of drbd.conf, and reconnect to the third hosts.
     RestoreOptions(ResourceName),
-    /// Leave StandAlone towards each peer, with the options of drbd.conf.
+    /// Connect to each peer for which the resource is StandAlone, with the options of drbd.conf.
     Connect(ResourceName),
-    /// Leave StandAlone towards this host only.
+    /// Like `Connect`, for the named host only.
     ConnectTo(ResourceName, HostName),
-    /// End a split brain with this host by taking its data, if nothing was written here.
+    /// End a split brain with the named host by taking its data, if nothing was written here.
     TakeDataOf(ResourceName, HostName),
-    /// Copy the marked blocks and the data generation to this connected host.
+    /// Copy the marked blocks and the data generation to the named host, which is connected.
     Resync(ResourceName, HostName),
     Promote(ResourceName),
     /// Make the resource Secondary. Waits a moment if the device is still in use.
@@ -118,11 +118,11 @@ impl Action {
     pub fn to_request_word(&self) -> Option<String> {
         Some(match self {
             Action::ExpectIncoming {
-                dual_primary_resources: open,
+                dual_primary_resources,
                 home,
             } => {
                 let home = home.as_ref().map(|h| format!("@{h}")).unwrap_or_default();
-                format!("expect={}{home}", join(open, ","))
+                format!("expect={}{home}", join(dual_primary_resources, ","))
             }
             Action::AllowTwoPrimaries(r) => format!("open={r}"),
             Action::DisconnectThirdHosts(r) => format!("hold-off={r}"),
@@ -152,10 +152,6 @@ impl Action {
 
     /// Parses the word with which a peer asks for an action.
     pub(crate) fn from_request_word(word: &str) -> Option<Action> {
-        let id = |text: &str| {
-            let id = text.parse::<u32>().ok();
-            id.filter(|n| *n > 0 && n.to_string() == text)
-        };
         Some(match (word, word.split_once('=')) {
             ("end-receiving", _) => Action::StopReceiver,
             ("arrived", _) => Action::RecordArrival,
@@ -165,10 +161,14 @@ impl Action {
                     Some((names, home)) => (names, Some(home.parse().ok()?)),
                     None => (list, None),
                 };
-                let names = names.split(',').filter(|_| !names.is_empty());
-                let open = names.map(|n| n.parse().ok()).collect::<Option<_>>()?;
+                let mut dual_primary_resources = Vec::new();
+                if !names.is_empty() {
+                    for name in names.split(',') {
+                        dual_primary_resources.push(name.parse().ok()?);
+                    }
+                }
                 Action::ExpectIncoming {
-                    dual_primary_resources: open,
+                    dual_primary_resources,
                     home,
                 }
             }
@@ -190,15 +190,16 @@ impl Action {
             }
             (_, Some(("primary", r))) => Action::Promote(r.parse().ok()?),
             (_, Some(("secondary", r))) => Action::Demote(r.parse().ok()?),
-            (_, Some(("destroy-incoming", n))) => {
-                let (called, id) = (DomainNameKind::Incoming, id(n)?);
-                Action::Destroy {
-                    name_kind: called,
-                    id,
-                }
-            }
-            (_, Some(("adopt", n))) => Action::AdoptIncoming { id: id(n)? },
-            (_, Some(("unpause", n))) => Action::Unpause { id: id(n)? },
+            (_, Some(("destroy-incoming", n))) => Action::Destroy {
+                name_kind: DomainNameKind::Incoming,
+                id: parse_domain_id(n)?,
+            },
+            (_, Some(("adopt", n))) => Action::AdoptIncoming {
+                id: parse_domain_id(n)?,
+            },
+            (_, Some(("unpause", n))) => Action::Unpause {
+                id: parse_domain_id(n)?,
+            },
             _ => return None,
         })
     }
@@ -241,6 +242,12 @@ impl Action {
             Action::StopReceiver => msg!("stopping the orphaned xl migrate-receive"),
         }
     }
+}
+
+/// Parses the id of a guest's domain. It refuses 0, which is Dom0, a sign, and leading zeros.
+fn parse_domain_id(text: &str) -> Option<u32> {
+    let id = text.parse::<u32>().ok()?;
+    (id > 0 && id.to_string() == text).then_some(id)
 }
 
 /// For logs.

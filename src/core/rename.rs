@@ -41,9 +41,9 @@ impl HostRename<'_> {
                 [advice],
             ));
         }
-        // A peer that has its key here under its name is not the renamed host. If that is true of
-        // all hosts of drbd.conf with a disk, the renamed one shares no resource, and need not be
-        // there.
+        // drbd.conf must have the new name, unless the renamed host shares no resource with this
+        // one. The key of a renamed peer is still under its old name, so in drbd.conf it would be
+        // a keyless host. If there is none, the renamed peer has no disk in drbd.conf.
         let shares_no_resource = !new.same_host(this_host) && keyless.is_empty();
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
@@ -77,7 +77,7 @@ impl HostRename<'_> {
     pub(crate) fn is_state_file_of_renamed_host(self, file: &StateFile) -> bool {
         file.written_by
             .as_ref()
-            .is_some_and(|of| of.same_host(self.old))
+            .is_some_and(|writer| writer.same_host(self.old))
             && !file
                 .state_entries
                 .iter()
@@ -95,6 +95,7 @@ impl HostRename<'_> {
         renamed
     }
 
+    /// The line with the new name. `None` unless it is the migration key of the renamed host.
     fn rename_in_key_line(self, line: &str) -> Option<String> {
         let (start, name) = peer_in_line(line)?;
         if !name.parse::<HostName>().ok()?.same_host(self.old) {
@@ -105,11 +106,14 @@ impl HostRename<'_> {
     }
 }
 
+/// The peer whose migration key is in this line of `authorized_keys`.
 pub(crate) fn peer_of_key(line: &str) -> Option<HostName> {
-    peer_in_line(line)?.1.parse().ok()
+    let (_, name) = peer_in_line(line)?;
+    name.parse().ok()
 }
 
-/// The value of `--peer` in the line of a migration key, and where it begins.
+/// Finds `NAME` in the line of a migration key, `command="…/migrate2 --peer NAME" ssh-…`. Returns
+/// its offset in the line, and the name.
 fn peer_in_line(line: &str) -> Option<(usize, &str)> {
     if line.trim_start().starts_with('#') {
         return None;
@@ -118,7 +122,9 @@ fn peer_in_line(line: &str) -> Option<(usize, &str)> {
     let (command, _) = rest.split_once('"')?;
     let (program, arguments) = command.split_once(" --peer")?;
     let value = arguments.strip_prefix([' ', '='])?;
-    let start = line.len() - rest.len() + command.len() - value.len();
+    // `rest` is the end of the line and begins with the command. `value` is the end of the command.
+    let command_end = line.len() - rest.len() + command.len();
+    let start = command_end - value.len();
     let name = value.split(' ').next()?;
     program.contains("migrate2").then_some((start, name))
 }

@@ -11,7 +11,8 @@ use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
 
-/// The domUs that should run here and that no other host uses, without the `known` ones.
+/// The domUs with a config for the boot that should run here, or whose start still waits. The
+/// `known` ones and those that have moved to another host are left out.
 pub(super) fn expected_to_run(
     system: &dyn System,
     host_state: &HostState,
@@ -23,8 +24,8 @@ pub(super) fn expected_to_run(
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
         let file = config.path.rsplit('/').next().unwrap_or_default();
-        // This needs a resource of its own. On a shared resource, a domU that has run here may have
-        // been started elsewhere since.
+        // The boot state is trusted only for a domU with a resource of its own. On a shared
+        // resource, a domU that has run here may have been started elsewhere since.
         let should_run = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
         if config.is_for_boot()
             && !known.contains(domu)
@@ -58,6 +59,7 @@ pub(super) fn unusable_configs(
     );
     let marks = placement::marks(system).into_iter();
     accounted_for.extend(marks.filter(|(_, mark)| mark.off).map(|(domu, _)| domu));
+    // Nor does a config that could be read and has a disk on DRBD.
     let mut harmless_paths = HashSet::new();
     for config in host_state.all_configs(system) {
         let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
@@ -68,7 +70,8 @@ pub(super) fn unusable_configs(
     let mut problems = Vec::new();
     for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
-        if boot_state.last_entry(&file).is_some()
+        let was_tried = boot_state.last_entry(&file).is_some();
+        if was_tried
             && !harmless_paths.contains(&path)
             && !accounted_for.iter().any(|domu| is_named_after(&path, domu))
         {

@@ -1,5 +1,9 @@
 //! Gathers what this host shows of its domUs, for `status` here and for the requests of other
 //! hosts.
+//!
+//! [`LocalStatus`] is this host's inventory with a snapshot of each *listed* domU: those that were
+//! named, or else those of `shown_domus`. Its methods also find the problems that belong to no
+//! listed domU. [`full_inventory`] puts both into one answer, for commands that ask several hosts.
 
 use super::boot_domus;
 use super::table_faults::table_faults;
@@ -160,8 +164,19 @@ impl LocalStatus {
     /// StandAlone, of a domU that migrates between other hosts, and one that is still Primary
     /// although its domU has gone.
     pub(crate) fn stray_replica_problems(&self, system: &dyn System) -> Vec<ResourceProblem> {
-        let HostState { host, drbd, .. } = &self.host_state;
         let unlisted = self.replicas_of_unlisted_domus();
+        let mut problems = self.standalone_problems(system, &unlisted);
+        problems.extend(self.unused_primary_problems(system, &unlisted));
+        problems
+    }
+
+    /// The problems of those `unlisted` replicas that are StandAlone, as after a split brain.
+    fn standalone_problems(
+        &self,
+        system: &dyn System,
+        unlisted: &[&Replica],
+    ) -> Vec<ResourceProblem> {
+        let HostState { host, drbd, .. } = &self.host_state;
         let standalone = unlisted
             .iter()
             .copied()
@@ -192,12 +207,25 @@ impl LocalStatus {
                 found.extend(split_brain::standalone_replica_problem(&resource, host));
             }
         }
+        found
+    }
+
+    /// The problems of those `unlisted` replicas that are Primary, unless a process is working on
+    /// their domU.
+    fn unused_primary_problems(
+        &self,
+        system: &dyn System,
+        unlisted: &[&Replica],
+    ) -> Vec<ResourceProblem> {
+        let drbd = &self.host_state.drbd;
+        let mut found = Vec::new();
         let primary = unlisted
-            .into_iter()
+            .iter()
+            .copied()
             .filter(|replica| replica.role == Role::Primary);
-        let working: HashSet<&DomuName> = self.fleet.here.busy_domus.iter().collect();
+        let busy: HashSet<&DomuName> = self.fleet.here.busy_domus.iter().collect();
         for (name, domu) in owners(system, &self.host_state, primary) {
-            if !working.contains(&domu) {
+            if !busy.contains(&domu) {
                 found.push(split_brain::unused_primary_problem(
                     &name,
                     &domu,
@@ -244,6 +272,7 @@ impl LocalStatus {
     pub(crate) fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = boot_domus::unusable_configs(system, &self.host_state, &self.names);
         problems.extend(domu_lists::problems(system));
+        // Lost entries are not reported if another problem already advises `init`.
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
             let own = self.host_state.own_list(system);
             problems.extend(self.fleet.lost_entries_problem(&self.fleet.here, Some(own)));
@@ -266,10 +295,10 @@ impl LocalStatus {
     /// The problems that belong to no domU.
     fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.config_problems(system);
-        for split in self.stray_replica_problems(system) {
+        for stray in self.stray_replica_problems(system) {
             problems.push(HostProblem {
-                resource: Some(split.resource),
-                what: split.what,
+                resource: Some(stray.resource),
+                what: stray.what,
                 fix: Some(OwnCommand::RecoverAll.to_string()),
                 condition: None,
                 is_critical: false,
@@ -287,7 +316,8 @@ impl LocalStatus {
         problems
     }
 
-    /// The snapshots that tell more than the inventory.
+    /// The snapshots that are worth sending, because they tell more than the rest of the inventory:
+    /// disks that the domU's config lacks, a reboot, or a problem.
     fn detailed_snapshots(&self) -> Vec<DomuSnapshot> {
         let here = &self.fleet.here;
         let configured: HashSet<_> = here
@@ -323,8 +353,8 @@ pub(crate) fn full_inventory(
     scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    // Older peers want the block devices of the domUs that `check` asks about. The way below leaves
-    // those out.
+    // An inventory for `check` is made separately. Older peers expect the domUs' block devices in
+    // it, which the rest of this function leaves out.
     if scope.health {
         return own_inventory::inspect(context, scope, asker);
     }
@@ -335,6 +365,7 @@ pub(crate) fn full_inventory(
         LocalStatus::new(context, host_state, names, scope)
     })?;
     let mut snapshots = status.detailed_snapshots();
+    // What concerns the host as a whole is left out if only some domUs are asked for.
     let mut problems = if scope.domus.is_empty() {
         status.find_unmanaged_domains(context.system);
         status.host_problems(context.system)
@@ -345,6 +376,7 @@ pub(crate) fn full_inventory(
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);
+    // Add the data generation to every replica that is sent, and report where that fails.
     let in_snapshots = snapshots.iter_mut().flat_map(generations::replicas_of);
     let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
     status
@@ -380,9 +412,9 @@ pub(crate) fn full_inventory(
 /// last request.
 fn inspect_when_settled(
     context: Context<'_>,
-    inspect: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
+    status_of: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
 ) -> Result<LocalStatus, InspectError> {
-    let mut status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
+    let mut status = status_of(inspect::host_state(context.system, context.toolstack)?)?;
     for _ in 0..3 {
         let looks_interrupted = status.fleet.here.snapshots.iter().any(|snapshot| {
             let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
@@ -391,7 +423,7 @@ fn inspect_when_settled(
         if !looks_interrupted || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
             break;
         }
-        status = inspect(inspect::host_state(context.system, context.toolstack)?)?;
+        status = status_of(inspect::host_state(context.system, context.toolstack)?)?;
     }
     Ok(status)
 }
@@ -404,7 +436,7 @@ fn shown_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
         host_state,
         &domus,
     ));
-    // A standby lists a domU whose notes are damaged, to show that problem.
+    // A domU with a config here and damaged notes is listed too, so that the damage is shown.
     for failed in audit::damaged_domu_notes(context.system) {
         if let OwnFile::DomuNotes(domu) = failed.file
             && !domus.contains(&domu)
@@ -437,6 +469,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
     domus.extend(host_state.taken_over(context.system).keys().cloned());
     let with_entry: HashSet<DomuName> = domus.iter().cloned().collect();
     for domain in &host_state.domains {
+        // A domain with another name than its domU, such as `web--incoming`, is from a migration.
         if let Some(domu) = domu_of(&domain.name)
             && !with_entry.contains(&domu)
             && (domain.name != domu.as_str() || may_be_on_drbd(context.system, host_state, &domu))
@@ -444,8 +477,9 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
             domus.push(domu);
         }
     }
-    // A standby is listed only if its replica is StandAlone, because of a possible split brain.
-    // `stray_replica_problems` reports those with more than one peer.
+    // A domU for which this host is only a standby is listed if its replica here is StandAlone,
+    // which may be a split brain. If the replica has several peers, `stray_replica_problems`
+    // reports it instead.
     let standalone = host_state
         .drbd
         .replicas

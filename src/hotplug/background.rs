@@ -1,5 +1,9 @@
 //! Short-lived background processes that demote a resource when no other process is left to do it:
 //! after a reservation has lapsed, or after a domU with `phy:` disks has migrated away.
+//!
+//! A *reservation* is a note that keeps a resource Primary for a while, for a disk that is about to
+//! be attached, as when a guest reboots. Each process checks twice a second whether its task is
+//! due.
 
 use crate::cli::block_drbd::BackgroundTask;
 use crate::core::drbd::Role;
@@ -20,13 +24,13 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often a task is tried. After that it is left to the operator: `status` shows the Primary.
-const ATTEMPTS: u32 = 10;
+/// How often a task may fail. After that it is left to the operator: `status` shows the Primary.
+const MAX_FAILURES: u32 = 10;
 
 pub(super) fn run(context: Context<'_>, task: &BackgroundTask) {
     let system = context.system;
     let mut failures = 0;
-    while failures < ATTEMPTS && system.sleep(INTERVAL) == SleepEnd::Elapsed {
+    while failures < MAX_FAILURES && system.sleep(INTERVAL) == SleepEnd::Elapsed {
         match step(context, task) {
             Ok(Flow::Continue) => {}
             Ok(Flow::Stop) => return,
@@ -48,8 +52,8 @@ pub fn step(context: Context<'_>, task: &BackgroundTask) -> Result<Flow, Message
     }
 }
 
-/// Demotes a resource once all its reservations have lapsed, unless it is in use. [`Flow::Continue`]
-/// means that it is too early, and the caller has to try again.
+/// Demotes a resource once all its reservations have lapsed, unless it is in use.
+/// [`Flow::Continue`] means that it is too early, and the caller has to try again.
 fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     let reservations = reservation::read(system, name);
     if reservations.is_empty() {
@@ -58,8 +62,9 @@ fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
     if reservations.iter().any(|r| r.is_valid(system)) {
         return Ok(Flow::Continue);
     }
-    let resource = LockedResource::lock(system, name, None)?;
-    // They may have changed while this process waited for the lock.
+    let arriving_domu = None;
+    let resource = LockedResource::lock(system, name, arriving_domu)?;
+    // The reservations may have changed while this process waited for the lock.
     if reservation::read(system, name) != reservations {
         return Ok(Flow::Continue);
     }
@@ -69,6 +74,7 @@ fn release(system: &dyn System, name: &ResourceName) -> Result<Flow, Message> {
             resource.demote()?;
             system.log(&format!("{name}: demoted, no domU has attached it"));
         }
+        // A claim changes DRBD's options, and the process that made it has not restored them.
         if reservations.iter().any(|r| r.purpose == ReservedFor::Claim) {
             actions::restore_configured_options(system, name)?;
         }
@@ -88,7 +94,8 @@ fn after_migration(
     let system = context.system;
     let status_file = status_file::read(system, &hostname::host(system)?)?;
     let entry = status_file.state_entry(domu);
-    if !entry.is_some_and(|entry| entry.is_unfinished() && !entry.state.is_incoming()) {
+    let is_leaving = entry.is_some_and(|entry| entry.is_unfinished() && !entry.state.is_incoming());
+    if !is_leaving {
         return Ok(Flow::Stop);
     }
     // `xl migrate` keeps the domU's lock until it ends.
@@ -98,13 +105,14 @@ fn after_migration(
     let host_state = inspect::host_state(system, context.toolstack)?;
     let mut domains = host_state.domains.iter();
     match domains.find_map(|domain| domain_name_kind(domu, &domain.name)) {
-        // xend goes on without `xm`.
+        // The migration is still going on: xend continues it even if `xm` has ended.
         Some(DomainNameKind::Migrating) => return Ok(Flow::Continue),
+        // The domU still has a domain here, which needs its disks.
         Some(_) => return Ok(Flow::Stop),
         None => {}
     }
     for name in resources {
-        // Without a Primary there, the domU may be rebooting here.
+        // Demote only if a peer is Primary. Otherwise the domU may be rebooting here.
         let replica = host_state.drbd.kernel_replica(name);
         if replica.is_some_and(|r| r.role == Role::Primary && has_primary_peer(r)) {
             actions::demote(system, name)?;

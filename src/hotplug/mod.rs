@@ -2,7 +2,7 @@
 //!
 //! Xen runs one process for each disk, all at once, and kills it after 40 seconds. During a
 //! migration the guest is paused meanwhile, so few programs are run, no other host is asked, and
-//! drbd.conf is taken from `migrate2`.
+//! drbd.conf is taken from a cache that `migrate2` has written.
 
 mod add;
 pub mod background;
@@ -38,16 +38,17 @@ pub fn run(context: Context<'_>, verb: &BlockDrbdVerb) -> CommandResult<i32> {
             return Ok(0);
         }
     };
+    // The directory of the disk's backend in xenstore.
     let path = context.environment.xenbus_path.as_deref().unwrap_or("");
     if store::domid(path).is_none() {
         let text = msg!("XENBUS_PATH names no disk. Only Xen runs this command.");
         return Err(Failure::new(Exit::Usage, text));
     }
     let system = context.system;
-    let until = system.clock() + WORK_LIMIT;
-    system.set_program_deadline(until);
+    let deadline = system.clock() + WORK_LIMIT;
+    system.set_program_deadline(deadline);
     let context = Context {
-        deadline: Some(until),
+        deadline: Some(deadline),
         ..context
     };
     let Err(why) = work(context, path) else {

@@ -15,7 +15,8 @@ use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::xen::store::{self, Backend};
 use std::time::Duration;
 
-/// How long to wait for the permission for two Primaries, which DRBD passes on asynchronously.
+/// How long to retry the promotion. `allow-two-primaries` may just have been set, and DRBD passes
+/// that on asynchronously.
 const PERMISSION_TIME: Duration = Duration::from_secs(2);
 
 /// Promotes the resource while a peer is Primary too, as for a guest that arrives, and attaches the
@@ -43,7 +44,12 @@ pub(super) fn as_second_primary(
     attached
 }
 
-/// Runs the steps of [`crate::core::start::claim`], with the attachment in place of the creation.
+/// Promotes the resource for a guest that starts, and attaches the disk. These are the steps of
+/// [`crate::core::start::claim`]: set fencing, promote, check the peers again, attach, and restore
+/// the options. `proof` is what has shown that no other host runs the domU.
+///
+/// A reservation is saved first. If this process is killed, that lapses, and a background process
+/// then demotes the resource and restores its options.
 pub(super) fn claim(
     context: Context<'_>,
     resource: &mut LockedResource<'_>,
@@ -58,7 +64,7 @@ pub(super) fn claim(
     let attached = promote_under_fencing(resource, proof, dead_peers)
         .and_then(|()| store::connect(system, &backend.path, minor));
     // A failed attachment is undone by a demotion. If that fails too, or this process has to stop,
-    // the reservation stays, and the process in the background cleans up when it lapses.
+    // the reservation stays, so that the background process cleans up.
     if context.should_stop() || (attached.is_err() && resource.demote().is_err()) {
         return attached;
     }

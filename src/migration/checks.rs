@@ -49,31 +49,21 @@ pub(crate) fn check(
     events::emit_plan(context, here, to, &objections);
     if !objections.is_empty() {
         let mut failure = refusal(context, &here.domu, to, &objections);
-        // The advice to add `--ignore` is left out if an older version has asked for the domU,
-        // because its `reverse` has no such option.
-        let is_older_home = context.asked_by.is_some()
-            && there.is_some_and(|there| !there.capabilities().supports(Ability::IgnoreOnReverse));
-        if !is_older_home {
+        if can_advise_ignoring(context, there) {
             failure.append_text(if migration.is_reverse {
                 ignore_hint_for_reverse(&here.domu, migration, &ignored, &objections)
             } else {
                 precheck::ignore_hint(&objections)
             });
         }
-        if let Some(there) = there.filter(|_| of_thirds.is_empty()) {
+        // A cold move is not suggested if a third host has an objection.
+        if let Some(there) = there
+            && of_thirds.is_empty()
+        {
             precheck::note_if_cold_works(&mut objections, here, there, migration, &ignored);
         }
         if objections.iter().any(|objection| objection.can_move_cold) {
-            failure.append_text(if migration.is_reverse {
-                let command = format!("{} --cold", OwnCommand::Reverse(&here.domu));
-                msg!(
-                    "\nTo shut it down and start it on {}, run there:\n  {}",
-                    to,
-                    command
-                )
-            } else {
-                msg!("\nTo shut it down and start it on {}, add: --cold", to)
-            });
+            failure.append_text(cold_move_hint(&here.domu, migration));
         }
         return Err(failure);
     }
@@ -92,6 +82,29 @@ pub(crate) fn check(
     Ok(())
 }
 
+/// Whether to advise `--ignore`. That is of no use if an older version has asked for the domU,
+/// because its `reverse` has no such option.
+fn can_advise_ignoring(context: Context<'_>, there: Option<&DomuSnapshot>) -> bool {
+    context.asked_by.is_none()
+        || there.is_none_or(|there| there.capabilities().supports(Ability::IgnoreOnReverse))
+}
+
+/// The lines of a refusal that suggest `--cold`.
+fn cold_move_hint(domu: &DomuName, migration: &Migration) -> Message {
+    let to = &migration.to;
+    if migration.is_reverse {
+        let command = format!("{} --cold", OwnCommand::Reverse(domu));
+        msg!(
+            "\nTo shut it down and start it on {}, run there:\n  {}",
+            to,
+            command
+        )
+    } else {
+        msg!("\nTo shut it down and start it on {}, add: --cold", to)
+    }
+}
+
+/// Warns of network settings that may cut the guest off on the target.
 fn warn_of_network(
     context: Context<'_>,
     source: &DomuSnapshot,
@@ -100,6 +113,7 @@ fn warn_of_network(
 ) {
     let mut notes = network::warnings(source, target);
     if migration.transfer == Transfer::Cold {
+        // A restart gives such cards new addresses. The source has both the domain and the config.
         notes.extend(network::cards_without_mac(source, source));
     }
     for note in notes {
@@ -219,19 +233,19 @@ pub(crate) fn dry_run(
     ignored: &[Check],
 ) -> CommandResult {
     check(context, here, there, migration, ignored)?;
-    let (us, to) = (&here.host, &migration.to);
+    let (source, to) = (&here.host, &migration.to);
     if migration.transfer == Transfer::Cold {
         context.out(msg!(
             "{} would be shut down on {} and started on {}. No changes made (dry run).",
             here.domu,
-            us,
+            source,
             to
         ));
         return Ok(Exit::Done);
     }
-    context.out(msg!("{}: {} -> {}", here.domu, us, to));
+    context.out(msg!("{}: {} -> {}", here.domu, source, to));
     for step in plan::plan(here, there, migration) {
-        context.out(session::step_line(&step, us, to));
+        context.out(session::step_line(&step, source, to));
     }
     if !migration.affected_resources.is_empty() {
         let resources = join(&migration.affected_resources, ", ");
@@ -258,7 +272,8 @@ pub(crate) fn refusal(
     let reader = us.as_ref().unwrap_or(to);
     let mut text = msg!("Cannot migrate {} to {} (no changes made):", domu, to);
     for objection in objections {
-        // The peer that has asked may have been asked itself, by a `rebalance` on any host.
+        // Advice is worded for the host on which it is read. If a peer has asked, that host is
+        // unknown: the peer may have been asked itself, by a `rebalance` on any host.
         let advice = match context.asked_by {
             Some(_) => objection.advice.clone(),
             None => objection.advice.as_seen_from(reader),
@@ -309,10 +324,13 @@ pub(crate) fn describe_refusals(
             advice
         );
     }
-    let cold = reported
+    let solved_by_cold_move = reported
         .iter()
         .filter(|(_, objection)| objection.can_move_cold);
-    let cold = join(unique(cold.flat_map(|(domus, _)| domus)), " ");
+    let cold = join(
+        unique(solved_by_cold_move.flat_map(|(domus, _)| domus)),
+        " ",
+    );
     let objections_reported: Vec<Objection> = reported
         .into_iter()
         .map(|(_, objection)| objection.clone())

@@ -21,6 +21,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TransportPauseLimit {
     pub max_pause: MaxPause,
+    /// Only slow the guest, and go on even if the pause will be too long.
     pub never_cancel: bool,
     pub domid: u32,
     pub vcpus: u32,
@@ -44,7 +45,7 @@ impl TransportPauseLimit {
 pub(super) struct PauseWatch<'a, 'p> {
     context: Context<'a>,
     here: &'p DomuSnapshot,
-    /// When the guest's pause began.
+    /// When the guest's pause began, by `System::clock`.
     suspended_at: Option<Duration>,
     /// The time from the suspend until the guest runs on the target.
     pub measured_pause: Option<Duration>,
@@ -65,10 +66,12 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         }
     }
 
+    /// Called when the guest is asked to suspend, which begins its pause.
     pub(super) fn on_suspend_request(&mut self) {
         self.suspended_at = Some(self.context.system.clock());
     }
 
+    /// Takes one line of the output of `xl migrate`, which includes the transport's notes.
     pub(super) fn on_line(&mut self, line: &str, progress: &Progress<'_>) {
         if xen::is_target_running_line(line) && self.measured_pause.is_none() {
             let now = self.context.system.clock();
@@ -79,7 +82,7 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         }
     }
 
-    /// Takes one note of the transport, and prints the warning that it calls for.
+    /// Prints or records what one note of the transport says. Its times are in milliseconds.
     fn on_note(&mut self, note: TransportNote) {
         let (context, us, domu) = (self.context, &self.here.host, &self.here.domu);
         let notice = |text: Message| context.console.print_message(To::Notice, &text);
@@ -128,7 +131,8 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
 /// Formats a pause as `0.8 s` or `25 s`.
 pub(super) fn format_seconds(milliseconds: u32) -> Message {
     let seconds = (f64::from(milliseconds) / 1000.0).max(0.1);
-    let digits = usize::from(seconds < 9.95);
+    // From 9.95 on, the number rounds to 10 or more, and gets no decimal.
+    let digits: usize = if seconds < 9.95 { 1 } else { 0 };
     msg!("{} s", format!("{seconds:.digits$}"))
 }
 
@@ -159,8 +163,8 @@ pub(super) fn lift_leftover_cap(context: Context<'_>, domu: &DomuName) -> Result
     Ok(())
 }
 
-/// The `--max-pause` in the domU's entry on that host. The migration was asked for without that
-/// entry, so an error in it is only a warning.
+/// The `--max-pause` in the domU's table entry on `host`. An invalid value is only warned of,
+/// because the migration that was asked for does not depend on that entry.
 pub(super) fn max_pause_in_entry(context: Context<'_>, host: &DomuSnapshot) -> Option<MaxPause> {
     let limit = host.max_pause.as_ref()?.parse().ok();
     if limit.is_none() {

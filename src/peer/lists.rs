@@ -1,5 +1,5 @@
-//! The requests that carry configs. They go through standard input, where no other process sees
-//! them.
+//! The requests that carry a list of domUs or a config between this host and a peer. Configs are
+//! sent through standard input, because other processes could read them in a command line.
 
 use super::{Answer, PeerError, RemoteHost};
 use crate::core::contact::{Ability, PeerCapabilities};
@@ -8,12 +8,17 @@ use crate::core::protocol::RequestKind;
 use crate::core::standby::list::{ListReceipt, ListTransfer};
 use crate::system::{Call, CallError, Input, Output};
 
+/// The time limit for sending a list.
+const SEND_LIST_SECONDS: u64 = 45;
+/// The time limit for the other requests.
+const REQUEST_SECONDS: u64 = 30;
+
 impl RemoteHost<'_> {
     /// The call that sends a list of domUs.
     pub(crate) fn list_call(&self, transfer: &ListTransfer) -> Call {
         Call {
             stdin: Input::Bytes(serde_json::to_vec(transfer).unwrap_or_default()),
-            ..self.call(RequestKind::TakeList, 45)
+            ..self.call(RequestKind::TakeList, SEND_LIST_SECONDS)
         }
     }
 
@@ -32,29 +37,30 @@ impl RemoteHost<'_> {
 
     /// The list that the peer has of this host; `None` if it does not send it.
     pub(crate) fn stored_list(&self) -> Option<ListTransfer> {
-        match self.ask(RequestKind::ReturnList, 30) {
+        match self.ask(RequestKind::ReturnList, REQUEST_SECONDS) {
             Ok(Answer::List(transfer)) => Some(*transfer),
             _ => None,
         }
     }
 
-    /// Stores a copy of a domU's config on the peer. An older one takes it only in the request.
+    /// Stores a copy of a domU's config on the peer. An older peer cannot read it from standard
+    /// input, and gets it as a part of the request.
     pub(crate) fn store_config(
         &self,
-        contact: PeerCapabilities,
+        capabilities: PeerCapabilities,
         domu: &DomuName,
         text: Vec<u8>,
     ) -> Result<(), PeerError> {
         let domu = domu.clone();
-        let answer = if contact.supports(Ability::Lists) {
+        let answer = if capabilities.supports(Ability::Lists) {
             let length = text.len();
             let call = Call {
                 stdin: Input::Bytes(text),
-                ..self.call(RequestKind::TakeConfig { domu, length }, 30)
+                ..self.call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
             };
             self.ask_with_call(&call, &mut || ())?
         } else {
-            self.ask(RequestKind::KeepConfig { domu, text }, 30)?
+            self.ask(RequestKind::KeepConfig { domu, text }, REQUEST_SECONDS)?
         };
         match answer {
             Answer::Ended(0) => Ok(()),

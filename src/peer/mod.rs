@@ -3,8 +3,12 @@
 //! An answer is one line of standard output: the name of the protocol and JSON. Text for a person
 //! comes on standard error. Any other text on standard output (from a `.bashrc`, say) is an error,
 //! because it would get into the memory stream of a migration.
+//!
+//! A [`RemoteHost`] has a method for each request, which gives an [`Answer`] or a [`PeerError`].
+//! The number that such a method passes to `call` or `ask` is its time limit in seconds.
 
 pub(crate) mod addresses;
+mod error;
 pub(crate) mod failed_login;
 mod follow;
 pub(crate) mod lines;
@@ -19,15 +23,13 @@ mod text;
 
 use crate::core::absence::PeerAbsence;
 use crate::core::action::Action;
-use crate::core::advice::{Advice, Note};
+use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::contact::{Ability, Release};
-use crate::core::exit::{Exit, Failure};
 use crate::core::fencing::{DataState, data_state};
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::lifecycle::request::LifecycleRequest;
-use crate::core::message::{Message, ToMessage};
-use crate::core::migration::precheck::Objection;
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName};
 use crate::core::needs::{Details, Inquiry};
 use crate::core::protocol;
@@ -44,6 +46,8 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
+pub use error::{PeerError, PeerFault};
+
 /// The answer to a request. The names of variants and fields are those of the protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -54,6 +58,7 @@ pub enum Answer {
     /// The answer to `looks`: a snapshot for each domU, in the order of the request.
     #[serde(rename = "looks")]
     Snapshots(Vec<DomuSnapshot>),
+    /// The answer to a request for the inventory.
     Survey(Box<Inventory>),
     Details(Details),
     /// The answer to `hear`: whether each host can be reached, in the order of the request.
@@ -73,7 +78,7 @@ pub enum Answer {
         done: Vec<String>,
         /// Why the next one failed.
         failed: Option<String>,
-        /// The parts of `failed`.
+        /// `failed` as a message that the asking host can translate.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<StoredMessage>,
     },
@@ -106,6 +111,7 @@ impl Answer {
 
     /// The answer as it is printed for the host that has asked.
     pub fn line(&self) -> String {
+        // The version in an inventory is disguised, or `check` of release 0.1.0 would warn of it.
         let json = if let Answer::Survey(_) = self {
             let mut answer = serde_json::to_value(self).unwrap_or_default();
             release::hide_version(&mut answer);
@@ -114,111 +120,6 @@ impl Answer {
             serde_json::to_string(self).unwrap_or_default()
         };
         format!("xen-migrate/{PROTOCOL} {json}")
-    }
-}
-
-/// Why there is no answer, or not the expected one.
-#[derive(Debug, Clone)]
-pub struct PeerError {
-    host: HostName,
-    pub fault: PeerFault,
-    /// The text of ssh or of the peer.
-    pub detail: Message,
-    pub advice: Option<Advice>,
-}
-
-/// How a request has failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PeerFault {
-    /// ssh could not connect or log in. Nothing was changed on the peer.
-    Unreachable(SshFailure),
-    /// The peer has refused the request, and changed nothing.
-    Refused,
-    /// An action failed, but it or others before may have changed something.
-    Failed,
-    /// The answer is not one of this protocol.
-    Invalid,
-    /// The connection was lost, or the program on the peer was killed, after the request was sent.
-    /// Something may have been changed.
-    Lost,
-}
-
-/// The message includes the advice.
-impl ToMessage for PeerError {
-    fn to_message(&self) -> Message {
-        Note::new(self.message(), self.advice.clone()).to_message()
-    }
-}
-
-impl From<PeerError> for Message {
-    fn from(error: PeerError) -> Message {
-        error.to_message()
-    }
-}
-
-impl PeerError {
-    /// The error without the advice, for logs, files and other hosts.
-    pub fn reason(&self) -> String {
-        self.message().english()
-    }
-
-    /// The error without the advice, for a person.
-    pub fn message(&self) -> Message {
-        let PeerError { host, detail, .. } = self;
-        match self.fault {
-            _ if self.is_silence() => msg!("{} is unreachable ({})", host, detail),
-            PeerFault::Unreachable(_) => msg!("cannot connect to {}: {}", host, detail),
-            PeerFault::Refused => msg!("{} refused: {}", host, detail),
-            PeerFault::Failed => msg!("{}: {}", host, detail),
-            PeerFault::Invalid => msg!(
-                "{} answered what xen-migrate does not understand: {}",
-                host,
-                detail
-            ),
-            PeerFault::Lost => msg!("{} stopped answering: {}", host, detail),
-        }
-    }
-
-    /// The error as a reason not to migrate to this host.
-    pub(crate) fn objection(&self) -> Objection {
-        let ping = OwnCommand::Ping(self.host.as_str()).as_see();
-        Objection::unreachable(self.message(), self.advice.clone().unwrap_or(ping))
-    }
-
-    /// Whether the peer did not react at all, so it may be dead. Any other error comes from a host
-    /// that is up, or from this one.
-    pub(crate) fn is_silence(&self) -> bool {
-        matches!(self.fault, PeerFault::Unreachable(trouble) if trouble.is_silence())
-    }
-
-    /// Whether the peer's sshd does not let the key in.
-    pub(crate) fn is_key_denied(&self) -> bool {
-        self.fault == PeerFault::Unreachable(SshFailure::NotAuthorised)
-    }
-
-    /// Whether the same request may succeed a moment later.
-    pub(crate) fn is_transient(&self) -> bool {
-        match self.fault {
-            PeerFault::Lost => true,
-            PeerFault::Unreachable(trouble) => matches!(
-                trouble,
-                SshFailure::Unreachable
-                    | SshFailure::NoNetwork
-                    | SshFailure::NoSession
-                    | SshFailure::DroppedBySshd
-            ),
-            _ => false,
-        }
-    }
-
-    /// Whether the request has certainly changed nothing on the peer.
-    pub(crate) fn has_changed_nothing(&self) -> bool {
-        matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
-    }
-
-    /// Whether the peer has an older version, which does not know the request.
-    pub(crate) fn is_unknown_request(&self) -> bool {
-        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail.english())
     }
 }
 
@@ -423,9 +324,10 @@ impl<'a> RemoteHost<'a> {
             let part = |count: usize| kind(rest[..count].to_vec());
             let fits =
                 |count: &usize| self.request(part(*count)).to_string().len() <= MAX_REQUEST_BYTES;
+            // As many items as fit into one request, but at least one.
             let count = (1..=rest.len()).rev().find(fits).unwrap_or(1);
-            let (now, later) = rest.split_at(count);
-            calls.push((self.call(part(count), 90), now));
+            let (sent, later) = rest.split_at(count);
+            calls.push((self.call(part(count), 90), sent));
             rest = later;
         }
         calls
@@ -628,10 +530,10 @@ impl<'a> RemoteHost<'a> {
     /// the error of the lost connection is returned.
     fn ask_with_call(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Answer, PeerError> {
         let until = self.system.clock() + Duration::from_secs(20);
-        let mut answer = retry::run_beside(self.system, call, work);
+        let mut output = retry::run_beside(self.system, call, work);
         let mut lost = None;
         loop {
-            match (self.read_answer(answer), lost) {
+            match (self.read_answer(output), lost) {
                 (Err(error), _)
                     if error.fault == PeerFault::Lost
                         && self.system.clock() < until
@@ -642,7 +544,7 @@ impl<'a> RemoteHost<'a> {
                 (Err(new), Some(error)) if new.fault == PeerFault::Refused => return Err(error),
                 (answer, _) => return answer,
             }
-            answer = retry::run(self.system, call);
+            output = retry::run(self.system, call);
         }
     }
 
@@ -680,21 +582,23 @@ impl<'a> RemoteHost<'a> {
 
     /// The error for an ssh that has failed.
     fn ssh_error(&self, output: &Output) -> PeerError {
-        let trouble = match SshFailure::of(&output.stderr).filter(|_| output.stdout.is_empty()) {
+        // It counts as a failure to connect only if ssh says so and the peer has printed nothing.
+        // Otherwise the request may have arrived.
+        let failure = match SshFailure::of(&output.stderr).filter(|_| output.stdout.is_empty()) {
             None => return self.error(PeerFault::Lost, connection_error(output)),
             Some(SshFailure::NotAuthorised) if ssh::has_passphrase(self.system, &self.us) => {
                 SshFailure::Passphrase
             }
-            Some(trouble) => trouble,
+            Some(failure) => failure,
         };
         let text = last_lines(&output.stderr);
-        let text = match trouble {
+        let text = match failure {
             SshFailure::DroppedBySshd => {
                 format!("its sshd refuses connections for the moment ({text})")
             }
             _ => ssh::without_host_and_port(&text).to_string(),
         };
-        self.unreachable(trouble, text, &output.stderr)
+        self.unreachable(failure, text, &output.stderr)
     }
 
     /// The error for output that is no answer of this protocol.
@@ -731,10 +635,10 @@ impl<'a> RemoteHost<'a> {
         self.error(PeerFault::Lost, text)
     }
 
-    fn unreachable(&self, trouble: SshFailure, text: String, stderr: &str) -> PeerError {
+    fn unreachable(&self, failure: SshFailure, text: String, stderr: &str) -> PeerError {
         PeerError {
-            advice: Some(trouble.advice(self.system, &self.us, &self.host, stderr)),
-            ..self.error(PeerFault::Unreachable(trouble), text)
+            advice: Some(failure.advice(self.system, &self.us, &self.host, stderr)),
+            ..self.error(PeerFault::Unreachable(failure), text)
         }
     }
 
@@ -747,7 +651,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     fn error(&self, fault: PeerFault, text: String) -> PeerError {
-        // ssh's command line quotes the request.
+        // The text may quote ssh's command line, and so a config in the request, which is removed.
         self.error_with_message(fault, Message::plain(protocol::without_config(&text)))
     }
 
@@ -761,7 +665,8 @@ impl<'a> RemoteHost<'a> {
     }
 }
 
-/// A reason that has come without its parts. It may quote the request.
+/// Makes a message of a reason that has come as English text only. If the text quotes a config from
+/// the request, that is removed.
 fn reason_of_older_peer(text: &str) -> Message {
     Message::of_older_release(protocol::without_config(text))
 }
@@ -791,17 +696,6 @@ fn parse_answer(json: &str) -> Option<Answer> {
     make_printable(&mut answer);
     release::restore_version(&mut answer);
     serde_json::from_value(answer).ok()
-}
-
-impl From<PeerError> for Failure {
-    fn from(error: PeerError) -> Failure {
-        let exit = match error.fault {
-            PeerFault::Refused => Exit::Refused,
-            PeerFault::Failed => Exit::Failed,
-            _ => Exit::Unreachable,
-        };
-        Failure::of_note(exit, Note::new(error.message(), error.advice))
-    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Starts one domU by its name, with the same checks as at boot. If they fail, the start is not
 //! left to the daemon to try again.
+//!
+//! The steps are: find the config, ask the gate, claim the disks, create the domain, and record
+//! where the domU now runs.
 
 use crate::core::asked::IfRequested;
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
@@ -31,6 +34,8 @@ use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
 use std::time::Duration;
 
+/// Starts the domU, and returns the exit code. It is no error if it is running here already.
+/// `trust_quorum`: DRBD's quorum counts as proof that the missing peers do not run it.
 pub(crate) fn start(
     context: Context<'_>,
     domu: &DomuName,
@@ -67,18 +72,19 @@ pub(crate) fn start_with_answered_hosts(
         &mut starter.boot_state,
         inquiry,
     )?;
-    let recording = claim
+    let history_entry = claim
         .as_ref()
         .ok()
         .map(|claim| claim.begin_history_entry(context));
+    // This creates the domain if the claim has succeeded, and saves the boot state.
     let StartResult {
-        outcome: result,
+        outcome,
         save_error,
         ..
     } = starter.finish(wanted, claim);
-    let is_started = matches!(result, StartOutcome::Started(_));
-    if let Some(recording) = recording {
-        recording.end(if is_started { Exit::Done } else { Exit::Failed });
+    let is_started = matches!(outcome, StartOutcome::Started(_));
+    if let Some(history_entry) = history_entry {
+        history_entry.end(if is_started { Exit::Done } else { Exit::Failed });
     }
     if let Some(why) = save_error {
         return Err(failed(why));
@@ -87,7 +93,7 @@ pub(crate) fn start_with_answered_hosts(
         record_start(context, &host_state, planned, &inquiry.last_snapshots);
     }
     let host = &host_state.host;
-    let text = match result {
+    let text = match outcome {
         StartOutcome::Started(_) => msg!("{} is now running on {}.", domu, host),
         StartOutcome::Decided(Decision::Exists(evidence)) if evidence.is_healthy => {
             msg!("{} is already running on {}.", domu, host)
@@ -115,7 +121,7 @@ pub(crate) fn find_config(
     domu: &DomuName,
 ) -> Result<PlannedStart, Failure> {
     let system = context.system;
-    let Some(config) = host_state.find_config(system, domu).0 else {
+    let (Some(config), _) = host_state.find_config(system, domu) else {
         if !host_state.knows_domu(system, domu) {
             return Err(fleet::domu_not_found(context, host_state, domu));
         }
@@ -150,6 +156,7 @@ fn claim_after_possible_reboot<'a>(
     let (system, planned) = (context.system, wanted.planned);
     let file = planned.boot_file_name().unwrap_or(&planned.path);
     match decide_and_claim(system, host_state, wanted, boot_state, inquiry) {
+        // `decide_and_claim` puts the config into `maybe_rebooting` if that is why it must wait.
         Err(StartOutcome::Decided(Decision::Wait(why)))
             if boot_state.maybe_rebooting.remove(file) =>
         {
@@ -176,7 +183,8 @@ fn record_start(
 ) {
     let (system, domu) = (context.system, &planned.domu);
     let mut here = host_state.minimal_snapshot_for_disks(system, domu, &planned.disks);
-    here.config = IfRequested::Known(host_state.find_config(system, domu).0);
+    let (config, _) = host_state.find_config(system, domu);
+    here.config = IfRequested::Known(config);
     let event = PlacementEvent::RunsOn {
         host: &here.host,
         lost_hosts: &absent_hosts_not_declared_dead(system, host_state, planned, others),
@@ -220,15 +228,15 @@ pub(crate) fn decide_and_claim<'a>(
     let planned = wanted.planned;
     let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
     let mut resources = resources_of(&planned.disks).into_iter();
-    let two_primaries = resources.any(|name| host_state.allows_two_primaries(name));
-    // With xend, a start that relies on the other hosts' answers needs the same delay: xend does
-    // not tell of a guest that is between two domains of a reboot.
-    let two_primaries = two_primaries
-        || host_state.toolstack == Toolstack::Xm
-            && storage::start_needs_all_sharing_hosts(&planned.disks);
+    // A claim is delayed if DRBD would not keep it from overlapping with a reboot on another host.
+    // That is so if two Primaries are allowed. With xend it is also so for a start that relies on
+    // the other hosts' answers: xend does not tell of a guest between two domains of a reboot.
+    let could_miss_reboot = resources.any(|name| host_state.allows_two_primaries(name))
+        || (host_state.toolstack == Toolstack::Xm
+            && storage::start_needs_all_sharing_hosts(&planned.disks));
     let now = Moment::from(system.now());
     let file = planned.boot_file_name().unwrap_or(&planned.path);
-    match boot_state.delay_claim(file, now, decided, two_primaries) {
+    match boot_state.delay_claim(file, now, decided, could_miss_reboot) {
         Decision::Claim(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
         decision => Err(StartOutcome::Decided(decision)),
     }

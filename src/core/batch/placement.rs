@@ -1,5 +1,9 @@
 //! Assigns domUs to hosts: each to the first host of its list with enough free memory. If there is
 //! none, a domU that was assigned before is moved to another host of its own list.
+//!
+//! For example, hosts A and B each have room for one domU. `web` may go to A or B, and was given A.
+//! If `db` then fits only on A, `web` is moved to B to make room. Only the plan changes: nothing
+//! migrates here.
 
 use std::cmp::Reverse;
 
@@ -15,84 +19,76 @@ pub(crate) struct MemoryDemand {
 /// The memory that a domU would take on one host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryOnHost {
-    /// An index in `free`.
+    /// The host, as an index in the `free` memory that [`assign`] is given.
     pub host_index: usize,
     pub size: u64,
 }
 
 /// Returns for each domU an index in its own `options`, or `None` if no host has enough memory.
 /// `free`: the free memory of each host.
-pub(crate) fn assign(needs: &[MemoryDemand], free: &[u64]) -> Vec<Option<usize>> {
-    // A domU with few hosts to choose from comes first, of several the largest.
-    let mut order: Vec<usize> = (0..needs.len()).collect();
-    order.sort_by_key(|n| {
-        let MemoryDemand {
-            has_low_priority: comes_last,
-            options: allotments,
-        } = &needs[*n];
-        let size = allotments.iter().map(|allotment| allotment.size).max();
-        (*comes_last, allotments.len(), Reverse(size))
+pub(crate) fn assign(demands: &[MemoryDemand], free: &[u64]) -> Vec<Option<usize>> {
+    // DomUs of low priority come last. Otherwise those with the fewest hosts to choose from come
+    // first, and among them the largest, because they are the hardest to place.
+    let mut order: Vec<usize> = (0..demands.len()).collect();
+    order.sort_by_key(|domu| {
+        let demand = &demands[*domu];
+        let size = demand.options.iter().map(|option| option.size).max();
+        (demand.has_low_priority, demand.options.len(), Reverse(size))
     });
     let mut free = free.to_vec();
-    let mut places = vec![None; needs.len()];
-    for n in order {
+    let mut choices = vec![None; demands.len()];
+    for domu in order {
         let mut tried = vec![false; free.len()];
-        place(n, needs, &mut free, &mut places, &mut tried);
+        place(domu, demands, &mut free, &mut choices, &mut tried);
     }
-    places
+    choices
 }
 
-/// Assigns one domU, and moves others if it must (an augmenting path). `tried`: the hosts from
-/// which a domU was to be moved already.
+/// Assigns one domU, and moves others if it must (an augmenting path). Returns whether it has found
+/// room. If not, `free` and `choices` are as before.
+///
+/// `domu` is an index in `demands`. `choices` has the option that each domU was given so far.
+/// `tried` marks the hosts on which this search has tried to make room, so that it cannot loop.
 fn place(
-    n: usize,
-    needs: &[MemoryDemand],
+    domu: usize,
+    demands: &[MemoryDemand],
     free: &mut [u64],
-    places: &mut [Option<usize>],
+    choices: &mut [Option<usize>],
     tried: &mut [bool],
 ) -> bool {
-    let allotments = needs[n].options.iter().copied().enumerate();
-    for (
-        rank,
-        MemoryOnHost {
-            host_index: host,
-            size,
-        },
-    ) in allotments.clone()
-    {
-        if free[host] >= size {
-            free[host] -= size;
-            places[n] = Some(rank);
+    let options = &demands[domu].options;
+    // Take the first host that has room as it is.
+    for (choice, option) in options.iter().enumerate() {
+        if free[option.host_index] >= option.size {
+            free[option.host_index] -= option.size;
+            choices[domu] = Some(choice);
             return true;
         }
     }
-    for (
-        rank,
-        MemoryOnHost {
-            host_index: host,
-            size,
-        },
-    ) in allotments
-    {
-        if std::mem::replace(&mut tried[host], true) {
+    // Otherwise take the place of another domU, if that one can be placed elsewhere.
+    for (choice, option) in options.iter().enumerate() {
+        let (host, size) = (option.host_index, option.size);
+        if tried[host] {
             continue;
         }
-        for other in 0..needs.len() {
-            let Some(before) = places[other] else {
+        tried[host] = true;
+        for other in 0..demands.len() {
+            let Some(old_choice) = choices[other] else {
                 continue;
             };
-            let taken = needs[other].options[before];
-            if taken.host_index != host || free[host] + taken.size < size {
+            let occupied = demands[other].options[old_choice];
+            if occupied.host_index != host || free[host] + occupied.size < size {
                 continue;
             }
-            free[host] = free[host] + taken.size - size;
-            places[other] = None;
-            if place(other, needs, free, places, tried) {
-                places[n] = Some(rank);
+            free[host] = free[host] + occupied.size - size;
+            choices[other] = None;
+            if place(other, demands, free, choices, tried) {
+                choices[domu] = Some(choice);
                 return true;
             }
-            free[host] = free[host] + size - taken.size;
-            places[other] = Some(before);
+            // The other domU fits nowhere else, so it gets its place back.
+            free[host] = free[host] + size - occupied.size;
+            choices[other] = Some(old_choice);
         }
     }
     false

@@ -6,8 +6,8 @@
 //! Links are not followed, because they do not exist while the resource is down.
 //!
 //! A name that looks like DRBD and is not understood is an error, and never counts as "no
-//! DRBD": the domU could then be started twice. What lies below any other path is for
-//! [`crate::core::storage`].
+//! DRBD": the domU could then be started twice. Any other path may still lie on DRBD, as a logical
+//! volume can. [`crate::core::storage`] finds that out.
 
 use crate::core::command::OwnCommand;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, ResourceConfig, UnusableResource};
@@ -129,8 +129,8 @@ pub(crate) fn parse_script_target(target: &str) -> Result<(ResourceName, Option<
     let words = target.strip_prefix("drbd:").unwrap_or(target);
     match words.split_once('/') {
         Some((name, volume)) => {
-            let (resource, volume) = (resource_name(name)?, number(volume));
-            let volume = volume.ok_or_else(|| not_understood(words))?;
+            let resource = resource_name(name)?;
+            let volume = number(volume).ok_or_else(|| not_understood(words))?;
             Ok((resource, Some(volume)))
         }
         None => Ok((resource_name(words)?, None)),
@@ -145,6 +145,7 @@ fn classify_path(target: &str) -> Result<DrbdUse, String> {
     let unknown = || Err(not_understood(target));
     let parts = target.split('/').filter(|p| !p.is_empty() && *p != ".");
     let parts: Vec<&str> = parts.collect();
+    // Where such a path leads cannot be told from its text, so it is refused if it hints at DRBD.
     if !target.starts_with('/') || parts.contains(&"..") {
         let is_relative_drbd = !target.starts_with('/') && target.starts_with("drbd");
         let is_hidden_drbd = parts.contains(&"..") && parts.iter().any(|p| p.contains("drbd"));
@@ -168,10 +169,11 @@ fn classify_path(target: &str) -> Result<DrbdUse, String> {
             Ok(DrbdUse::ByDisk(format!("/dev/{}", lower.join("/"))))
         }
         ["dev", device] if device.starts_with("drbd") => match &device["drbd".len()..] {
-            private if private.len() > 1 && private.starts_with('_') => Ok(DrbdUse::Device(path)),
+            suffix if suffix.len() > 1 && suffix.starts_with('_') => Ok(DrbdUse::Device(path)),
             minor => number(minor).map_or_else(unknown, |minor| Ok(DrbdUse::Minor(minor))),
         },
-        // Any other `/dev/drbd…/…` is a logical volume of a volume group with such a name.
+        // The next two arms refuse paths such as `/dev/drbd/by-x/…`, `/dev/drbd/0` and
+        // `/dev/drbd0/…`. Any other `/dev/drbd…/…` is a logical volume in a group of that name.
         ["dev", "drbd", entry, ..] if entry.starts_with("by-") || starts_with_digit(entry) => {
             unknown()
         }
@@ -180,6 +182,7 @@ fn classify_path(target: &str) -> Result<DrbdUse, String> {
         }
         // DRBD's major number is 147.
         ["dev", "block", number] if number.starts_with("147:") => unknown(),
+        // A link of udev may lead to DRBD. `dm-name-drbd…` is a device of device-mapper, though.
         ["dev", "disk", .., link] if link.contains("drbd") && !link.starts_with("dm-name-drbd") => {
             unknown()
         }
@@ -247,8 +250,8 @@ pub fn resolve_resource(
 ) -> Result<Option<ResourceName>, String> {
     let by_name = |name: &ResourceName| {
         let mut configured = configured.iter();
-        let file = configured.find(|c| c.resource == *name);
-        file.ok_or_else(|| not_configured(&format!("the resource {name}")))
+        let found = configured.find(|config| config.resource == *name);
+        found.ok_or_else(|| not_configured(&format!("the resource {name}")))
     };
     let with_volume = |name: &ResourceName, volume: u32| {
         if by_name(name)?.volumes.iter().any(|v| v.number == volume) {
@@ -280,6 +283,7 @@ pub fn resolve_resource(
             resource,
             volume: None,
         } => match by_name(resource)?.volumes.as_slice() {
+            // A volume is implicit if drbd.conf has no `volume` section for it.
             [only] if only.implicit => Ok(Some(resource.clone())),
             [_] => Err(by_res_directory_error(resource)),
             volumes => needs_volume_error(resource, volumes.len()),
@@ -350,7 +354,7 @@ fn owner(
 /// Whether two paths are the same disk: they are equal, or they are `/dev/VG/LV` and
 /// `/dev/mapper/VG-LV`.
 fn same_disk(a: &str, b: &str) -> bool {
-    fn mapper(path: &str) -> Option<String> {
+    fn mapper_path(path: &str) -> Option<String> {
         let (group, volume) = path.strip_prefix("/dev/")?.split_once('/')?;
         (!volume.contains('/') && group != "mapper").then(|| {
             format!(
@@ -360,7 +364,7 @@ fn same_disk(a: &str, b: &str) -> bool {
             )
         })
     }
-    a == b || mapper(a).as_deref() == Some(b) || mapper(b).as_deref() == Some(a)
+    a == b || mapper_path(a).as_deref() == Some(b) || mapper_path(b).as_deref() == Some(a)
 }
 
 #[cfg(test)]

@@ -3,6 +3,9 @@
 //!
 //! It reports what the migration itself would refuse ([`crate::core::migration::precheck`]). A peer
 //! needs no table entry to send a domU back: its state file says where the domU came from.
+//!
+//! The results are added to `findings`. Each has a subject and a word for its kind, such as
+//! `"drbd"`. A *partner* is a host of the domU's entry.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -30,7 +33,8 @@ pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Checks one domU: its problems, and then the migration that fits where it is.
+/// Checks one domU: its problems, and then the migration that fits where it is. That is the return
+/// if it runs on another host, and otherwise the migration to each partner.
 fn check_domu(
     facts: &HostFacts<'_>,
     checked: &CheckedDomu,
@@ -45,7 +49,7 @@ fn check_domu(
             Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
                 findings.push(Finding::warning(domu, "table", note));
             }
-            // The checks of a migration do not report this, as it prevents none away from here.
+            // The checks of a migration do not report this, as the domU can still leave.
             Problem::LocalDiskFailed { .. } if problem.host == here.host => {
                 findings.push(Finding::fault(domu, "drbd", note));
             }
@@ -59,7 +63,7 @@ fn check_domu(
             _ => {}
         }
     }
-    findings.extend(lost_at_start(facts, &on_all_hosts, here));
+    findings.extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
     if let Some(running) = on_all_hosts
         .current_host()
         .and_then(|on_host| on_host.snapshot)
@@ -82,38 +86,7 @@ fn check_domu(
         return findings.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
     }
     if checked.partners.is_empty() {
-        // The domU has no valid entry, so there is no migration to check.
-        if let Some(split) = running_twice_warning(here) {
-            let advice = Advice::recover(domu);
-            findings.push(Finding::fault(
-                domu,
-                "drbd",
-                Note::new(split.what, [advice]),
-            ));
-        }
-        // The error in its entry is a finding of its own.
-        if checked.table_line.is_some() {
-            return;
-        }
-        if let Some(takeover) = facts.here.taken_over.get(domu) {
-            let what = match &takeover.home {
-                Some(home) => msg!("taken over from {}", home),
-                None => msg!("taken over; its home is unknown"),
-            };
-            return findings.push(Finding::ok(domu, "domu", what));
-        }
-        if let Some(why) = here.why_tied_to_this_host() {
-            return findings.push(Finding::warning(
-                domu,
-                "disks",
-                Note::new(why, [own_resource_advice()]),
-            ));
-        }
-        let path = migrate_tab::PATH;
-        let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
-        let init = OwnCommand::InitWrite.to_string();
-        let advice = Advice::If(msg!("no other host lists it"), init);
-        return findings.push(Finding::warning(domu, "table", Note::new(what, [advice])));
+        return check_without_valid_entry(facts, checked, here, findings);
     }
     if let Some(line) = checked.table_line
         && on_all_hosts.location == Location::NotFound
@@ -121,25 +94,67 @@ fn check_domu(
     {
         let path = migrate_tab::PATH;
         let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
-        let others: Vec<&DomuName> = facts
-            .known_domu_names
-            .iter()
-            .filter(|name| *name != domu)
-            .collect();
-        let meant = similar::most_similar(domu.as_str(), &others);
-        let advice = meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)));
-        return findings.push(Finding::fault(
-            Subject::File("table"),
-            "table",
-            Note::new(what, advice),
-        ));
+        let note = Note::new(what, suggest_similar_name(facts, domu));
+        return findings.push(Finding::fault(Subject::File("table"), "table", note));
     }
     check_migrations_to_partners(facts, checked, here, &on_all_hosts, findings);
 }
 
+/// Checks a domU that has no valid entry in the table, and so no migration to check.
+fn check_without_valid_entry(
+    facts: &HostFacts<'_>,
+    checked: &CheckedDomu,
+    here: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    let domu = &checked.domu;
+    if let Some(split) = running_twice_warning(here) {
+        let advice = Advice::recover(domu);
+        findings.push(Finding::fault(
+            domu,
+            "drbd",
+            Note::new(split.what, [advice]),
+        ));
+    }
+    // The error in its entry is a finding of its own.
+    if checked.table_line.is_some() {
+        return;
+    }
+    if let Some(takeover) = facts.here.taken_over.get(domu) {
+        let what = match &takeover.home {
+            Some(home) => msg!("taken over from {}", home),
+            None => msg!("taken over; its home is unknown"),
+        };
+        return findings.push(Finding::ok(domu, "domu", what));
+    }
+    if let Some(why) = here.why_tied_to_this_host() {
+        return findings.push(Finding::warning(
+            domu,
+            "disks",
+            Note::new(why, [own_resource_advice()]),
+        ));
+    }
+    let path = migrate_tab::PATH;
+    let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
+    let init = OwnCommand::InitWrite.to_string();
+    let advice = Advice::If(msg!("no other host lists it"), init);
+    findings.push(Finding::warning(domu, "table", Note::new(what, [advice])));
+}
+
+/// Suggests the known domU that a mistyped name may mean.
+fn suggest_similar_name(facts: &HostFacts<'_>, domu: &DomuName) -> Option<Advice> {
+    let others: Vec<&DomuName> = facts
+        .known_domu_names
+        .iter()
+        .filter(|name| *name != domu)
+        .collect();
+    let meant = similar::most_similar(domu.as_str(), &others);
+    meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)))
+}
+
 /// The warning for a running domU that has disks, network cards or memory that its config here
 /// lacks.
-fn lost_at_start(
+fn warning_of_loss_at_restart(
     facts: &HostFacts<'_>,
     on_all_hosts: &Domu<'_>,
     here: &DomuSnapshot,
@@ -207,50 +222,18 @@ fn check_migrations_to_partners(
         .any(|fault| Some(fault.line) == checked.table_line);
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
-        let own = partner.objections.iter();
-        let own = own.filter(|objection| {
-            !common
+        for objection in &partner.objections {
+            if !common
                 .iter()
                 .any(|reported| reported.what == objection.what)
-        });
-        findings.extend(own.map(|objection| finding(&about, objection)));
+            {
+                findings.push(finding(&about, objection));
+            }
+        }
         let Some(there) = partner.there else {
             continue;
         };
-        for what in configs::missed_changes(here, there) {
-            let fix = OwnCommand::CheckSync.as_fix();
-            findings.push(Finding::warning(&about, "config", Note::new(what, [fix])));
-        }
-        if configs::has_other_disks_in_copy(here, there) {
-            let what = msg!(
-                "{} has taken it over, with other disks in its config",
-                there.host
-            );
-            findings.push(Finding::warning(
-                &about,
-                "config",
-                Note::new(what, [configs::advice_to_compare_configs()]),
-            ));
-        }
-        bridge_settings(here, there, findings);
-        for what in precheck::cautions(here, there) {
-            findings.push(Finding::warning(&about, "guest", what));
-        }
-        if precheck::has_no_way_back(here, there) && !facts.lacks_way_back(partner.host) {
-            let what = msg!(
-                "{} has no migration key, so {} cannot come back",
-                partner.host,
-                domu
-            );
-            let setup = OwnCommand::Setup(here.host.as_str())
-                .as_fix()
-                .on(partner.host);
-            findings.push(Finding::warning(
-                &about,
-                "way-back",
-                Note::new(what, [setup]),
-            ));
-        }
+        warn_about_partner(facts, domu, partner.host, here, there, findings);
         let has_no_lasting_objection = partner
             .objections
             .iter()
@@ -276,8 +259,56 @@ fn check_migrations_to_partners(
     }
 }
 
+/// Warns of what does not prevent the migration to `partner`, but may cause trouble afterwards.
+fn warn_about_partner(
+    facts: &HostFacts<'_>,
+    domu: &DomuName,
+    partner: &HostName,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    let about = Subject::Migration(domu.clone(), partner.clone());
+    for what in configs::missed_changes(here, there) {
+        let fix = OwnCommand::CheckSync.as_fix();
+        findings.push(Finding::warning(&about, "config", Note::new(what, [fix])));
+    }
+    if configs::has_other_disks_in_copy(here, there) {
+        let what = msg!(
+            "{} has taken it over, with other disks in its config",
+            there.host
+        );
+        findings.push(Finding::warning(
+            &about,
+            "config",
+            Note::new(what, [configs::advice_to_compare_configs()]),
+        ));
+    }
+    warn_of_bridge_settings(here, there, findings);
+    for what in precheck::cautions(here, there) {
+        findings.push(Finding::warning(&about, "guest", what));
+    }
+    if precheck::has_no_way_back(here, there) && !facts.lacks_way_back(partner) {
+        let what = msg!(
+            "{} has no migration key, so {} cannot come back",
+            partner,
+            domu
+        );
+        let setup = OwnCommand::Setup(here.host.as_str()).as_fix().on(partner);
+        findings.push(Finding::warning(
+            &about,
+            "way-back",
+            Note::new(what, [setup]),
+        ));
+    }
+}
+
 /// Warns of the settings of bridges, each once, however many domUs are on it.
-fn bridge_settings(source: &DomuSnapshot, target: &DomuSnapshot, findings: &mut Vec<Finding>) {
+fn warn_of_bridge_settings(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    findings: &mut Vec<Finding>,
+) {
     for note in network::warnings(source, target) {
         let finding = Finding::warning(&target.host, "bridges", note);
         if !findings.contains(&finding) {
@@ -306,26 +337,26 @@ impl<'a> PartnerCheck<'a> {
             own_transport: checked.own_transport,
             ..Migration::to(host, facts.here.now)
         };
-        let mut against = objections(here, there, &migration);
-        // Without the key, a migration is checked by what this host shows. With the key, an
-        // unreachable host has a finding of its own, which covers its DRBD connections. So only the
-        // objections about the domU itself are kept.
+        let mut objections = objections(here, there, &migration);
+        // If this host has a migration key and the partner did not answer, the partner has a
+        // finding of its own, which covers its DRBD connections. So only the objections about the
+        // domU itself are kept. Without a key no partner can answer, and all objections are kept.
         if there.is_none() && facts.key.state != KeyState::Missing {
-            against.retain(|objection| {
+            objections.retain(|objection| {
                 matches!(
                     objection.check,
                     Check::Domu | Check::Interrupted | Check::Busy | Check::Disks | Check::Devices
                 )
             });
         }
-        // A stopped domU is no fault, and is reported once.
+        // That the domU is stopped is no fault. It is reported as "ready, but stopped".
         if here.domains.is_empty() && here.read_errors.is_empty() {
-            against.retain(|objection| objection.check != Check::Domu);
+            objections.retain(|objection| objection.check != Check::Domu);
         }
         PartnerCheck {
             host,
             there,
-            objections: against,
+            objections,
         }
     }
 
@@ -353,7 +384,7 @@ fn check_return(
         let fix = OwnCommand::CheckSync.as_fix();
         findings.push(Finding::warning(&about, "config", Note::new(what, [fix])));
     }
-    bridge_settings(there, here, findings);
+    warn_of_bridge_settings(there, here, findings);
     let objections = objections(there, Some(here), &migration);
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.
@@ -430,7 +461,8 @@ impl HostFacts<'_> {
         host: &HostName,
         checked: &CheckedDomu,
     ) -> Option<&DomuSnapshot> {
-        self.answer(host)?.1.snapshot_of(&checked.domu)
+        let (_, health) = self.answer(host)?;
+        health.snapshot_of(&checked.domu)
     }
 
     /// Whether no domU can return from that host. That is a finding about the host.

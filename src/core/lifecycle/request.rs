@@ -1,5 +1,7 @@
 //! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding. Released
 //! versions refuse them as unknown.
+//!
+//! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
 use crate::core::lifecycle::notes::{StopMark, Takeover};
 use crate::core::names::{ResourceName, join};
@@ -17,7 +19,7 @@ const MAX_TIMEOUT_SECONDS: u64 = 86_400;
 pub enum LifecycleRequest {
     /// Note a `stop` or a `start`, unless a later one is known.
     Mark(StopMark),
-    /// Shut the domU down within this time. It was marked before.
+    /// Shut the domU down within this time. A `Mark` was sent before.
     Stop(Duration),
     /// Remove all that is kept of the domU.
     Forget,
@@ -40,7 +42,7 @@ pub enum LifecycleRequest {
 }
 
 impl LifecycleRequest {
-    /// The words behind `lifecycle DOMU`.
+    /// The words after `lifecycle DOMU`.
     pub fn words(&self) -> String {
         let seconds = |time: &Duration| time.as_secs().min(MAX_TIMEOUT_SECONDS);
         match self {
@@ -51,16 +53,14 @@ impl LifecycleRequest {
             LifecycleRequest::Stop(time) => format!("stop {}", seconds(time)),
             LifecycleRequest::Forget => "forget".to_string(),
             LifecycleRequest::HideConfig => "hide-config".to_string(),
-            LifecycleRequest::HaltForColdMove(time, with_absent_thirds)
-                if with_absent_thirds.is_empty() =>
-            {
+            LifecycleRequest::HaltForColdMove(time, to_disconnect) if to_disconnect.is_empty() => {
                 format!("halt {}", seconds(time))
             }
-            LifecycleRequest::HaltForColdMove(time, with_absent_thirds) => {
+            LifecycleRequest::HaltForColdMove(time, to_disconnect) => {
                 format!(
                     "halt-holding-off {} {}",
                     seconds(time),
-                    join(with_absent_thirds, " ")
+                    join(to_disconnect, " ")
                 )
             }
             LifecycleRequest::BootForColdMove(used) if used.is_empty() => "boot".to_string(),
@@ -75,9 +75,9 @@ impl LifecycleRequest {
         }
     }
 
-    /// Parses the words behind `lifecycle DOMU`.
+    /// Parses the words after `lifecycle DOMU`.
     pub(crate) fn from_words(words: &[&str]) -> Option<LifecycleRequest> {
-        let time = |word: &str| {
+        let parse_timeout = |word: &str| {
             let seconds = word.parse().ok().filter(|n| *n <= MAX_TIMEOUT_SECONDS)?;
             Some(Duration::from_secs(seconds))
         };
@@ -87,15 +87,18 @@ impl LifecycleRequest {
                 let mark = serde_json::from_str(&json).ok();
                 LifecycleRequest::Mark(mark.filter(StopMark::is_well_formed)?)
             }
-            ["stop", seconds] => LifecycleRequest::Stop(time(seconds)?),
+            ["stop", seconds] => LifecycleRequest::Stop(parse_timeout(seconds)?),
             ["forget"] => LifecycleRequest::Forget,
             ["hide-config"] => LifecycleRequest::HideConfig,
-            ["halt", seconds] => LifecycleRequest::HaltForColdMove(time(seconds)?, Vec::new()),
-            ["halt-holding-off", seconds, with_absent_thirds @ ..] => {
-                LifecycleRequest::HaltForColdMove(time(seconds)?, resources(with_absent_thirds)?)
+            ["halt", seconds] => {
+                LifecycleRequest::HaltForColdMove(parse_timeout(seconds)?, Vec::new())
             }
+            ["halt-holding-off", seconds, to_disconnect @ ..] => LifecycleRequest::HaltForColdMove(
+                parse_timeout(seconds)?,
+                parse_resources(to_disconnect)?,
+            ),
             ["boot"] => LifecycleRequest::BootForColdMove(Vec::new()),
-            ["boot-with", used @ ..] => LifecycleRequest::BootForColdMove(resources(used)?),
+            ["boot-with", used @ ..] => LifecycleRequest::BootForColdMove(parse_resources(used)?),
             ["left"] => LifecycleRequest::ConfirmColdMove,
             ["end-take-over"] => LifecycleRequest::EndTakeOver,
             ["accept-old-data"] => LifecycleRequest::AcceptOldData,
@@ -123,7 +126,7 @@ impl LifecycleRequest {
 }
 
 /// Parses a list of at least one resource.
-fn resources(words: &[&str]) -> Option<Vec<ResourceName>> {
+fn parse_resources(words: &[&str]) -> Option<Vec<ResourceName>> {
     let names: Option<Vec<_>> = words.iter().map(|word| word.parse().ok()).collect();
     names.filter(|names| !names.is_empty())
 }

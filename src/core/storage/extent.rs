@@ -1,5 +1,10 @@
 //! Which part of a DRBD device a disk takes up, and whether two guests would write to the same
 //! blocks.
+//!
+//! An *extent* is such a part: a whole DRBD device, a logical volume on it, a partition of that,
+//! and so on. Two guests must never write to extents of which one lies within the other. They may
+//! write to the very same extent, as for a cluster file system. But a guest's *first disk*, the
+//! first one on DRBD that it writes to, is assumed to belong to it alone.
 
 use super::writable_drbd_disks;
 use crate::core::names::{DomuName, ResourceName};
@@ -42,11 +47,10 @@ impl DiskExtent {
 pub struct DiskUser {
     pub domu: DomuName,
     pub extent: DiskExtent,
-    /// This is the first disk on DRBD that the domU writes to, which is taken for its own: see
-    /// [`writable_drbd_disks`].
+    /// This is the domU's first disk, which no other guest may write to.
     #[serde(rename = "is_first")]
     pub is_first_disk: bool,
-    /// The disk is a resource that no other domU is known to lie on.
+    /// The disk is a DRBD resource of its own, as opposed to a part of a shared resource.
     #[serde(default, rename = "is_own")]
     pub is_own_resource: bool,
     #[serde(default, rename = "how")]
@@ -67,7 +71,8 @@ pub enum DiskUse {
 }
 
 impl DiskUser {
-    /// The first of another guest's disks that this use keeps it from writing to.
+    /// Which of another guest's `disks` that guest must not write to while this domU uses its
+    /// extent. Of several, the earliest is returned.
     pub(crate) fn first_blocked_disk<'d>(
         &self,
         disks: &'d [DiskSnapshot],
@@ -86,9 +91,11 @@ impl DiskUser {
     /// disk in common only if it is not the first disk of both.
     pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
         // A resource of their own that two domUs both use is reported as another problem.
-        let are_own = self.is_own_resource && other.is_own_resource;
+        let are_own_resources = self.is_own_resource && other.is_own_resource;
+        // Each call tests the `is_first_disk` of its receiver alone, so that the same disk collides
+        // only if it is the first of both.
         self.domu != other.domu
-            && !are_own
+            && !are_own_resources
             && self.blocks_writing_to(&other.extent, false)
             && other.blocks_writing_to(&self.extent, false)
     }

@@ -1,4 +1,9 @@
 //! Makes a [`DiskStack`] of the devices and files that the kernel shows below a disk.
+//!
+//! The input is a tree of [`Layer`]s, such as a logical volume on a LUKS device on `/dev/drbd1`.
+//! The stack says which DRBD resources are at the bottom, which part of them the disk takes up (its
+//! *extent*), and whether the disk is *exclusive*: only one host at a time can use it. It also has
+//! the disk's *identity*, a text that describes all layers and is equal on all hosts.
 
 use super::{DiskExtent, DiskStack, ExclusiveReason};
 use crate::core::drbd::ResourceConfig;
@@ -7,7 +12,7 @@ use crate::core::names::{ResourceName, join, unique};
 /// The file systems that two hosts can have mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
 
-/// The uuid of a logical volume is this, 32 letters for its group, and 32 for itself.
+/// The uuid of a logical volume is this prefix, 32 letters for its group, and 32 for itself.
 pub(super) const LVM_UUID_PREFIX: &str = "LVM-";
 
 /// How the uuids of LVM, kpartx, LUKS and multipath begin. Any other device could be a cache or a
@@ -59,6 +64,7 @@ impl Layer {
             || self.lower.iter().any(|layer| layer.has_minor(minor))
     }
 
+    /// Whether this is a file on a network file system.
     pub(crate) fn is_on_network(&self) -> bool {
         let LayerKind::File { file_system, .. } = &self.kind else {
             return false;
@@ -74,25 +80,25 @@ impl Layer {
         }
     }
 
-    /// The way from this layer down to DRBD. `None`: no resource of drbd.conf is below it.
+    /// The stack of the disk that is this layer. `None`: no resource of drbd.conf is below it.
     pub(crate) fn stack(&self, configured: &[ResourceConfig]) -> Option<DiskStack> {
         let mut found = LayerFindings::default();
         let identity = found.visit(self, configured);
         if found.resources.is_empty() {
             return None;
         }
-        let is_one_primary = found
+        let allows_only_one_primary = found
             .resources
             .iter()
-            .any(|file| !file.options.two_primaries);
+            .any(|config| !config.options.two_primaries);
         let exclusive = match found.exclusive {
             Some(reason) => Some(reason),
             None if found.is_partly_outside => Some(ExclusiveReason::PartlyOutside),
-            None if is_one_primary => Some(ExclusiveReason::OnePrimary),
+            None if allows_only_one_primary => Some(ExclusiveReason::OnePrimary),
             None => None,
         };
         Some(DiskStack {
-            resources: unique(found.resources.iter().map(|file| file.resource.clone())),
+            resources: unique(found.resources.iter().map(|config| config.resource.clone())),
             identity,
             extent: self.extent(configured),
             sectors: self.sectors,
@@ -100,7 +106,7 @@ impl Layer {
         })
     }
 
-    /// The resource, if this is its device itself.
+    /// The resource, if this layer is itself one of its DRBD devices.
     pub(crate) fn resource<'a>(
         &self,
         configured: &'a [ResourceConfig],
@@ -108,15 +114,15 @@ impl Layer {
         let LayerKind::Drbd { minor } = self.kind else {
             return None;
         };
-        volume_of(minor, configured).map(|(file, _)| &file.resource)
+        volume_of(minor, configured).map(|(config, _)| &config.resource)
     }
 
     /// The part of DRBD that this layer takes up.
     pub(crate) fn extent(&self, configured: &[ResourceConfig]) -> DiskExtent {
         if let LayerKind::Drbd { minor } = self.kind
-            && let Some((file, number)) = volume_of(minor, configured)
+            && let Some((config, number)) = volume_of(minor, configured)
         {
-            return DiskExtent::of_volume(&file.resource, number);
+            return DiskExtent::of_volume(&config.resource, number);
         }
         let mut lower: Vec<DiskExtent> = self
             .lower
@@ -134,6 +140,7 @@ impl Layer {
         DiskExtent::on_top_of(name, lower)
     }
 
+    /// The uuid of the volume group, if this is a logical volume.
     fn volume_group(&self) -> Option<&str> {
         self.lvm_uuid()?.strip_prefix(LVM_UUID_PREFIX)?.get(..32)
     }
@@ -174,6 +181,7 @@ struct LayerFindings<'a> {
     resources: Vec<&'a ResourceConfig>,
     /// The uppermost reason why only one host can use the disk.
     exclusive: Option<ExclusiveReason>,
+    /// Some branch of the tree ends in something other than a resource of drbd.conf.
     is_partly_outside: bool,
 }
 
@@ -182,10 +190,10 @@ impl<'a> LayerFindings<'a> {
     /// has no name or number that a host chooses by itself, so it is equal on all hosts.
     fn visit(&mut self, layer: &Layer, configured: &'a [ResourceConfig]) -> String {
         if let LayerKind::Drbd { minor } = layer.kind
-            && let Some((file, number)) = volume_of(minor, configured)
+            && let Some((config, number)) = volume_of(minor, configured)
         {
-            self.resources.push(file);
-            return format!("drbd {}/{number}", file.resource);
+            self.resources.push(config);
+            return format!("drbd {}/{number}", config.resource);
         }
         self.is_partly_outside |= layer.lower.is_empty();
         self.exclusive = self.exclusive.take().or_else(|| layer.exclusive_reason());
@@ -199,6 +207,7 @@ impl<'a> LayerFindings<'a> {
 }
 
 impl LayerKind {
+    /// The name of the layer in identities and extents. It is the same on all hosts.
     fn name(&self) -> String {
         match self {
             // Only `partN` is kept. kpartx appends the uuid of the device below, or else its number
@@ -217,9 +226,9 @@ impl LayerKind {
 
 /// The resource and the number of the volume that has this DRBD minor.
 fn volume_of(minor: u32, configured: &[ResourceConfig]) -> Option<(&ResourceConfig, u32)> {
-    configured.iter().find_map(|file| {
-        let volume = file.volumes.iter().find(|volume| volume.minor == minor)?;
-        Some((file, volume.number))
+    configured.iter().find_map(|config| {
+        let volume = config.volumes.iter().find(|volume| volume.minor == minor)?;
+        Some((config, volume.number))
     })
 }
 

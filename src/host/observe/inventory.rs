@@ -30,8 +30,10 @@ pub(crate) fn take_inventory(
 ) -> Result<Inventory, InspectError> {
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
+    // First narrow the configs down to the scope, because they decide which resources are in it.
     let users = users_of_disks(&host_state, &configs, scope);
     let is_asked_for = |domu: &DomuName| scope.includes(domu) || users.contains(domu);
+    // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
     let is_domain_in_scope =
         |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| is_asked_for(&domu));
     configs.retain(|c| is_asked_for(&c.domu));
@@ -54,8 +56,10 @@ pub(crate) fn take_inventory(
                 .any(|resource| resource == name)
             || scope.domus.iter().any(|(_, known)| known.contains(name))
     };
+
+    // Gather the facts that need the whole `host_state`.
     let peers = peers(&host_state);
-    let stalled = resyncs::stalled(system, &host_state.drbd.replicas);
+    let stalled_resyncs = resyncs::stalled(system, &host_state.drbd.replicas);
     let needs_metadata = |name: &ResourceName| is_resource_in_scope(name) && is_wanted(name);
     let dead_hosts = host_state
         .drbd
@@ -67,7 +71,7 @@ pub(crate) fn take_inventory(
         .replicas
         .iter()
         .map(|replica| &replica.resource);
-    let ahead = resources
+    let consistent_but_newest = resources
         .filter(|name| needs_metadata(name) && host_state.drbd.has_newest_data(system, name))
         .cloned()
         .collect();
@@ -78,14 +82,16 @@ pub(crate) fn take_inventory(
     };
     let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
     let bridges = host_state.bridges(system).clone();
-    let mut lists = host_state.received_lists(system).clone();
-    for list in lists.values_mut() {
+    let mut received_lists = host_state.received_lists(system).clone();
+    for list in received_lists.values_mut() {
         list.domus.retain(|domu, _| is_asked_for(domu));
         // Only the host that keeps a list needs the versions of its configs.
         for domu_in_list in list.domus.values_mut() {
             domu_in_list.config = None;
         }
     }
+
+    // Take `host_state` apart, and keep of each part what is in the scope.
     let HostState {
         mut domains,
         mut drbd,
@@ -93,26 +99,17 @@ pub(crate) fn take_inventory(
         mut status_file,
         ..
     } = host_state;
-    let (working, receiving) = locked_domus(system, &status_file, &configs);
+    let (busy_domus, receiving) = locked_domus(system, &status_file, &configs);
     domains.retain(|d| d.id != 0 && is_domain_in_scope(&d.name));
     drbd.replicas.retain(|r| is_resource_in_scope(&r.resource));
     drbd.conf
         .resources
-        .retain(|file| is_resource_in_scope(&file.resource));
+        .retain(|config| is_resource_in_scope(&config.resource));
     status_file
         .state_entries
         .retain(|state_entry| is_asked_for(&state_entry.domu));
     table.entries.retain(|entry| is_asked_for(&entry.domu));
-    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
-    let awaited: HashSet<&str> = boot_state
-        .waiting_domus()
-        .filter_map(|(_, waits)| waits.domu.as_deref())
-        .collect();
-    let waiting = configs
-        .iter()
-        .filter(|config| awaited.contains(config.domu.as_str()))
-        .map(|config| config.domu.clone())
-        .collect();
+    let awaiting_autostart = domus_awaiting_autostart(system, &configs);
     let without_options = |entry: TableEntry| InventoryTableEntry {
         domu: entry.domu,
         hosts: entry.hosts,
@@ -121,20 +118,20 @@ pub(crate) fn take_inventory(
     marks.retain(|domu, _| is_asked_for(domu));
     Ok(Inventory {
         marks,
-        stalled_resyncs: stalled,
+        stalled_resyncs,
         damaged_marks: domu_notes::read_errors(system, configs.iter().map(|config| &config.domu)),
         dead_hosts,
         taken_over,
-        consistent_but_newest: ahead,
+        consistent_but_newest,
         guests_while_disconnected,
         failover_refusals: BTreeMap::new(),
         unmanaged_domains: vec![],
         disk_users: vec![],
         bridges,
-        received_lists: lists,
-        busy_domus: working,
+        received_lists,
+        busy_domus,
         receiving,
-        awaiting_autostart: waiting,
+        awaiting_autostart,
         snapshots: vec![],
         problems: vec![],
         peers,
@@ -159,8 +156,22 @@ pub(crate) fn take_inventory(
     })
 }
 
-/// The domUs that run here on the disks of those that are asked for, as after a rename. Without
-/// them, the disks would seem to be Primary for no reason.
+/// The domUs of these configs that `xen-drbd-auto` is waiting to start.
+fn domus_awaiting_autostart(system: &dyn System, configs: &[ConfigSummary]) -> Vec<DomuName> {
+    let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
+    let awaited: HashSet<&str> = boot_state
+        .waiting_domus()
+        .filter_map(|(_, waits)| waits.domu.as_deref())
+        .collect();
+    configs
+        .iter()
+        .filter(|config| awaited.contains(config.domu.as_str()))
+        .map(|config| config.domu.clone())
+        .collect()
+}
+
+/// The domUs outside the scope that run here on the disks of a domU in it, as after a domU was
+/// renamed. Without them, the disks would seem to be Primary for no reason.
 fn users_of_disks(
     host_state: &HostState,
     configs: &[ConfigSummary],
@@ -247,21 +258,23 @@ fn peers_with_unknown_role(
         .iter()
         .map(|replica| (&replica.resource, replica))
         .collect();
-    let pairs_of = |file: &ResourceConfig| -> Vec<(ResourceName, Option<String>)> {
-        let is_attributable = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
-        let replica = replicas.get(&file.resource);
-        let peers = match replica.filter(|r| r.peers.iter().all(is_attributable)) {
-            Some(replica) => file.peers_missing_in_kernel(replica),
-            None => file.peers.iter().collect(),
-        };
-        let hosts = peers.into_iter().flat_map(|peer| {
-            if peer.hosts.is_empty() {
-                vec![None]
-            } else {
-                peer.hosts.iter().cloned().map(Some).collect()
+    let is_attributable = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;
+    let mut pairs = Vec::new();
+    for config in configured {
+        let unknown_peers = match replicas.get(&config.resource) {
+            Some(replica) if replica.peers.iter().all(is_attributable) => {
+                config.peers_missing_in_kernel(replica)
             }
-        });
-        hosts.map(|host| (file.resource.clone(), host)).collect()
-    };
-    configured.iter().flat_map(pairs_of).collect()
+            _ => config.peers.iter().collect(),
+        };
+        for peer in unknown_peers {
+            if peer.hosts.is_empty() {
+                pairs.push((config.resource.clone(), None));
+            }
+            for host in &peer.hosts {
+                pairs.push((config.resource.clone(), Some(host.clone())));
+            }
+        }
+    }
+    pairs
 }

@@ -25,7 +25,8 @@ pub(crate) struct CachedDrbdConf {
 struct ArrivalFile {
     /// The version of the writer. An upgrade may replace `block-drbd` during the migration.
     version: String,
-    /// The holder of the lock, with its pid and since when it holds it.
+    /// The writer: the holder of the domU's lock for receiving, with its pid and the time
+    /// at which it took the lock.
     receiver: String,
     prepared: CachedDrbdConf,
 }
@@ -36,14 +37,14 @@ fn path(domu: &DomuName) -> String {
     format!("/run/xen-migrate/arrival-{domu}.json")
 }
 
-/// Identifies the process that receives the domU. `None` if there is none, or it is not awake.
+/// Identifies the process that receives the domU. `None` unless there is one and it is running.
 fn receiver(system: &dyn System, domu: &DomuName) -> Option<String> {
     let holder = system.lock_holder(&receive_lock_name(domu))?;
     (holder.state == LockHolderState::Running).then(|| holder.to_string())
 }
 
-/// Writes the file. The caller holds the lock for receiving. If it fails, `block-drbd` reads
-/// drbd.conf itself.
+/// Writes the file. The caller holds the lock for receiving. If writing fails,
+/// `block-drbd` reads drbd.conf itself.
 pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: CachedDrbdConf) {
     let Some(receiver) = receiver(system, domu) else {
         return;

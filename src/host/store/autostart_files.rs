@@ -125,6 +125,8 @@ fn other_boot_configs(
 ) -> Vec<String> {
     let lists = host_state.received_lists(system);
     let mut domus: BTreeSet<&DomuName> = host_state.taken_over(system).keys().collect();
+    // A domU in a peer's list is visiting if it is in the state file here, and has its new home
+    // here if it is in the table.
     for domu in lists.values().flat_map(|list| list.domus.keys()) {
         if host_state.status_file.state_entry(domu).is_some()
             || host_state.table.entry(domu).is_some()
@@ -135,7 +137,7 @@ fn other_boot_configs(
     let mut found = Vec::new();
     for domu in domus {
         if !in_folder.contains_key(domu)
-            && let Some(config) = host_state.find_config(system, domu).0
+            && let (Some(config), _) = host_state.find_config(system, domu)
             && !config.path.starts_with(FOLDER)
             && host_state
                 .placement(system, domu, Some(&config.path))
@@ -206,10 +208,11 @@ fn plan_starts(
     };
     let files: Vec<Result<ConfigText, ConfigError>> = paths.iter().map(open).collect();
     let readable_files = files.iter().flatten().cloned().collect();
-    let read = host_state
+    let results = host_state
         .config_reader
         .read(system, host_state.toolstack, readable_files);
-    let mut configs = read.into_iter().map(|(_, config)| config);
+    // The reader returns one result for each readable file, in the same order.
+    let mut configs = results.into_iter().map(|(_, config)| config);
     let checked = |file: Result<ConfigText, ConfigError>| {
         let file = file?;
         let config = configs
@@ -284,10 +287,10 @@ pub(crate) fn boot_state(system: &dyn System, console: &dyn Console) -> BootStat
 pub(crate) fn boot_state_for_update(system: &dyn System, console: &dyn Console) -> BootState {
     try_boot_state(system).unwrap_or_else(|damage| {
         let aside = format!("{BOOT_STATE_FILE}.damaged");
-        let kept = system
+        let copied = system
             .read(Path::new(BOOT_STATE_FILE))
             .and_then(|text| system.replace(Path::new(&aside), &text));
-        let kept = match kept {
+        let kept = match copied {
             Ok(()) => format!("kept as {aside}"),
             Err(why) => format!("not kept as {aside}: {why}"),
         };

@@ -74,7 +74,8 @@ pub(crate) fn has_offer(system: &dyn System, domu: &DomuName) -> bool {
     system.access(Path::new(&offer_path(domu))).is_ok()
 }
 
-/// Removes a config that has waited for `check --replace-config`, and is no longer the peer's.
+/// Removes the offer, if there is one. This is for an offer that the peer's config no longer
+/// matches.
 pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     if !has_offer(system, domu) {
         return Ok(());
@@ -129,8 +130,8 @@ pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Mes
     domu_notes::set_received_config(system, domu, None)
 }
 
-/// What to say when a domU is started from the file at `path`, if that is a copy, or if a peer has
-/// sent another.
+/// What to tell the operator when a domU is started from the config at `path`. For a copy, that is
+/// who sent it and when. For the operator's own file, it is a warning if there is an offer.
 pub(crate) fn notice_about_origin(
     context: Context<'_>,
     domu: &DomuName,
@@ -138,7 +139,10 @@ pub(crate) fn notice_about_origin(
 ) -> Option<Message> {
     let notes = domu_notes::read(context.system, domu).unwrap_or_default();
     if !path.starts_with(CONFIG_COPIES_FOLDER) {
-        let sent = notes.config.filter(|_| has_offer(context.system, domu))?;
+        let sent = notes.config?;
+        if !has_offer(context.system, domu) {
+            return None;
+        }
         return Some(msg!(
             "Warning: {} differs from the config that {} has sent.",
             path,

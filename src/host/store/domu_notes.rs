@@ -1,5 +1,9 @@
-//! The [`DomuNotes`] of this host: a small file for each domU that has any. Marks and takeovers are
-//! part of a placement, so commands reach them through [`crate::host::placement`].
+//! Reads and writes the [`DomuNotes`] of this host: a small JSON file for each domU that has any.
+//!
+//! The notes hold the domU's stop mark, its takeover, which peer has sent its config, and its
+//! *abandoned* or *old* data: the data generations that a failover has left behind. Marks and
+//! takeovers decide where a domU belongs, so commands reach them through
+//! [`crate::host::placement`].
 
 use crate::core::damage::OwnFile;
 use crate::core::lifecycle::notes::{AbandonedData, DomuNotes, ReceivedConfig, StopMark, Takeover};
@@ -67,7 +71,7 @@ pub(in crate::host) fn save_takeover(
     domu: &DomuName,
     takeover: &Takeover,
 ) -> Result<(), Message> {
-    // Fails if the file is damaged. `update` would leave it as it is, and report nothing.
+    // Read first, in order to fail if the file is damaged. `update` would silently drop the change.
     read(system, domu)?;
     update(system, domu, |notes| {
         notes.takeover = Some(takeover.clone())

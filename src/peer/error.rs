@@ -1,0 +1,128 @@
+//! The error of a request to a peer. It tells callers whether the peer may be dead, whether the
+//! request may have changed something there, and whether it is worth repeating.
+
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::exit::{Exit, Failure};
+use crate::core::message::{Message, ToMessage};
+use crate::core::migration::precheck::Objection;
+use crate::core::names::HostName;
+use crate::core::protocol;
+use crate::msg;
+use crate::peer::ssh::SshFailure;
+
+/// Why there is no answer, or not the expected one.
+#[derive(Debug, Clone)]
+pub struct PeerError {
+    pub(super) host: HostName,
+    pub fault: PeerFault,
+    /// The text of ssh or of the peer.
+    pub detail: Message,
+    pub advice: Option<Advice>,
+}
+
+/// How a request has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PeerFault {
+    /// ssh could not connect or log in. Nothing was changed on the peer.
+    Unreachable(SshFailure),
+    /// The peer has refused the request, and changed nothing.
+    Refused,
+    /// An action failed, but it or others before may have changed something.
+    Failed,
+    /// The answer is not one of this protocol.
+    Invalid,
+    /// The connection was lost, or the program on the peer was killed, after the request was sent.
+    /// Something may have been changed.
+    Lost,
+}
+
+/// The message includes the advice.
+impl ToMessage for PeerError {
+    fn to_message(&self) -> Message {
+        Note::new(self.message(), self.advice.clone()).to_message()
+    }
+}
+
+impl From<PeerError> for Message {
+    fn from(error: PeerError) -> Message {
+        error.to_message()
+    }
+}
+
+impl PeerError {
+    /// The error without the advice, for logs, files and other hosts.
+    pub fn reason(&self) -> String {
+        self.message().english()
+    }
+
+    /// The error without the advice, for a person.
+    pub fn message(&self) -> Message {
+        let PeerError { host, detail, .. } = self;
+        match self.fault {
+            _ if self.is_silence() => msg!("{} is unreachable ({})", host, detail),
+            PeerFault::Unreachable(_) => msg!("cannot connect to {}: {}", host, detail),
+            PeerFault::Refused => msg!("{} refused: {}", host, detail),
+            PeerFault::Failed => msg!("{}: {}", host, detail),
+            PeerFault::Invalid => msg!(
+                "{} answered what xen-migrate does not understand: {}",
+                host,
+                detail
+            ),
+            PeerFault::Lost => msg!("{} stopped answering: {}", host, detail),
+        }
+    }
+
+    /// The error as a reason not to migrate to this host.
+    pub(crate) fn objection(&self) -> Objection {
+        let ping = OwnCommand::Ping(self.host.as_str()).as_see();
+        Objection::unreachable(self.message(), self.advice.clone().unwrap_or(ping))
+    }
+
+    /// Whether the peer did not react at all, so it may be dead. Any other error comes from a host
+    /// that is up, or from this one.
+    pub(crate) fn is_silence(&self) -> bool {
+        matches!(self.fault, PeerFault::Unreachable(failure) if failure.is_silence())
+    }
+
+    /// Whether the peer's sshd does not let the key in.
+    pub(crate) fn is_key_denied(&self) -> bool {
+        self.fault == PeerFault::Unreachable(SshFailure::NotAuthorised)
+    }
+
+    /// Whether the same request may succeed a moment later.
+    pub(crate) fn is_transient(&self) -> bool {
+        match self.fault {
+            PeerFault::Lost => true,
+            PeerFault::Unreachable(failure) => matches!(
+                failure,
+                SshFailure::Unreachable
+                    | SshFailure::NoNetwork
+                    | SshFailure::NoSession
+                    | SshFailure::DroppedBySshd
+            ),
+            _ => false,
+        }
+    }
+
+    /// Whether the request has certainly changed nothing on the peer.
+    pub(crate) fn has_changed_nothing(&self) -> bool {
+        matches!(self.fault, PeerFault::Unreachable(_) | PeerFault::Refused)
+    }
+
+    /// Whether the peer has an older version, which does not know the request.
+    pub(crate) fn is_unknown_request(&self) -> bool {
+        self.fault == PeerFault::Refused && protocol::is_not_understood(&self.detail.english())
+    }
+}
+
+impl From<PeerError> for Failure {
+    fn from(error: PeerError) -> Failure {
+        let exit = match error.fault {
+            PeerFault::Refused => Exit::Refused,
+            PeerFault::Failed => Exit::Failed,
+            _ => Exit::Unreachable,
+        };
+        Failure::of_note(exit, Note::new(error.message(), error.advice))
+    }
+}
