@@ -1,4 +1,9 @@
 //! Reads the command line: the applet and its arguments.
+//!
+//! An applet is one of the programs that this executable can be, such as `xen-migrate`. It is
+//! chosen by `argv[0]`, or else by the first argument. [`Applet::read`] returns it with its parsed
+//! arguments, or returns the help or the error to print instead. The second half of this file
+//! adapts clap's help and errors.
 
 use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
@@ -18,6 +23,12 @@ use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::path::Path;
 
+/// The exit code for a wrong command line, the same as clap's.
+const USAGE_ERROR: i32 = 2;
+
+/// How much of a wrong argument an error quotes.
+const MAX_QUOTED_INPUT: usize = 80;
+
 /// An applet with its arguments.
 pub(super) enum Applet {
     XenMigrate(XenMigrateCli),
@@ -36,6 +47,7 @@ pub(super) type HelpOrError = (To, String, i32);
 pub(super) struct AppletEntry {
     pub name: &'static str,
     about: &'static str,
+    /// Parses a command line, given the applet's name and the arguments after it.
     read: fn(&str, &[String], &Language) -> Result<Applet, HelpOrError>,
 }
 
@@ -81,6 +93,7 @@ impl Applet {
     pub(super) fn read(argv: &[String], language: &Language) -> Result<Applet, HelpOrError> {
         let name = argv.first().map(|a| applet_name(a)).unwrap_or_default();
         let args = argv.get(1..).unwrap_or_default();
+        // This internal verb is understood under every name of the executable.
         if let [verb, args @ ..] = args
             && verb == send_stream::VERB
         {
@@ -103,12 +116,12 @@ impl Applet {
             }
             Some("unit") => Err(match install::unit_text(args.get(1).map(String::as_str)) {
                 Some(text) => (To::Out, text.trim_end().to_string(), 0),
-                None => (To::Err, format!("{name}: no such unit"), 2),
+                None => (To::Err, format!("{name}: no such unit"), USAGE_ERROR),
             }),
             Some(other) => {
                 let (other, list) = (format!("{other:?}"), applet_overview(&name));
                 let text = msg!("{}: there is no applet {}\n{}", name, other, list);
-                Err((To::Err, language.text(&text), 2))
+                Err((To::Err, language.text(&text), USAGE_ERROR))
             }
         }
     }
@@ -147,6 +160,8 @@ impl Applet {
     }
 }
 
+/// Parses the arguments of `xen-migrate`. If it runs as a Nagios plugin, its errors are in English,
+/// and in the format of a plugin.
 fn read_xen_migrate(
     name: &str,
     args: &[String],
@@ -170,8 +185,8 @@ fn as_nagios_unknown((to, text, exit_code): HelpOrError) -> HelpOrError {
     (To::Machine, text, exit_code)
 }
 
-/// Parses the arguments of one applet, with its help and its errors in the given language.
-fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<C, HelpOrError> {
+/// clap's definition of an applet, with the help that suits these arguments and this language.
+fn command_with_help<C: Parser>(args: &[String], language: &Language) -> clap::Command {
     let mut command = C::command();
     if !language.is_english() {
         command = help::translated(command, &|text| {
@@ -195,6 +210,12 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
             }
         });
     }
+    command
+}
+
+/// Parses the arguments of one applet, with its help and its errors in the given language.
+fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<C, HelpOrError> {
+    let command = command_with_help::<C>(args, language);
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());
     let verbs: Vec<String> = verbs.map(|verb| verb.get_name().to_string()).collect();
     // The errors of the internal verbs stay in English, because they go to a peer or a log.
@@ -206,11 +227,8 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         .try_get_matches_from(argv)
         .and_then(|matches| C::from_arg_matches(&matches))
         .map_err(|error| {
-            let error = with_tips(
-                without_migrate2(with_printable_input(error)),
-                &verbs,
-                language,
-            );
+            let error = without_migrate2(with_printable_input(error));
+            let error = with_tips(error, &verbs, language);
             let to = if error.use_stderr() { To::Err } else { To::Out };
             let text = match usage::describe(&error, name) {
                 Some(message) if is_translated => language.text(&message),
@@ -229,7 +247,7 @@ fn with_printable_input(mut error: clap::Error) -> clap::Error {
         ContextKind::InvalidSubcommand,
     ] {
         if let Some(ContextValue::String(input)) = error.get(kind) {
-            let input = shortened(&printable(input), 80);
+            let input = shortened(&printable(input), MAX_QUOTED_INPUT);
             error.insert(kind, ContextValue::String(input));
         }
     }
@@ -282,10 +300,13 @@ fn without_migrate2(mut error: clap::Error) -> clap::Error {
 pub(super) fn applet_name(argv0: &str) -> String {
     let name = Path::new(argv0).file_name().unwrap_or_default();
     let name = name.to_string_lossy();
-    let linked = name.strip_prefix(['S', 'K']);
-    let linked = linked.map(|name| name.trim_start_matches(|c: char| c.is_ascii_digit()));
-    let linked = linked.filter(|name| find_applet(name).is_some());
-    linked.unwrap_or(&name).to_string()
+    if let Some(numbered) = name.strip_prefix(['S', 'K']) {
+        let applet = numbered.trim_start_matches(|c: char| c.is_ascii_digit());
+        if find_applet(applet).is_some() {
+            return applet.to_string();
+        }
+    }
+    name.into_owned()
 }
 
 /// The help of the executable itself, which lists the applets.

@@ -25,7 +25,7 @@ pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult
         return Ok(Exit::Done);
     }
     let text = match maintenance::description(system) {
-        Some(mark) => msg!("{} is {}.", us, mark),
+        Some(in_maintenance) => msg!("{} is {}.", us, in_maintenance),
         None => msg!("{} is not in maintenance.", us),
     };
     context.console.print_message(To::Out, &text);

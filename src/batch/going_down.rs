@@ -1,4 +1,9 @@
 //! The end of `migrate ALL`: this host may go down only if no domU elsewhere depends on it.
+//!
+//! `migrate ALL` *empties* a host, so that it can be switched off. A domU on another host may still
+//! need its DRBD, for example as the source of a resync or for the quorum. Such a domU is a
+//! *dependent*. This file finds the dependents, waits for them if there is a deadline, and prints
+//! them. For a batch that does not empty the host, it finds none.
 
 use crate::batch::retry::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
@@ -25,16 +30,17 @@ pub(super) struct ReasonsToStayUp {
 
 impl ReasonsToStayUp {
     fn new(found: Vec<Dependent>, here: &HostState) -> ReasonsToStayUp {
-        let (dependents, doubts) = found.into_iter().partition(Dependent::keeps_host_up);
+        let (dependents, possible_dependents) =
+            found.into_iter().partition(Dependent::keeps_host_up);
         ReasonsToStayUp {
             dependents,
             read_errors: here.drbd.read_errors.clone(),
-            possible_dependents: doubts,
+            possible_dependents,
         }
     }
 
-    /// Whether waiting can end one of the reasons. It cannot for one that is only due to a missing
-    /// migration key.
+    /// Whether waiting can end one of the reasons. It cannot end an uncertain one, which exists
+    /// only because this host has no migration key to ask a third host with.
     fn may_end_by_waiting(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
@@ -43,12 +49,12 @@ impl ReasonsToStayUp {
     /// Whether this result may replace the earlier one. It may not if DRBD could not be read, or if
     /// a domU that needed this host is now only a possible dependent because its host is silent.
     fn can_replace(&self, before: &ReasonsToStayUp) -> bool {
-        let was_needed = |doubt: &Dependent| {
-            doubt.certainty == Certainty::IfSilentHostIsUp
+        let was_needed = |possible: &Dependent| {
+            possible.certainty == Certainty::IfSilentHostIsUp
                 && before
                     .dependents
                     .iter()
-                    .any(|dependent| dependent.name == doubt.name)
+                    .any(|dependent| dependent.name == possible.name)
         };
         self.read_errors.is_empty() && !self.possible_dependents.iter().any(was_needed)
     }
@@ -59,7 +65,7 @@ impl ReasonsToStayUp {
 }
 
 impl BatchRun<'_> {
-    /// What the real run would find after these migrations.
+    /// For a dry run: the reasons that would be found after the migrations of `plan`.
     pub(super) fn predict_reasons_to_stay_up(
         &self,
         plan: &BatchPlan,
@@ -67,13 +73,15 @@ impl BatchRun<'_> {
         if !self.request.empties_host() {
             return Ok(ReasonsToStayUp::default());
         }
+        // Each resource that would be in use elsewhere, with the host that would use it.
         let mut planned = Vec::new();
         for (resource, domu) in self.here.resource_owners(self.context.system) {
-            // A disk that was added to the config is used only after the next start.
+            // A disk that was added to the config is used only after the next start. So it counts
+            // only for a cold move, which starts the domU again.
             let replica = self.here.drbd.kernel_replica(&resource);
             let is_in_use = replica.is_some_and(|replica| replica.role == Role::Primary);
             if (is_in_use || self.request.flags().cold)
-                && let Some(planned_move) = plan.moves.iter().find(|planned| planned.domu == domu)
+                && let Some(planned_move) = plan.moves.iter().find(|one| one.domu == domu)
             {
                 planned.push((resource, planned_move.to.clone()));
             }
@@ -95,15 +103,19 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Finds what keeps this host up, and removes the mark "emptied" if anything does. It also
-    /// removes the mark unless `is_empty`, which says that no domU is left here.
-    pub(super) fn find_reasons_to_stay_up(&self, is_empty: bool) -> CommandResult<ReasonsToStayUp> {
+    /// Finds what keeps this host up. The mark "emptied" stays only if no domU is left here and
+    /// nothing is found.
+    pub(super) fn find_reasons_to_stay_up(
+        &self,
+        has_no_domus: bool,
+    ) -> CommandResult<ReasonsToStayUp> {
         let context = self.context;
         if !self.request.empties_host() {
             return Ok(ReasonsToStayUp::default());
         }
         let reasons = self.current_reasons_to_stay_up();
-        if !is_empty || !reasons.as_ref().is_ok_and(ReasonsToStayUp::is_empty) {
+        let may_go_down = has_no_domus && reasons.as_ref().is_ok_and(ReasonsToStayUp::is_empty);
+        if !may_go_down {
             shutdown_mark::clear_emptied(context.system);
         }
         reasons
@@ -155,17 +167,18 @@ impl BatchRun<'_> {
     /// Finds the reasons to stay up at the beginning of the wait. It retries, so that one failed
     /// inspection does not end the wait before it has begun.
     fn initial_reasons_to_stay_up(&mut self) -> CommandResult<ReasonsToStayUp> {
-        let is_seen = |reasons: &ReasonsToStayUp| reasons.read_errors.is_empty();
+        let is_complete = |reasons: &ReasonsToStayUp| reasons.read_errors.is_empty();
         let first = self.current_reasons_to_stay_up();
-        if first.as_ref().is_ok_and(is_seen) {
+        if first.as_ref().is_ok_and(is_complete) {
             return first;
         }
         let later = retry_inspection(self.context, || {
             let reasons = self
                 .inspect_here_again()
                 .and_then(|()| self.current_reasons_to_stay_up());
-            reasons.ok().filter(is_seen).ok_or(())
+            reasons.ok().filter(is_complete).ok_or(())
         });
+        // If no attempt has given a complete result, the first one counts.
         later.or(first)
     }
 
@@ -207,11 +220,14 @@ impl BatchRun<'_> {
                 .console
                 .print_with_advice(To::Err, &text, &note.advice, 4);
         }
-        let will_end = reasons
+        let has_resync_dependent = reasons
             .dependents
             .iter()
             .any(|dependent| dependent.need == Dependency::Resync);
-        if will_end && self.request.retry_time().is_none() && !self.request.is_shutdown() {
+        if has_resync_dependent
+            && self.request.retry_time().is_none()
+            && !self.request.is_shutdown()
+        {
             context.err(msg!("To wait for that, add: --wait TIME"));
         }
     }

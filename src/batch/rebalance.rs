@@ -1,5 +1,15 @@
 //! `xen-migrate rebalance`: migrates every domU to its home, from whichever host it is run on.
 //! What needs `recover` is recovered first, unless that would connect a disconnected standby.
+//!
+//! The steps, of which a dry run only prints what they would do:
+//!
+//! 1. Ask all hosts, and run `recover` for the domUs that need it ([`domus_to_recover`]).
+//! 2. Wait for the resyncs of the domUs that are to migrate, and ask all hosts again.
+//! 3. Select the *visitors*: the domUs that run away from their home, and may go there. Report
+//!    those that cannot ([`select_visitors`]).
+//! 4. Repair connected replicas that disagree ([`repairable_domus`]), and migrate the visitors.
+//!
+//! The operator is asked at most once. The exit code combines those of all domUs and silent hosts.
 
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
@@ -23,6 +33,13 @@ use crate::peer::RemoteHost;
 use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
 
+/// Whether the operator still has to be asked before anything is changed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RebalanceConsent {
+    Given,
+    ToBeAsked,
+}
+
 pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| rebalance(context, args))
 }
@@ -36,37 +53,38 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     if !args.dry_run {
         marks::resend_missed_in_fleet(context, &fleet);
     }
-    let unsettled = domus_to_recover(context, &fleet, args);
-    for (domu, host) in &unsettled {
+    let to_recover = domus_to_recover(context, &fleet, args);
+    for (domu, host) in &to_recover {
         context.out(msg!("{}: to be recovered first, on {}", domu, host));
     }
-    if args.dry_run || unsettled.is_empty() && !has_resync(&fleet, args) {
-        return migrate_all(context, &fleet, args, !args.yes, &[]);
+    let consent = if args.yes {
+        RebalanceConsent::Given
+    } else {
+        RebalanceConsent::ToBeAsked
+    };
+    if args.dry_run || (to_recover.is_empty() && !has_resync(&fleet, args)) {
+        return migrate_all(context, &fleet, args, consent, &[]);
     }
-    if unsettled.is_empty() {
+    if to_recover.is_empty() {
         let fleet = wait_for_resyncs(context, args)?;
-        return migrate_all(context, &fleet, args, !args.yes, &[]);
+        return migrate_all(context, &fleet, args, consent, &[]);
     }
     if !args.yes {
         context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
     }
     let mut recovered = Vec::new();
-    for (domu, host) in unsettled {
+    for (domu, host) in to_recover {
         if context.should_stop() {
             return Ok(Exit::Failed);
         }
         let exit = recover_on(context, us, &domu, &host);
         recovered.push((domu, exit));
     }
-    migrate_all(
-        context,
-        &wait_for_resyncs(context, args)?,
-        args,
-        false,
-        &recovered,
-    )
+    let fleet = wait_for_resyncs(context, args)?;
+    migrate_all(context, &fleet, args, RebalanceConsent::Given, &recovered)
 }
 
+/// Runs `recover` for the domU on `host`, and prints its failure, if any.
 fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostName) -> Exit {
     recover::on_host(context, us, domu, host).unwrap_or_else(|failure| {
         context.err(msg!("{}: {}", domu, failure.text()));
@@ -79,7 +97,7 @@ fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostN
 fn repairable_domus(
     fleet: &Fleet,
     args: &RebalanceArgs,
-    cluster: &ExternallyManagedDomus,
+    managed_domus: &ExternallyManagedDomus,
 ) -> Vec<(DomuName, HostName)> {
     let mut repairs = Vec::new();
     for domu in fleet.domus() {
@@ -96,7 +114,7 @@ fn repairable_domus(
             .any(|found| needs_a_person(&found.problem) || found.problem.needs_recover());
         if !has_obstacle
             && !args.except.contains(&domu.name)
-            && cluster.refusal(&domu.name).is_none()
+            && managed_domus.refusal(&domu.name).is_none()
         {
             repairs.push((domu.name.clone(), domu.host_to_repair_on(&mismatch).clone()));
         }
@@ -121,13 +139,13 @@ fn domus_to_recover(
     fleet: &Fleet,
     args: &RebalanceArgs,
 ) -> Vec<(DomuName, HostName)> {
-    let cluster = ExternallyManagedDomus::read(context.system);
-    let mut unsettled = Vec::new();
+    let managed_domus = ExternallyManagedDomus::read(context.system);
+    let mut to_recover = Vec::new();
     let mut split_resources = Vec::new();
     for domu in fleet.domus() {
         let problems = domu.problems();
         if args.except.contains(&domu.name)
-            || cluster.refusal(&domu.name).is_some()
+            || managed_domus.refusal(&domu.name).is_some()
             || domu.disconnected_standby().is_some()
             || problems.iter().any(|found| needs_a_person(&found.problem))
             || problems.iter().any(|found| may_run_twice(&found.problem))
@@ -145,10 +163,10 @@ fn domus_to_recover(
             split_resources.push(split.resource.clone());
         }
         for host in hosts_to_recover_on(&domu, &found.host) {
-            unsettled.push((domu.name.clone(), host.clone()));
+            to_recover.push((domu.name.clone(), host.clone()));
         }
     }
-    unsettled
+    to_recover
 }
 
 /// The hosts on which `recover` has to run for a domU whose problem is on `reporter`, in order.
@@ -189,6 +207,7 @@ fn may_run_twice(problem: &Problem) -> bool {
     )
 }
 
+/// Whether only the operator can decide what to do about a problem.
 fn needs_a_person(problem: &Problem) -> bool {
     problem.is_running_twice()
         || matches!(
@@ -207,7 +226,8 @@ fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult
         if !has_resync(&fleet, args) || context.system.clock() >= until {
             return Ok(fleet);
         }
-        if !std::mem::replace(&mut has_announced_wait, true) {
+        if !has_announced_wait {
+            has_announced_wait = true;
             let minutes = LONGEST_RESYNC.as_secs() / 60;
             context.warn(msg!("Waiting up to {} min for the resync ...", minutes));
         }
@@ -217,6 +237,7 @@ fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult
     }
 }
 
+/// Whether a disk is resyncing of a domU that is to migrate to its home.
 fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
     fleet.domus().iter().any(|domu| {
         let mut disks = domu.hosts.iter().flat_map(|on| &on.disks);
@@ -226,13 +247,13 @@ fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
     })
 }
 
-/// Migrates each domU to its home. With `must_confirm` it asks the operator first. `recovered` has
-/// the domUs for which `recover` has run, with its exit code.
+/// Repairs the replicas that disagree, and migrates each domU to its home. `recovered` has the
+/// domUs for which `recover` has run, with its exit code.
 fn migrate_all(
     context: Context<'_>,
     fleet: &Fleet,
     args: &RebalanceArgs,
-    must_confirm: bool,
+    consent: RebalanceConsent,
     recovered: &[(DomuName, Exit)],
 ) -> CommandResult {
     let us = &fleet.here.host;
@@ -243,36 +264,9 @@ fn migrate_all(
         context.console.print_with_advice(To::Err, &text, advice, 2);
         exits.push(Exit::Unreachable);
     }
-    let cluster = ExternallyManagedDomus::read(context.system);
-    let mut visitors: Vec<Visitor> = Vec::new();
-    for domu in fleet.domus() {
-        // Skip a domU whose recovery has failed: `recover` has said what is left to do.
-        let recovery = recovered.iter().rfind(|(name, _)| *name == domu.name);
-        if let Some((_, exit)) = recovery.filter(|(_, exit)| *exit != Exit::Done) {
-            let is_undecided = *exit == Exit::Undecided;
-            exits.push(if is_undecided { *exit } else { Exit::Refused });
-            continue;
-        }
-        let obstacles = report_obstacles(context, &domu, us);
-        if obstacles.is_empty() && !args.except.contains(&domu.name) {
-            if let Some((_, home)) = away_from_home(&domu)
-                && domu.on(home).is_some_and(|on| on.table_hosts.is_none())
-                && let Some(note) = fleet.lost_entry_note(home, &domu.name, None)
-            {
-                context
-                    .console
-                    .print_with_advice(To::Err, &note.what, &note.advice, 2);
-                exits.push(Exit::Usage);
-                continue;
-            }
-            visitors.extend(announce_visitor(context, &cluster, &domu));
-            if cluster.refusal(&domu.name).is_none() {
-                exits.extend(report_if_down(context, &domu, us));
-            }
-        }
-        exits.extend(obstacles);
-    }
-    let repairs = repairable_domus(fleet, args, &cluster);
+    let managed_domus = ExternallyManagedDomus::read(context.system);
+    let visitors = select_visitors(context, fleet, args, &managed_domus, recovered, &mut exits);
+    let repairs = repairable_domus(fleet, args, &managed_domus);
     for (domu, host) in &repairs {
         context.out(msg!("{}: to be recovered first, on {}", domu, host));
     }
@@ -290,12 +284,18 @@ fn migrate_all(
         context.out(msg!("No changes made (dry run)."));
         return Ok(recover::combined_exit(&exits));
     }
-    if must_confirm && repairs.is_empty() {
-        context.confirm(&msg!("Migrate them? [y/N]"))?;
-    } else if must_confirm {
-        context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
+    if consent == RebalanceConsent::ToBeAsked {
+        let question = if repairs.is_empty() {
+            msg!("Migrate them? [y/N]")
+        } else {
+            msg!("Recover, and migrate every domU to its home? [y/N]")
+        };
+        context.confirm(&question)?;
     }
-    for (domu, host) in repairs.iter().take_while(|_| !context.should_stop()) {
+    for (domu, host) in &repairs {
+        if context.should_stop() {
+            break;
+        }
         exits.push(recover_on(context, us, domu, host));
     }
     for Visitor { domu, home, .. } in &visitors {
@@ -313,6 +313,52 @@ fn migrate_all(
     Ok(recover::combined_exit(&exits))
 }
 
+/// Prints and returns the domUs that will migrate to their home. It also reports those that cannot
+/// migrate or are down, and adds the exit codes for them to `exits`.
+fn select_visitors(
+    context: Context<'_>,
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+    managed_domus: &ExternallyManagedDomus,
+    recovered: &[(DomuName, Exit)],
+    exits: &mut Vec<Exit>,
+) -> Vec<Visitor> {
+    let us = &fleet.here.host;
+    let mut visitors: Vec<Visitor> = Vec::new();
+    for domu in fleet.domus() {
+        // Skip a domU whose recovery has failed: `recover` has said what is left to do.
+        let last_recovery = recovered.iter().rfind(|(name, _)| *name == domu.name);
+        if let Some((_, exit)) = last_recovery
+            && *exit != Exit::Done
+        {
+            let is_undecided = *exit == Exit::Undecided;
+            exits.push(if is_undecided { *exit } else { Exit::Refused });
+            continue;
+        }
+        let obstacle_exits = report_obstacles(context, &domu, us);
+        if !obstacle_exits.is_empty() || args.except.contains(&domu.name) {
+            exits.extend(obstacle_exits);
+            continue;
+        }
+        // The domU cannot go to a home whose table has lost its entry.
+        if let Some((_, home)) = away_from_home(&domu)
+            && domu.on(home).is_some_and(|on| on.table_hosts.is_none())
+            && let Some(note) = fleet.lost_entry_note(home, &domu.name, None)
+        {
+            context
+                .console
+                .print_with_advice(To::Err, &note.what, &note.advice, 2);
+            exits.push(Exit::Usage);
+            continue;
+        }
+        visitors.extend(announce_visitor(context, managed_domus, &domu));
+        if managed_domus.refusal(&domu.name).is_none() {
+            exits.extend(report_if_down(context, &domu, us));
+        }
+    }
+    visitors
+}
+
 /// Prints the problems for which `reverse` would refuse the domU, and returns their exit codes.
 fn report_obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec<Exit> {
     let mut exits = Vec::new();
@@ -326,28 +372,12 @@ fn report_obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec
         let recover =
             OwnCommand::Recover(&domu.name).as_fix_if(msg!("you do not keep it as a backup"));
         let found = problems.iter().find(|found| found.problem.needs_recover());
-        let recover = recover
-            .on(found.map_or(standby, |found| &found.host))
-            .as_seen_from(us);
+        let host_to_recover_on = found.map_or(standby, |found| &found.host);
+        let recover = recover.on(host_to_recover_on).as_seen_from(us);
         session::print_note(context, &domu.name, &Note::new(what, [recover]));
+        // That note has reported the disconnection, so the loop below must not repeat it.
         problems.retain(|found| found.problem != Problem::StandAlone);
-        let is_down = domu.location == Location::Stopped && !domu.is_kept_off();
-        if is_down {
-            let what = msg!("stopped, and cannot start until then");
-            session::print_note(context, &domu.name, &Note::new(what, []));
-        }
-        let away = away_from_home(domu);
-        if let Some((host, home)) = away {
-            let reverse = OwnCommand::Reverse(&domu.name).as_fix_if(msg!("it should go home"));
-            let note = Note::new(
-                msg!("stays on {}", host),
-                [reverse.on(home).as_seen_from(us)],
-            );
-            session::print_note(context, &domu.name, &note);
-        }
-        if is_down || away.is_some() {
-            exits.push(Exit::Refused);
-        }
+        exits.extend(report_effects_of_disconnection(context, domu, us));
     }
     for found in problems {
         let problem = &found.problem;
@@ -363,6 +393,30 @@ fn report_obstacles(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Vec
     exits
 }
 
+/// Prints what a disconnected standby means for the domU: it cannot start, or it stays away from
+/// its home. Returns an exit code if one of the two applies.
+fn report_effects_of_disconnection(
+    context: Context<'_>,
+    domu: &Domu<'_>,
+    us: &HostName,
+) -> Option<Exit> {
+    let is_down = domu.location == Location::Stopped && !domu.is_kept_off();
+    if is_down {
+        let what = msg!("stopped, and cannot start until then");
+        session::print_note(context, &domu.name, &Note::new(what, []));
+    }
+    let away = away_from_home(domu);
+    if let Some((host, home)) = away {
+        let reverse = OwnCommand::Reverse(&domu.name).as_fix_if(msg!("it should go home"));
+        let note = Note::new(
+            msg!("stays on {}", host),
+            [reverse.on(home).as_seen_from(us)],
+        );
+        session::print_note(context, &domu.name, &note);
+    }
+    (is_down || away.is_some()).then_some(Exit::Refused)
+}
+
 /// Reports a domU that is down, because "nothing to migrate" must not pass for "all is well".
 /// Returns an exit code if it has ended away from its home, and so was not brought there.
 fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Option<Exit> {
@@ -370,7 +424,10 @@ fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Optio
     let mut problems = domu.problems();
     // `report_obstacles` has reported a disconnected standby already.
     problems.retain(|found| found.problem != Problem::StandAlone);
-    problems.retain(|found| !is_up || found.problem.is_hang());
+    // A domU that runs counts as down only if it hangs.
+    if is_up {
+        problems.retain(|found| found.problem.is_hang());
+    }
     let mut exit = None;
     for found in problems {
         session::print_note(context, &domu.name, &found.note(us));
@@ -398,11 +455,11 @@ fn away_from_home<'a>(domu: &'a Domu<'_>) -> Option<(&'a HostName, &'a HostName)
 /// one that Pacemaker runs it prints why it stays.
 fn announce_visitor(
     context: Context<'_>,
-    cluster: &ExternallyManagedDomus,
+    managed_domus: &ExternallyManagedDomus,
     domu: &Domu<'_>,
 ) -> Option<Visitor> {
     let (host, home) = away_from_home(domu)?;
-    if let Some((why, advice)) = cluster.refusal(&domu.name) {
+    if let Some((why, advice)) = managed_domus.refusal(&domu.name) {
         context
             .console
             .print_with_advice(To::Out, &why, &[advice], 2);

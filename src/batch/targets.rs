@@ -1,4 +1,7 @@
 //! What the answers of the other hosts mean for a plan of migrations.
+//!
+//! A command for several domUs has asked the possible targets, and [`Peers`] has their answers. An
+//! [`Objection`] is a reason why a domU cannot migrate to one of them.
 
 use crate::core::batch::{TargetOption, obstacle};
 use crate::core::command::OwnCommand;
@@ -37,8 +40,8 @@ pub(super) fn hosts_declared_dead(peers: &Peers, declared_here: &[DeadHost]) -> 
     declared.map(|dead| dead.host.clone()).collect()
 }
 
-/// Whether the objections to a migration may all go away by themselves. No answer is expected from
-/// a silent host that is among the `dead`.
+/// Whether the objections to migrating the domU of `source` to the host of `choice` may all go away
+/// by themselves. No answer is expected from a silent host that is among the `dead`.
 pub(super) fn is_worth_waiting(
     peers: &Peers,
     dead: &[HostName],
@@ -49,6 +52,7 @@ pub(super) fn is_worth_waiting(
         let mut objections = choice.objections.iter();
         return objections.all(|objection| obstacle::is_temporary(objection, source, target));
     }
+    // The host has sent no snapshot, so the question is whether it may still send one.
     match peers.state(&choice.host) {
         PeerState::Silent(_) if has_host(dead, &choice.host) => false,
         PeerState::Silent(error) | PeerState::Failed(error) => {

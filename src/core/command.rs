@@ -1,11 +1,13 @@
 //! The commands of this program that its advice names, so that each is spelled in one place.
+//!
+//! The `Display` of [`OwnCommand`] has the exact words of each.
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName};
 use std::fmt;
 
-/// The reason in printed commands, for the operator to replace.
+/// The value of `--reason` in printed commands, for the operator to replace.
 pub(crate) const REASON_PLACEHOLDER: &str = "...";
 
 /// A command of this program, as advice prints it.
@@ -66,6 +68,7 @@ pub(crate) enum OwnCommand<'a> {
 }
 
 impl<'a> OwnCommand<'a> {
+    /// `failover DOMU` without `--dead`, and with the placeholder as its reason.
     pub(crate) fn failover(domu: &'a DomuName) -> OwnCommand<'a> {
         OwnCommand::Failover {
             domu,
@@ -74,14 +77,17 @@ impl<'a> OwnCommand<'a> {
         }
     }
 
+    /// Advises this command as a fix that can be pasted without judgement.
     pub(crate) fn as_fix(self) -> Advice {
         Advice::Fix(self.to_string())
     }
 
+    /// Advises this command as one that shows more and changes nothing.
     pub(crate) fn as_see(self) -> Advice {
         Advice::See(self.to_string())
     }
 
+    /// Advises this command under a condition that the operator must check.
     pub(crate) fn as_fix_if(self, condition: Message) -> Advice {
         Advice::If(condition, self.to_string())
     }

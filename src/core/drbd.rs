@@ -1,5 +1,9 @@
 //! DRBD's terms, and what one host shows of a resource.
 //!
+//! There are two views of a resource. [`Replica`], with its [`Volume`]s and [`Peer`]s, is what the
+//! kernel shows. [`ResourceConfig`], with its [`ConfiguredVolume`]s and [`ConfiguredPeer`]s, is
+//! what drbd.conf says; "the file" always means drbd.conf.
+//!
 //! Each enum keeps a word that this version does not know in `Other`, so that the output of a newer
 //! DRBD can be read. An unknown word never counts as permission.
 
@@ -23,6 +27,8 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// Defines an enum of DRBD's words, with its conversions from and to text. In
+/// `Variant = "word" | "alias"`, both are read, and only the word is written.
 macro_rules! words {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $word:literal $(| $alias:literal)*),+ $(,)? }) => {
         $(#[$doc])*
@@ -79,6 +85,7 @@ words!(
     }
 );
 words!(
+    /// The state of a disk.
     Disk {
         Diskless = "Diskless", Attaching = "Attaching", Detaching = "Detaching", Failed = "Failed", Negotiating = "Negotiating",
         Inconsistent = "Inconsistent", Outdated = "Outdated", Unknown = "DUnknown", Consistent = "Consistent", UpToDate = "UpToDate",
@@ -368,7 +375,8 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk.may_be_newest())
     }
 
-    /// Whether a connected disk may disagree with this one although DRBD does not show it.
+    /// Whether a connected disk may disagree with this one although DRBD does not show it. That
+    /// happens only with three or more disks, see [`mismatch`].
     pub(crate) fn may_have_hidden_mismatch(&self, file: &ResourceConfig) -> bool {
         file.has_three_disks()
             && self.peers.len() > 1
@@ -385,9 +393,9 @@ impl Replica {
     /// good. Two disks that return together can wait for each other for ever.
     pub(crate) fn peer_without_resync(&self) -> Option<&Peer> {
         let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
-        let is_idle =
+        let no_peer_is_good_or_resyncing =
             volumes.all(|v| v.replication == Replication::Established && v.disk != Disk::UpToDate);
-        if !self.is_up_to_date() || self.peers.len() < 2 || !is_idle {
+        if !self.is_up_to_date() || self.peers.len() < 2 || !no_peer_is_good_or_resyncing {
             return None;
         }
         self.peers
@@ -403,7 +411,7 @@ impl Replica {
     /// disk.
     pub(crate) fn peers_are_up_to_date(&self) -> bool {
         let is_current = |volume: &PeerVolume| {
-            volume.client || volume.disk == Disk::UpToDate && volume.replication.is_established()
+            volume.client || (volume.disk == Disk::UpToDate && volume.replication.is_established())
         };
         self.peers.iter().any(|peer| !peer.is_client())
             && self
@@ -428,6 +436,7 @@ impl Replica {
         if !self.is_up() {
             return format!("{} is not up", self.resource);
         }
+        // Joins the states of several volumes or peers: `UpToDate+Diskless`.
         fn list<T: fmt::Display>(words: impl Iterator<Item = T>) -> String {
             let mut words: Vec<String> = words.map(|word| word.to_string()).collect();
             words.dedup();
@@ -599,29 +608,30 @@ impl ResourceConfig {
         }
     }
 
-    /// The peers of the file that the kernel does not show. One without a name, in the file
-    /// (`floating`) or in the kernel (DRBD 8), can only be counted.
+    /// The peers of the file that the kernel does not show. Peers are paired by name. One that has
+    /// no name in the file (`floating`) or in the kernel (DRBD 8) is paired with any that is left.
     pub(crate) fn peers_missing_in_kernel(&self, replica: &Replica) -> Vec<&ConfiguredPeer> {
-        let mut shown: Vec<&Peer> = replica.peers.iter().collect();
-        // Removes the first matching peer from `shown`, and tells whether there was one.
-        let mut remove_first = |is_match: &dyn Fn(&Peer) -> bool| {
-            shown
-                .iter()
-                .position(|p| is_match(p))
-                .map(|at| shown.remove(at))
-                .is_some()
-        };
-        let has_same_name =
-            |peer: &ConfiguredPeer, shown: &Peer| peer.name.as_ref() == Some(&shown.name);
-        let mut missing: Vec<&ConfiguredPeer> = self
-            .peers
-            .iter()
-            .filter(|peer| !remove_first(&|p| has_same_name(peer, p)))
-            .collect();
-        // Pair the rest with the kernel's remaining peers, where either side has no name.
-        missing.retain(|peer| {
-            !(peer.has_connection && remove_first(&|p| peer.name.is_none() || !p.is_named()))
-        });
+        let mut unpaired_in_kernel: Vec<&Peer> = replica.peers.iter().collect();
+        let mut unpaired_in_file = Vec::new();
+        for configured in &self.peers {
+            let has_same_name = |shown: &&Peer| configured.name.as_ref() == Some(&shown.name);
+            if let Some(index) = unpaired_in_kernel.iter().position(has_same_name) {
+                unpaired_in_kernel.remove(index);
+            } else {
+                unpaired_in_file.push(configured);
+            }
+        }
+        let mut missing = Vec::new();
+        for configured in unpaired_in_file {
+            let either_is_unnamed = |shown: &&Peer| configured.name.is_none() || !shown.is_named();
+            if configured.has_connection
+                && let Some(index) = unpaired_in_kernel.iter().position(either_is_unnamed)
+            {
+                unpaired_in_kernel.remove(index);
+            } else {
+                missing.push(configured);
+            }
+        }
         missing
     }
 
@@ -648,18 +658,22 @@ impl ResourceConfig {
             let fix = Advice::Fix(format!("drbdadm adjust {name}"));
             Some(connect::guard_adjust_advice(fix, Some(self), Some(replica)))
         };
-        let (unknown, disconnected): (Vec<_>, Vec<_>) = self
+        let (unknown_to_kernel, without_connection): (Vec<_>, Vec<_>) = self
             .peers_missing_in_kernel(replica)
             .into_iter()
             .partition(|peer| peer.has_connection);
         let names_of =
             |peers: Vec<&ConfiguredPeer>| join(peers.iter().map(|p| p.display_name()), ", ");
         let volumes = self.volumes_missing_in_kernel(replica);
-        if !unknown.is_empty() {
-            let what = msg!("DRBD {} does not know {} yet", name, names_of(unknown));
+        if !unknown_to_kernel.is_empty() {
+            let what = msg!(
+                "DRBD {} does not know {} yet",
+                name,
+                names_of(unknown_to_kernel)
+            );
             Some((what, adjust()))
-        } else if !disconnected.is_empty() {
-            let peers = names_of(disconnected);
+        } else if !without_connection.is_empty() {
+            let peers = names_of(without_connection);
             let what = msg!("drbd.conf does not connect {} to {}", name, peers);
             Some((what, None))
         } else if !volumes.is_empty() {

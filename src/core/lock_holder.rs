@@ -33,7 +33,7 @@ pub enum LockHolderState {
 pub(crate) const SHUTDOWN_PURPOSE_SUFFIX: &str = "for the shutdown of this Dom0";
 
 /// The end of the sentence for [`LockHolderState::Exited`]. Released versions write it.
-const GONE: &str = ", gone); a program it started still runs";
+const EXITED_SUFFIX: &str = ", gone); a program it started still runs";
 
 impl LockHolder {
     /// A holder that runs, and of which only the purpose is known.
@@ -73,7 +73,7 @@ impl fmt::Display for LockHolder {
         let Some(pid) = self.pid else { return Ok(()) };
         write!(f, " (pid {pid}")?;
         match self.state {
-            LockHolderState::Exited => return f.write_str(GONE),
+            LockHolderState::Exited => return f.write_str(EXITED_SUFFIX),
             LockHolderState::Suspended => write!(f, ", stopped, state T")?,
             LockHolderState::Running | LockHolderState::Unknown => {}
         }
@@ -84,10 +84,12 @@ impl fmt::Display for LockHolder {
     }
 }
 
+/// Reads the sentence of a peer. Only that of an exited holder is taken apart. Any other becomes
+/// the purpose as a whole, with its pid and time, and so is printed as it came.
 impl From<String> for LockHolder {
     fn from(text: String) -> LockHolder {
-        let gone = text.strip_suffix(GONE);
-        match gone.and_then(|text| text.rsplit_once(" (pid ")) {
+        let without_suffix = text.strip_suffix(EXITED_SUFFIX);
+        match without_suffix.and_then(|text| text.rsplit_once(" (pid ")) {
             Some((purpose, pid)) => LockHolder {
                 pid: pid.parse().ok(),
                 state: LockHolderState::Exited,

@@ -1,4 +1,8 @@
 //! What a host tells `check` about `xendomains`, Xen's own service that saves and starts domUs.
+//!
+//! Three things are reported, each with its correction: xendomains saves the domUs at shutdown, it
+//! starts some at boot, or it does not shut them down with the host. It knows nothing of DRBD, so
+//! it would start or restore a domU that another host is running.
 
 use crate::core::advice::Advice;
 use crate::core::inventory::ConfigSummary;
@@ -49,8 +53,11 @@ pub enum NoShutdownReason {
 /// The settings that tell Xen's own script which domUs to shut down. Debian's script has none.
 #[derive(Debug, Default)]
 pub(crate) struct StopSettings<'a> {
+    /// `XENDOMAINS_AUTO_ONLY`: stop only the domUs that xendomains starts.
     pub auto_only: Option<&'a str>,
+    /// `XENDOMAINS_SHUTDOWN`: the options of `xl shutdown` for each domU. Empty: it is not run.
     pub shutdown: Option<&'a str>,
+    /// See [`SHUTDOWN_ALL`].
     pub shutdown_all: Option<&'a str>,
 }
 
@@ -104,15 +111,15 @@ impl XendomainsSnapshot {
     /// What xendomains does as far as the configs show, for a release that does not send it.
     pub(crate) fn inferred_from_configs(configs: &[ConfigSummary]) -> XendomainsSnapshot {
         let folder = format!("{USUAL_AUTO_FOLDER}/");
-        let mut observed = XendomainsSnapshot::default();
+        let mut inferred = XendomainsSnapshot::default();
         for config in configs {
             if let Some(path) = config.files().find(|file| file.starts_with(&folder)) {
-                observed
+                inferred
                     .starts
                     .insert(config.domu.clone(), AutoFolderFix::ByHand(path.clone()));
             }
         }
-        observed
+        inferred
     }
 }
 
@@ -129,6 +136,7 @@ impl AutoFolderFix {
     }
 }
 
+/// The advice to set `name` to the empty string in `file`.
 pub(crate) fn clear_setting(name: &str, file: &str) -> Advice {
     Advice::Do(msg!("Set {} in {}.", format!("{name}=\"\""), file))
 }

@@ -1,5 +1,14 @@
 //! `failover ALL --host HOST`: starts every domU of a dead host that can start here, after one
 //! question, and saves that the host is dead.
+//!
+//! 1. Ask all hosts, and refuse if a dead one shows a sign of life.
+//! 2. Select the *orphans*, the domUs that the dead hosts leave down ([`select_orphans`]).
+//! 3. Ask the operator, and run a `failover DOMU` process for each orphan that is *ready* to start
+//!    here ([`start_selected`]). An orphan is *uncertain* if its data here may be old.
+//! 4. Save the *declaration* that the hosts are dead, and report the orphans that are left.
+//!
+//! Where a function has both `args` and `dead`, `dead` is the host of `--host`. `all_dead` also has
+//! those of `--dead`.
 
 use super::by_lists;
 use super::declare::save_declaration;
@@ -55,6 +64,7 @@ pub(super) struct OrphanSelection<'a> {
 
 pub(super) fn run(context: Context<'_>, args: &FailoverArgs, dead: &HostName) -> CommandResult {
     let mut host_state = session::host_state(context)?;
+    // If missing copies of configs could be made, this host is inspected again to see them.
     if standby::copies::make_missing(context.system, &host_state) {
         host_state = host_state.to_cache().inspect(context.system)?;
     }
@@ -85,6 +95,7 @@ fn start_orphans(
     let fleet = ask_fleet_with_host_state(context, host_state, &all_dead)?;
     let selection = select_orphans(context, args, &fleet, &all_dead)?;
     let (orphans, declaration) = (&selection.orphans, &selection.declaration);
+    // Whether a domU may be down that is not in the selection.
     let has_overlooked = report::print_findings(context, args, &selection);
     let exit = if orphans.is_empty() && selection.pacemaker_orphans.is_empty() {
         report::print_nothing_to_start(context, &selection, has_overlooked);
@@ -109,7 +120,7 @@ fn select_orphans<'a>(
     fleet: &'a Fleet,
     all_dead: &'a [HostName],
 ) -> CommandResult<OrphanSelection<'a>> {
-    let cluster = ExternallyManagedDomus::started_after_fencing(context.system);
+    let managed_by_pacemaker = ExternallyManagedDomus::started_after_fencing(context.system);
     let excepted = Orphans::of(&fleet.domus_named(&args.except), all_dead);
     let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(all_dead);
     let has_excepted_orphans = !excepted.is_empty() || args.except.iter().any(may_be_orphan);
@@ -121,11 +132,12 @@ fn select_orphans<'a>(
 
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
-    let (clustered, unclustered): (Vec<_>, Vec<_>) =
-        domus.iter().partition(|domu| cluster.contains(&domu.name));
-    let clustered = Orphans::of(clustered, all_dead);
-    let orphans = Orphans::of(unclustered.iter().copied(), all_dead);
-    let has_unclustered_domus = !unclustered.is_empty();
+    let (pacemaker_domus, other_domus): (Vec<_>, Vec<_>) = domus
+        .iter()
+        .partition(|domu| managed_by_pacemaker.contains(&domu.name));
+    let pacemaker_orphans = Orphans::of(pacemaker_domus, all_dead);
+    let orphans = Orphans::of(other_domus.iter().copied(), all_dead);
+    let has_non_pacemaker_domus = !other_domus.is_empty();
 
     let mut silent = Vec::new();
     for host in all_dead {
@@ -137,14 +149,14 @@ fn select_orphans<'a>(
             silent.push(host.clone());
         }
     }
-    let declaration = Declaration::for_failover_all(fleet, silent, &unclustered, &orphans);
+    let declaration = Declaration::for_failover_all(fleet, silent, &other_domus, &orphans);
     Ok(OrphanSelection {
         fleet,
         all_dead,
         domus,
         orphans,
-        pacemaker_orphans: clustered,
-        has_non_pacemaker_domus: has_unclustered_domus,
+        pacemaker_orphans,
+        has_non_pacemaker_domus,
         has_excepted_orphans,
         declaration,
     })
@@ -193,6 +205,7 @@ fn start_selected(
     };
 
     report::print_pacemaker_domus(context, dead, &selection.pacemaker_orphans);
+    // The orphans whose old data has been mentioned. Several that were left out share one message.
     let mut reported = accepted;
     if !accepts_old_data && uncertain.len() > 1 {
         report::print_possibly_stale_domus(context, args, dead, us, &uncertain);
@@ -335,7 +348,7 @@ fn declare_if_confirmed(
         return declare_with_reason(context, args, us, declaration);
     }
     if context.console.confirm(&question) == Some(true) {
-        // The answer may have taken long.
+        // The operator may have taken long to answer, and a host may be back by now.
         if are_still_silent(context, &declaration.hosts) {
             return declare_with_reason(context, args, us, declaration);
         }
@@ -463,10 +476,14 @@ fn run_failovers(
     let mut exits: Vec<Exit> = Vec::new();
     let mut running: Vec<&DomuName> = Vec::new();
     let mut just_begun: Option<&DomuName> = None;
+    // Each process is told which earlier ones still run (`--after`), to create its domU after them.
     // The closure returns the command line of the next process to start, if there is one.
     context.system.run_workers(&mut |event| match event {
         WorkerEvent::SlotFree => {
-            if let Some(domu) = just_begun.take().filter(|domu| running.contains(domu)) {
+            // The previous process must be in the queue first, or the next could overtake it.
+            if let Some(domu) = just_begun.take()
+                && running.contains(&domu)
+            {
                 queue::wait_until_joined(context.system, domu);
             }
             if running.len() == at_once || context.system.is_stop_requested() {
@@ -487,9 +504,10 @@ fn run_failovers(
             console.say(to, line);
             None
         }
-        WorkerEvent::Ended { worker: who, code } => {
+        WorkerEvent::Ended { worker, code } => {
             let exit = code.map_or(Exit::Failed, Exit::from_code);
-            let domu = &domus[who];
+            // Workers are numbered in the order of their start, which is that of `domus`.
+            let domu = &domus[worker];
             running.retain(|other| *other != domu);
             if exit == Exit::Done && !args.dry_run {
                 pause.note_start(context);
@@ -506,24 +524,27 @@ fn run_failovers(
             None
         }
     });
-    let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
     if !args.dry_run {
-        let dead = join(named_dead_hosts(args, dead), ", ");
-        let text = msg!(
-            "{} of {} domUs of {} were started.",
-            started,
-            down_count,
-            dead
-        );
-        console.print_message(To::Out, &text);
-        if started > 0 {
-            let later = msg!("When {} is back: {}", dead, OwnCommand::Rebalance);
-            console.print_message(To::Err, &later);
-        }
+        let started = exits.iter().filter(|exit| **exit == Exit::Done).count();
+        print_summary(context, &named_dead_hosts(args, dead), started, down_count);
     }
     // A domU whose failover has never begun counts as failed.
     exits.resize(domus.len(), Exit::Failed);
     recover::combined_exit(&exits)
+}
+
+/// Prints how many of the domUs that were down have been started, and how to bring them home later.
+fn print_summary(context: Context<'_>, all_dead: &[HostName], started: usize, down_count: usize) {
+    let dead = join(all_dead, ", ");
+    context.out(msg!(
+        "{} of {} domUs of {} were started.",
+        started,
+        down_count,
+        dead
+    ));
+    if started > 0 {
+        context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
+    }
 }
 
 /// The command line of the process that fails one domU over. Unless `--verbose` was given it has

@@ -31,7 +31,8 @@ pub(crate) fn of(
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
     save_observations(context.system, &host_state);
-    inventory::take_inventory(context, host_state, scope, asker, |_| true)
+    let wants_metadata = |_: &ResourceName| true;
+    inventory::take_inventory(context, host_state, scope, asker, wants_metadata)
 }
 
 /// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for
@@ -42,13 +43,13 @@ pub(crate) fn for_start(
     disks: &[ResourceName],
 ) -> Result<Inventory, InspectError> {
     save_observations(context.system, &host_state);
-    let is_wanted = |name: &ResourceName| disks.contains(name);
+    let wants_metadata = |name: &ResourceName| disks.contains(name);
     inventory::take_inventory(
         context,
         host_state,
         &InventoryScope::default(),
         None,
-        is_wanted,
+        wants_metadata,
     )
 }
 
@@ -59,8 +60,8 @@ fn save_observations(system: &dyn System, host_state: &HostState) {
 }
 
 /// Asks the gate about each domU that `failover ALL` might start here, and adds its refusals to the
-/// inventory. Such a domU is down, and a host with its disks is absent. While all hosts are
-/// connected, no program is run.
+/// inventory. Only a domU that has no domain here and whose disks have an absent host is asked
+/// about, so this runs no program while all hosts are connected.
 pub(crate) fn add_failover_refusals(
     system: &dyn System,
     host_state: &HostState,
@@ -82,7 +83,8 @@ pub(crate) fn add_failover_refusals(
         };
         let decision =
             wanted.preview_decision(system, host_state, &boot_state, &PeerAnswers::default());
-        if !matches!(decision, Decision::Claim(_)) {
+        let may_start = matches!(decision, Decision::Claim(_));
+        if !may_start {
             let refusals = &mut inventory.failover_refusals;
             refusals.insert(config.domu.clone(), StoredNote::of(&decision.evidence()));
         }

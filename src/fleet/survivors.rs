@@ -1,5 +1,10 @@
-//! Compares with the other survivors since when a host has been absent. [`crate::core::absence`]
-//! explains why.
+//! Compares with the other survivors since when a host has been absent.
+//!
+//! The *survivors* of a resource are the hosts with a disk that are still connected while another
+//! host is away. Their *proof* that a dead host has not been back is its bitmap UUID in DRBD's
+//! metadata. A resync between survivors rewrites that UUID on its target. So they exchange their
+//! *views*, one [`PeerAbsence`] for each resource and absent host, and the target saves what its
+//! new UUID stands for. [`crate::core::absence`] has the details.
 
 use crate::core::absence::{AbsentPeer, PeerAbsence};
 use crate::core::dead_host::{BitmapUuids, DeadHost};
@@ -27,28 +32,33 @@ pub(crate) fn renew_absence_proofs(
     if hosts.is_empty() || !ssh::has_key(system, this_host) {
         return Vec::new();
     }
-    let mut declared = Vec::new();
+    // The resources that have a host which is declared dead, here or on another survivor.
+    let mut with_dead_host = Vec::new();
     for dead in dead_hosts::read(system) {
-        declared.extend(dead.disks.into_keys());
+        with_dead_host.extend(dead.disks.into_keys());
     }
     // Perhaps only the last host has the proof, so all before it get a second turn.
-    for host in hosts.iter().chain(&hosts[..hosts.len() - 1]) {
+    let all_but_last = &hosts[..hosts.len() - 1];
+    for host in hosts.iter().chain(all_but_last) {
+        // The peer has sent no view yet, so this only collects ours.
         let our_view = compare_absences(system, drbd, host, &resources, &[]);
         match RemoteHost::new(system, this_host, host).exchange_absences(&our_view) {
             Ok(their_view) => {
                 if their_view != our_view {
+                    // Learn from its view. The answer that this returns is not needed.
                     answer_absences(system, drbd, host, &their_view);
                 }
                 let proved = their_view
                     .into_iter()
                     .filter(|absence| absence.is_declared_dead);
-                declared.extend(proved.map(|absence| absence.resource));
+                with_dead_host.extend(proved.map(|absence| absence.resource));
             }
+            // An older release does not know this request.
             Err(error) if error.is_unknown_request() => {}
             Err(error) => system.log(&error.reason()),
         }
     }
-    resources.retain(|name| declared.contains(name) && is_resync_target(drbd, name));
+    resources.retain(|name| with_dead_host.contains(name) && is_resync_target(drbd, name));
     resources.into_iter().cloned().collect()
 }
 
@@ -110,6 +120,7 @@ fn is_resync_target(drbd: &DrbdState, name: &ResourceName) -> bool {
         .is_some_and(|replica| replica.is_resync_target())
 }
 
+/// The bitmap UUIDs that were saved for this resource when the absent host was declared dead.
 fn declared_uuids<'a>(dead_hosts: &'a [DeadHost], absent: &AbsentPeer) -> Option<&'a BitmapUuids> {
     let mut dead_hosts = dead_hosts.iter();
     let dead = dead_hosts.find(|dead| dead.host.same_host(&absent.host))?;

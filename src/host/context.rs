@@ -109,8 +109,8 @@ impl<'a> Context<'a> {
                 .is_some_and(|until| self.system.clock() >= until)
     }
 
-    /// Prints a warning that also reaches the host that has asked. A `reverse` shows the other
-    /// warnings of its peer only after a failure.
+    /// Prints a warning that the operator sees even if a peer has sent the command. With an
+    /// ordinary warning, a `reverse` on that peer would show it only after a failure.
     pub(crate) fn warn_asker(&self, text: Message) {
         let to = match self.asked_by {
             Some(_) => To::Notice,
@@ -119,7 +119,7 @@ impl<'a> Context<'a> {
         self.console.print_message(to, &text);
     }
 
-    /// Asks a person before anything is changed.
+    /// Asks a person before anything is changed, and refuses unless the answer is yes.
     pub fn confirm(&self, question: &Message) -> Result<(), Failure> {
         let text = match self.console.confirm(question) {
             Some(true) => return Ok(()),
@@ -161,15 +161,18 @@ impl<'a> Context<'a> {
     /// The options that a process of this program must be started with as well.
     pub(crate) fn common_options(&self) -> Vec<String> {
         let toolstack = self.toolstack.map(|toolstack| toolstack.to_string());
-        [
+        let options = [
             ("--root", self.root),
             ("--path", self.path),
             ("--toolstack", toolstack.as_deref()),
-        ]
-        .into_iter()
-        .filter_map(|(option, value)| Some([option.to_string(), value?.to_string()]))
-        .flatten()
-        .collect()
+        ];
+        let mut words = Vec::new();
+        for (option, value) in options {
+            if let Some(value) = value {
+                words.extend([option.to_string(), value.to_string()]);
+            }
+        }
+        words
     }
 }
 

@@ -1,4 +1,8 @@
 //! `block-drbd remove`: demotes the resource, unless the guest comes back or others use it.
+//!
+//! Xen runs this when it detaches a disk. A *backend* is Dom0's side of that disk, in xenstore. If
+//! the toolstack is about to attach it again, after a reboot of the guest or after its bootloader,
+//! the resource gets a *reservation* and stays Primary for that.
 
 use crate::core::message::Message;
 use crate::core::start::hotplug::may_restart;
@@ -11,10 +15,15 @@ use crate::hotplug::resource::LockedResource;
 use crate::xen;
 use crate::xen::store::{self, Backend};
 
+/// The domain id of Dom0, to which a disk is attached while pygrub reads it.
+const DOM0_ID: u32 = 0;
+
+/// Handles the removal of the backend at `path` in xenstore.
 pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     let system = context.system;
     let mut backends = store::list(system)?.into_iter();
-    // Xen also removes a disk that was refused. Its resource is not this domain's to demote.
+    // Xen also removes a disk that `block-drbd add` has refused. That one has no minor, and its
+    // resource must not be demoted, because this domain has never used it.
     let Some(attached) = backends.find(|b| b.backend.path == path && b.minor.is_some()) else {
         return Ok(());
     };
@@ -23,7 +32,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     if !resource.is_primary() {
         return Ok(());
     }
-    if backend.domid != 0 {
+    if backend.domid != DOM0_ID {
         outlived_disks::record_failed_peer_disk(
             system,
             resource.drbd.major_version,
@@ -57,13 +66,14 @@ fn reason_to_reserve(
 ) -> Option<ReservedFor> {
     let system = resource.system;
     // The disk was attached to Dom0 for pygrub, and the guest itself comes next.
-    if backend.domid == 0 {
+    if backend.domid == DOM0_ID {
         if reservation::is_for_reboot(resource, minor) {
             return Some(ReservedFor::Reboot);
         }
         return Some(ReservedFor::Bootloader);
     }
-    // Under xend the domain is gone by now, and so is the reason.
+    // Under xend the domain is gone by now, so nothing tells why it has ended. A reboot is assumed
+    // unless the domU has migrated.
     if backend.is_xend_drbd_disk {
         let has_migrated = resource.replica.peer_is_primary();
         return (!has_migrated).then_some(ReservedFor::Reboot);
@@ -72,7 +82,7 @@ fn reason_to_reserve(
         return Some(ReservedFor::Reboot);
     };
     let domain = domains.iter().find(|domain| domain.id == backend.domid)?;
-    // A stub domain ends for the reason of its guest.
+    // The stub domain `web-dm` ends for the same reason as its guest `web`, so both are checked.
     let guest_name = domain.name.strip_suffix("-dm");
     let guest = domains.iter().find(|d| Some(d.name.as_str()) == guest_name);
     let mut ended = [domain].into_iter().chain(guest);

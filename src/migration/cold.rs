@@ -2,7 +2,13 @@
 //! checks have passed, and the session holds the domU's lock.
 //!
 //! The host on which it is typed does its own steps and asks the other one for the rest, so one
-//! migration key is enough for both directions.
+//! migration key is enough for both directions: `send` runs on the source, `fetch` on the
+//! target. Both note the move in the state file, and then run its two halves in `transfer`:
+//! *halt* shuts the guest down and releases its disks, and *boot* starts it on the target. After a
+//! failure, the domU is started on the source again.
+//!
+//! `with_absent_thirds` are the resources whose third hosts with a disk are all away. The move
+//! disconnects from those hosts first (see [`thirds::resources_to_disconnect`]).
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
@@ -131,7 +137,7 @@ pub(super) fn fetch(
         lost_hosts: &[],
     };
     placement::record(context, &Domu::from_snapshots(target, [source]), event);
-    // This host had forwarded the domU. Now it is a visitor here again.
+    // If the domU was visiting here and was passed to a third host, it is now a visitor again.
     let saved = match &target.state_entry {
         Some(entry) if entry.state == MigrationState::Passed => {
             cold_steps::write_state_entry(context, domu, Some(entry.as_visiting_again()))
@@ -155,8 +161,8 @@ fn transfer(
     boot: &dyn Fn() -> Result<(), Message>,
 ) -> Result<(), ColdFailure> {
     let (domu, to) = (&source.domu, &migration.to);
-    // A batch prints warnings only when the migration is over, too late for this line. So there it
-    // is a step.
+    // A batch, which reads this process's events, prints warnings only when the migration is over.
+    // That is too late for this line, so there it is printed as a step.
     let stream = if context.events.is_some() {
         To::Step
     } else {
@@ -174,8 +180,8 @@ fn transfer(
     boot().map_err(|why| ColdFailure::Handover(msg!("{} did not start on {}: {}", domu, to, why)))
 }
 
-/// Sends the config to the target, and repeats the checks. The target may read it otherwise than
-/// this host.
+/// Sends the config to the target, and repeats the checks. The target may interpret the config
+/// differently from this host.
 fn copy_config(
     session: &mut Session<'_>,
     source: &DomuSnapshot,
@@ -239,9 +245,10 @@ fn settle(
     moved: Result<(), ColdFailure>,
     arrival_text: Message,
 ) -> CommandResult {
-    let outcome = session.settle(migration, moved.is_ok())?;
+    let settled = session.settle(migration, moved.is_ok())?;
+    let (settlement, _) = &settled;
     let (domu, us) = (&session.domu, &session.us);
-    let (location_text, minimum_exit) = match outcome.0.outcome {
+    let (location_text, minimum_exit) = match settlement.outcome {
         Outcome::Arrived(None) => (Some(arrival_text), Exit::Done),
         Outcome::Stayed(None) => (
             Some(stayed_message(domu, us, moved.as_ref().err())),
@@ -250,7 +257,7 @@ fn settle(
         _ => (None, Exit::Undecided),
     };
     Ok(session
-        .report(migration, &outcome, location_text)
+        .report(migration, &settled, location_text)
         .max(minimum_exit))
 }
 
@@ -311,6 +318,7 @@ impl ColdFailure {
     }
 }
 
+/// The request that starts the domU on `peer`. It names the disks if that release understands them.
 fn boot_request(peer: &DomuSnapshot, migration: &Migration) -> LifecycleRequest {
     if peer.capabilities().supports(Ability::BootWithDisks) {
         LifecycleRequest::BootForColdMove(migration.affected_resources.clone())
@@ -323,6 +331,7 @@ fn timeout(flags: &MigrateFlags) -> Duration {
     flags.timeout.unwrap_or(DEFAULT_TIMEOUT)
 }
 
+/// Has the peer do `request` for the domU of `source`.
 fn ask(
     peer: &RemoteHost<'_>,
     source: &DomuSnapshot,
@@ -337,7 +346,7 @@ fn is_unanswered(error: &PeerError) -> bool {
     matches!(error.fault, PeerFault::Lost | PeerFault::Invalid)
 }
 
-/// Whether the domU runs there, and the state file there has no unfinished migration.
+/// Whether the domU of `source` runs on `peer`, whose state file has no unfinished migration of it.
 fn runs_on(peer: &RemoteHost<'_>, source: &DomuSnapshot) -> bool {
     let there = peer.inspect(&source.domu, &[]);
     there.is_ok_and(|there| there.running_domain().is_some() && !there.has_unfinished_migration())
@@ -359,6 +368,7 @@ fn arrival_message(
     )
 }
 
+/// Says that the domU runs on its source `host`, and what the failed move has done to it.
 fn stayed_message(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>) -> Message {
     let text = msg!("{} is running on {}.", domu, host);
     match cause {

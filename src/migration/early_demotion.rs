@@ -23,6 +23,7 @@ pub(super) struct EarlyDemotion {
 
 impl EarlyDemotion {
     pub(super) fn new(here: &DomuSnapshot) -> EarlyDemotion {
+        // The hotplug script demotes its own disks when xl closes them.
         let phy = here
             .disks
             .iter()
@@ -48,16 +49,16 @@ impl EarlyDemotion {
     }
 }
 
-/// The limit for the silence of `xl` while it frees the memory. That time comes on top of the
-/// `usual` limit.
+/// How long `xl` may print nothing once it has reported that the domU runs on the target: the
+/// `usual` limit, plus the time for freeing the memory.
 pub(super) fn silence_limit_while_freeing(
     here: &DomuSnapshot,
     usual: Duration,
 ) -> SilenceLimitAfterLine {
-    let gib = here
+    let memory_mib = here
         .running_domain()
-        .map_or(0, |domain| domain.domain.memory)
-        / 1024;
+        .map_or(0, |domain| domain.domain.memory);
+    let gib = memory_mib / 1024;
     SilenceLimitAfterLine {
         line: TARGET_RUNS_LINE,
         limit: usual + FREEING_A_GIB * u32::try_from(gib).unwrap_or(u32::MAX),

@@ -1,6 +1,10 @@
 //! Sends this host's list of domUs to its standbys.
 //!
 //! Only hosts that DRBD is connected to are contacted, so no time is lost on a dead one.
+//!
+//! A *sync* builds the list anew, and sends each standby the part that concerns it, with the
+//! configs: a *transfer*. A *delivery* is the saved result of the last transfer to a host, with
+//! its digest. It tells the next sync whether another transfer is *due*.
 
 use super::{copies, own_list};
 use crate::core::drbd::ResourceConfig;
@@ -24,8 +28,8 @@ use crate::peer::{RemoteHost, ssh};
 use crate::system::{System, To};
 use sha2::{Digest, Sha256};
 
-/// Runs `check --sync-only`. That happens every minute, so without a terminal it reports a problem
-/// only once.
+/// Runs `check --sync-only`. A timer runs that every minute, so without a terminal it reports a
+/// problem only once.
 pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     let system = context.system;
     domu_lists::note_timer_run(system).map_err(failed)?;
@@ -64,7 +68,7 @@ pub(crate) fn sync_after_command(context: Context<'_>) {
     }
 }
 
-/// Brings the own list up to date, and sends it where that is due.
+/// Brings this host's list up to date and sends it. A success clears the saved failure of a sync.
 pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     derive_and_send(context, cause)?;
     domu_lists::note_sync_failure(context.system, None)
@@ -113,8 +117,8 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
 }
 
 /// The hosts to send the list to: those with a connected disk, and those of the table that
-/// drbd.conf has under another name. No link can be matched to the latter, so they count while any
-/// link is connected.
+/// drbd.conf does not name. drbd.conf may have such a host under another name, so it is not known
+/// which link leads to it. It therefore counts while any link is connected.
 fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
     let drbd = &host_state.drbd;
     let mut hosts = Vec::new();
@@ -182,6 +186,7 @@ fn deliver(
         // list must be sent again when it changes.
         let sent = serde_json::to_vec(&(&host_state.host, &transfer))?;
         let digest = hex(&Sha256::digest(sent));
+        // The operator may limit the sync to one peer, and may name domUs to confirm.
         if let SyncCause::Operator { domus, peer } = cause {
             if peer.as_ref().is_some_and(|peer| !peer.same_host(host)) {
                 continue;
@@ -199,23 +204,22 @@ fn deliver(
     }
     let calls: Vec<_> = due
         .iter()
-        .map(|transfer| transfer.peer.list_call(&transfer.transfer))
+        .map(|one| one.peer.list_call(&one.transfer))
         .collect();
-    for (sent, output) in due
-        .into_iter()
-        .zip(system.run_all(&calls, peers::MAX_PARALLEL_HOSTS))
-    {
+    let outputs = system.run_all(&calls, peers::MAX_PARALLEL_HOSTS);
+    for (sent, output) in due.into_iter().zip(outputs) {
         let host = &sent.peer.host;
         let result = match sent.peer.read_list_receipt(output) {
             Ok(Some(mut receipt)) => {
-                // A host that has two names here gets a part of the list under each, and reports
-                // the other part as unmentioned. So only domUs that are not in the whole list
-                // count.
+                // The receipt names domUs that the transfer has not mentioned. A host that has two
+                // names here gets a part of the list under each, and names the other part. So only
+                // domUs that are not in the whole list count.
                 let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
                 receipt.unmentioned_domus.retain(is_unknown);
                 own.past_recipients.insert(host.clone());
                 DeliveryResult::Received(receipt)
             }
+            // The host takes no lists, so the list that it once sent here is discarded too.
             Ok(None) => {
                 domu_lists::discard_received(system, host)?;
                 DeliveryResult::TakesNoList
@@ -269,6 +273,8 @@ fn transfer_for(
     transfer
 }
 
+/// Whether drbd.conf gives the host a disk of each resource of the domU. With `floating` peers, any
+/// host may have one.
 fn has_all_disks(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
     let has_disk = |file: &ResourceConfig| {
         file.is_floating() || file.peer_on(host).is_some_and(|peer| !peer.diskless)

@@ -1,4 +1,7 @@
 //! The problems below the table of `status`, which are also those of `--exit-code` and `--notify`.
+//!
+//! In this file, "the table" is the one that `status` prints, and `reader` is the host on which the
+//! advice is read: a command for any other host has to name that host.
 
 use crate::cli::status::StatusArgs;
 use crate::core::advice::{Advice, Note};
@@ -19,7 +22,8 @@ pub(super) struct ProblemReport {
     pub entries: Vec<Diagnostic>,
     /// The indexes of the entries that one `rebalance` solves.
     solved_by_rebalance: Vec<usize>,
-    /// See [`Domu::unreported_outage`]. The table shows them, so only monitoring is told.
+    /// The domUs that are or may be down although no entry says so ([`Domu::unreported_outage`]).
+    /// A person sees them in the table, so they are only for monitoring.
     pub outages: Vec<Diagnostic>,
     /// The domUs of the table.
     pub domus: Vec<DomuSummary>,
@@ -67,7 +71,7 @@ impl ProblemReport {
         }
     }
 
-    /// Adds problems of domUs that were added before. `reader`: the host on which they are printed.
+    /// Adds problems of domUs. Call `add_domus` first, because each entry needs its domU's state.
     pub(crate) fn add_problems(&mut self, problems: &[DomuProblem], reader: &HostName) {
         for found in problems {
             let state = self.state_of(found.domu.as_str());
@@ -109,18 +113,20 @@ impl ProblemReport {
             return;
         }
         console.say(To::Err, "");
+        // If `rebalance` solves several problems, it is advised once, in place of their own advice.
         let wants_rebalance = self.solved_by_rebalance.len() > 1;
         for (n, entry) in self.entries.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
             let is_repeated = self.entries.get(n + 1).is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });
-            let advice: &[Advice] =
-                if is_repeated || wants_rebalance && self.solved_by_rebalance.contains(&n) {
-                    &[]
-                } else {
-                    &entry.note.advice
-                };
+            let is_left_to_rebalance = wants_rebalance && self.solved_by_rebalance.contains(&n);
+            let advice: &[Advice] = if is_repeated || is_left_to_rebalance {
+                &[]
+            } else {
+                &entry.note.advice
+            };
+            // The advice lines up with the text after "SUBJECT: ".
             let indent = entry.subject.to_string().chars().count() + 2;
             console.print_with_advice(To::Err, &entry.headline(), advice, indent);
         }

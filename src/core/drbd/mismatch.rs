@@ -6,8 +6,9 @@
 //!   with the older one gets every write, but after a power failure older data can overwrite it.
 //! * Blocks that stay marked as out of sync: see [`OutOfSyncCause`].
 //!
-//! A resync of the marked blocks ends both, and needs no disconnect. This module decides whether its
-//! direction is known.
+//! A resync of the marked blocks ends both, and needs no disconnect. This module finds such pairs
+//! of disks, and decides whether the direction of that resync is known. In this file, *marks* are
+//! the bits in DRBD's bitmap, and *source* and *target* are the ends of that resync.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::generation::DataGeneration;
@@ -30,6 +31,7 @@ pub(crate) struct HostReplica<'a> {
 /// Why blocks are marked as out of sync between two disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OutOfSyncCause {
+    /// No blocks are marked.
     None,
     /// The marks remain from a resync. A disk that returns begins a resync from each peer. When the
     /// first one ends, DRBD cancels the others and keeps their marks. A third disk agrees with
@@ -73,9 +75,9 @@ impl<'a> ReplicaMismatch<'a> {
         if !one.is_comparable_with(other) || !other.is_comparable_with(one) {
             return None;
         }
-        let marks = out_of_sync_cause(one, other);
+        let cause = out_of_sync_cause(one, other);
         let (source, target) =
-            if other.rank_as_source(one, marks) > one.rank_as_source(other, marks) {
+            if other.rank_as_source(one, cause) > one.rank_as_source(other, cause) {
                 (other, one)
             } else {
                 (one, other)
@@ -83,9 +85,9 @@ impl<'a> ReplicaMismatch<'a> {
         let mismatch = ReplicaMismatch {
             source,
             target,
-            cause: marks,
+            cause,
         };
-        if marks == OutOfSyncCause::None && !mismatch.generations_differ() {
+        if cause == OutOfSyncCause::None && !mismatch.generations_differ() {
             return None;
         }
         Some(mismatch)
@@ -117,12 +119,12 @@ impl<'a> ReplicaMismatch<'a> {
     /// Whether a resync from the source to the target is known to overwrite nothing of value.
     pub(crate) fn is_repairable(&self) -> bool {
         let (source, target) = (self.source, self.target);
-        let is_known = source.generation().is_some() && target.generation().is_some();
+        let are_generations_known = source.generation().is_some() && target.generation().is_some();
         let has_right_generation = !self.generations_differ()
             || source.is_newer_than(target)
-            || source.is_primary() && !target.is_newer_than(source)
+            || (source.is_primary() && !target.is_newer_than(source))
             || self.is_either_generation_right();
-        is_known
+        are_generations_known
             && has_right_generation
             && self.cause != OutOfSyncCause::Unexplained
             && !target.is_primary()
@@ -211,7 +213,8 @@ fn out_of_sync_cause(one: HostReplica<'_>, other: HostReplica<'_>) -> OutOfSyncC
     // An online verify marks the same blocks on both hosts. So it is not the cause if only one host
     // has marks, or if neither has a `verify-alg`.
     let is_one_sided = kib_on_one == 0 || kib_on_other == 0;
-    let is_verify_ruled_out = is_one_sided || one.cannot_verify(other) && other.cannot_verify(one);
+    let is_verify_ruled_out =
+        is_one_sided || (one.cannot_verify(other) && other.cannot_verify(one));
     if one.third_disk_agrees_with_both(other) && is_verify_ruled_out {
         OutOfSyncCause::CancelledResync
     } else if is_one_sided {
@@ -230,6 +233,7 @@ impl<'a> HostReplica<'a> {
         }
     }
 
+    /// This host's connections to the other hosts of the resource.
     fn links(self) -> Vec<DrbdLink<'a>> {
         links(self.replica, Some(self.file))
     }
@@ -284,7 +288,6 @@ impl<'a> HostReplica<'a> {
         })
     }
 
-    /// Whether a third disk agrees with both.
     fn third_disk_agrees_with_both(self, other: HostReplica<'_>) -> bool {
         let equal_to_other = other.hosts_with_equal_disk();
         self.hosts_with_equal_disk()
@@ -307,19 +310,21 @@ impl<'a> HostReplica<'a> {
         hosts
     }
 
-    /// The reasons to take this disk as the source of a resync, the strongest first.
-    fn rank_as_source(self, other: HostReplica<'_>, marks: OutOfSyncCause) -> [bool; 4] {
+    /// The reasons to take this disk as the source of a resync, the strongest first. Arrays compare
+    /// element by element, so the first reason that only one of two disks has decides.
+    fn rank_as_source(self, other: HostReplica<'_>, cause: OutOfSyncCause) -> [bool; 4] {
         let has_more_marks = self.out_of_sync_kib_with(other) > other.out_of_sync_kib_with(self);
         [
-            marks == OutOfSyncCause::MissedWrites && has_more_marks,
+            cause == OutOfSyncCause::MissedWrites && has_more_marks,
             self.is_newer_than(other),
             self.is_primary(),
             has_more_marks,
         ]
     }
 
-    /// The advice to resync the other disk from this one, if a person finds this one sound. If a
-    /// third disk agrees with both, it is also enough that no verify has made the marks.
+    /// The advice to resync the other disk from this one, on the condition that this one is sound.
+    /// If this one has marks and a third disk agrees with both, the marks may remain from a
+    /// cancelled resync. The advice then also holds if no online verify has made them.
     fn advice_to_overwrite(self, other: HostReplica<'_>) -> Advice {
         let connection = self
             .peer(other)

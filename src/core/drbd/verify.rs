@@ -1,4 +1,7 @@
 //! What an online verify has found, and how to repair it.
+//!
+//! `drbdadm verify` marks the blocks that differ between two disks as out of sync, but copies
+//! nothing, and both disks stay UpToDate. The repair copies these blocks from the sound disk.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::connect::{self, ConnectIntent, LinkEnd, may_connect};
@@ -33,10 +36,12 @@ pub(crate) fn report_differing_blocks(
     if is_dual || snapshot.shared_replica(name).is_some() {
         return Some((what, see_shared_storage()));
     }
+    // Only DRBD 9 has names for its peers.
     let command = if peer.is_named() {
         resync_command(&resource.configured, &peer.name)
     } else if resource.replica.role == Role::Primary {
-        // DRBD 8 copies the marked blocks from the Primary when it connects again.
+        // DRBD 8 copies the marked blocks from the Primary when it connects again. The peer
+        // gives up its version of them, so `may_connect` has to permit that.
         let peer_end = LinkEnd::far_end_of(name, &DrbdLink::of(peer, Some(&resource.configured)));
         let primary_end = LinkEnd::from_snapshot(host, resource, Some(peer));
         if let Err(refusal) = may_connect(&peer_end, &primary_end, ConnectIntent::GiveUpChanges) {
@@ -57,6 +62,7 @@ pub(crate) fn resync_command(file: &ResourceConfig, connection: &str) -> String 
     format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
 }
 
+/// The advice to run `command` on `host`, if the operator finds that host's disk sound.
 pub(super) fn advice_if_disk_is_sound(host: &HostName, command: String) -> Advice {
     Advice::If(msg!("the disk of {} is sound", host), command).on(host)
 }

@@ -1,5 +1,8 @@
 //! Finds the problems of a disk that a running domU uses: writes that are blocked or are not
 //! replicated, and a second writer. That is a part of [`Domu::problems`].
+//!
+//! A [`DiskOnHost`] is a DRBD resource as the domU's host shows it. Its *links* are its connections
+//! to the other hosts of the resource, whether they are up or not.
 
 use super::hosts::AnswerStatus;
 use super::links::DrbdLink;
@@ -12,11 +15,6 @@ use crate::core::names::HostName;
 /// The problems of a disk in use whose writes do not reach every replica. A resync is no problem.
 pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     let name = disk.name();
-    let connected = disk
-        .links
-        .iter()
-        .filter(|link| link.is_connected())
-        .filter_map(|link| Some((link, link.peer?)));
     let mut problems = Vec::new();
     if disk.configured.is_some() && disk.has_failed() {
         if let Some(problem) = only_disk_away_problem(disk) {
@@ -36,28 +34,41 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         let peers = with_disk.map(PeerName::of).collect();
         problems.push(Problem::NoDiskReached(name.clone(), peers));
     }
+    if has_lost_resync_source(disk) {
+        problems.push(Problem::ResyncSourceLost(name.clone()));
+    }
+    for link in disk.links.iter().filter(|link| link.is_connected()) {
+        problems.extend(connected_peer_problem(disk, link));
+    }
+    problems
+}
+
+/// Whether the local disk is Inconsistent, and no connected host has an UpToDate one.
+fn has_lost_resync_source(disk: &DiskOnHost<'_>) -> bool {
     let is_inconsistent = disk
         .replica
         .volumes
         .iter()
         .any(|volume| volume.disk == Disk::Inconsistent);
-    let mut peer_volumes = connected.clone().flat_map(|(_, peer)| &peer.volumes);
-    if is_inconsistent && !peer_volumes.any(|volume| volume.disk == Disk::UpToDate) {
-        problems.push(Problem::ResyncSourceLost(name.clone()));
+    is_inconsistent && link_to_good_disk(disk).is_none()
+}
+
+/// The problem of a connected host that does not get the writes: DRBD has let it fall behind, or
+/// its disk has failed.
+fn connected_peer_problem(disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> Option<Problem> {
+    let peer = link.peer?;
+    let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
+    if volumes().any(|volume| volume.replication == Replication::Ahead) {
+        Some(Problem::PeerBehind(PeerName::of(link)))
+    } else if volumes().any(|volume| volume.disk.is_lost()) {
+        Some(Problem::PeerDiskFailed {
+            resource: disk.name().clone(),
+            peer: PeerName::of(link),
+            is_replicated: disk.second_up_to_date_link().is_some(),
+        })
+    } else {
+        None
     }
-    for (link, peer) in connected {
-        let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
-        if volumes().any(|volume| volume.replication == Replication::Ahead) {
-            problems.push(Problem::PeerBehind(PeerName::of(link)));
-        } else if volumes().any(|volume| volume.disk.is_lost()) {
-            problems.push(Problem::PeerDiskFailed {
-                resource: name.clone(),
-                peer: PeerName::of(link),
-                is_replicated: disk.second_up_to_date_link().is_some(),
-            });
-        }
-    }
-    problems
 }
 
 /// The problem of a failed disk that must not be replaced yet: no connected host has the data, and
@@ -72,7 +83,7 @@ pub(super) fn only_disk_away_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
     Some(Problem::OnlyDiskDisconnected(disk.name().clone(), peer))
 }
 
-/// The connected host whose disk stands in for a failed one.
+/// The link to a connected host with an UpToDate disk, which can stand in for the local one.
 fn link_to_good_disk<'d, 'a>(disk: &'d DiskOnHost<'a>) -> Option<&'d DrbdLink<'a>> {
     let mut connected = disk.links.iter().filter(|link| link.is_connected());
     connected.find(|link| {
@@ -130,11 +141,13 @@ pub(super) fn blocked_io_problem(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Opti
             fail_over_without: hosts_to_declare_dead(domu, disk).unwrap_or_default(),
         });
     }
-    Some(Problem::IoSuspended(name, disk.suspension()?.clone()))
+    let suspension = disk.suspension()?;
+    Some(Problem::IoSuspended(name, suspension.clone()))
 }
 
-/// The absent hosts of a disk without a quorum. `None`: no failover would be accepted, because one
-/// of them is up or has no name, the disk here is not good, or the resource is shared.
+/// The absent hosts of a disk without a quorum, which a failover would have to declare dead.
+/// `None`: no failover would be accepted, because one of them is up or has no name, the disk here
+/// is not UpToDate, or the resource is shared.
 fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
     if disk.is_shared || !disk.replica.is_up_to_date() {
         return None;
@@ -145,7 +158,10 @@ fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<H
         let may_be_dead = match (domu.reach(host), domu.fleet) {
             (AnswerStatus::Answered | AnswerStatus::ReachedBy(_), _) => false,
             (AnswerStatus::Unanswered, Some(fleet)) => fleet.may_be_dead(host),
-            (_, Some(fleet)) => fleet.here.resource_connected_to(host).is_none(),
+            (AnswerStatus::NotAsked, Some(fleet)) => {
+                fleet.here.resource_connected_to(host).is_none()
+            }
+            // Without a fleet, nothing shows that the host is up.
             (_, None) => true,
         };
         if !may_be_dead {

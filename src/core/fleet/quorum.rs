@@ -14,6 +14,7 @@ pub(super) struct QuorumVotes {
 }
 
 impl QuorumVotes {
+    /// Counts one host. A diskless one is a tiebreaker.
     pub(super) fn add(&mut self, is_diskless: bool, stays: bool) {
         if is_diskless {
             self.tiebreakers += 1;
@@ -27,20 +28,21 @@ impl QuorumVotes {
     pub(super) fn keeps_quorum(&self) -> bool {
         let is_tie = 2 * self.staying_disks == self.disks;
         2 * self.staying_disks > self.disks
-            || is_tie && 2 * self.staying_tiebreakers > self.tiebreakers
+            || (is_tie && 2 * self.staying_tiebreakers > self.tiebreakers)
     }
 }
 
 impl DiskOnHost<'_> {
     /// Whether the disk has a quorum now, and would lose it with the death of that host.
     pub(super) fn needs_for_quorum(&self, dead: &HostName) -> bool {
-        let Some(file) = self
-            .configured
-            .filter(|file| file.quorum && !self.lacks_quorum())
-        else {
+        let Some(file) = self.configured else {
             return false;
         };
+        if !file.quorum || self.lacks_quorum() {
+            return false;
+        }
         let mut votes = QuorumVotes::default();
+        // This host itself stays.
         votes.add(file.is_diskless(), true);
         // Absent disks lose their votes if all of them are Outdated. So the quorum is only at risk
         // if one of them is not.

@@ -30,7 +30,7 @@ pub struct DomuNotes {
 /// The data generation that a host had of a disk when it was declared dead.
 ///
 /// If the survivor's disk is replaced before that host returns, DRBD forgets that there was a newer
-/// one, and calls the old data UpToDate on both.
+/// generation, and calls the old data UpToDate on both hosts. This note makes that recognisable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbandonedData {
     pub resource: ResourceName,
@@ -121,11 +121,12 @@ impl StopMark {
         other.is_none_or(|other| self.rank() > other.rank())
     }
 
+    /// The order of marks: by serial, and with equal serials a `stop` above a `start`.
     fn rank(&self) -> (u64, bool) {
         (self.serial, self.off)
     }
 
-    /// Whether the mark's texts can be printed. They come from a peer.
+    /// Whether the mark's texts are short and safe to print. A peer may have sent anything.
     pub(crate) fn is_well_formed(&self) -> bool {
         [&self.by]
             .into_iter()
@@ -142,6 +143,7 @@ impl StopMark {
     }
 }
 
+/// The mark that counts among these.
 pub(crate) fn newest<'a>(marks: impl IntoIterator<Item = &'a StopMark>) -> Option<&'a StopMark> {
     marks.into_iter().max_by_key(|mark| mark.rank())
 }

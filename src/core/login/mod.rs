@@ -2,6 +2,9 @@
 //!
 //! sshd answers "Permission denied" whatever its reason is. So `setup` and `ping` collect
 //! [`LoginFacts`] after a failure, and [`obstacle`] tells the causes apart.
+//!
+//! The end of the file has advice for related mistakes: a wrong port, a host that is called by the
+//! name of another network, and old keys in authorized_keys.
 
 pub(crate) mod sshd;
 pub(crate) mod trace;
@@ -25,6 +28,7 @@ pub(crate) const USUAL_PORT: u16 = 22;
 /// What is known after a peer has denied the login.
 #[derive(Debug, Default)]
 pub(crate) struct LoginFacts {
+    /// How sshd has answered the offer of the key.
     pub verdict: KeyVerdict,
     /// The address from which this host has connected.
     pub source_address: Option<IpAddr>,
@@ -52,6 +56,7 @@ pub(crate) enum LoginObstacle {
 /// Tells the reason for a denied login from the facts. `None`: they show none.
 pub(crate) fn obstacle(facts: &LoginFacts) -> Option<LoginObstacle> {
     match facts.verdict {
+        // sshd checks `PermitRootLogin` only after it has found the key.
         KeyVerdict::KnownButDenied => return Some(LoginObstacle::RootForbidden),
         KeyVerdict::PartialSuccess => return Some(LoginObstacle::NeedsSecondMethod),
         KeyVerdict::Accepted => return None,
@@ -154,7 +159,8 @@ pub(crate) struct KnownPorts {
     pub of_local_sshd: Vec<u16>,
 }
 
-/// Why the port may be wrong. `is_refused`: the peer is up, and nothing listens there.
+/// Says why the port may be wrong, if root's ssh or the local sshd uses another one. Without such a
+/// hint there is a note only if `is_refused`: the peer is up, and nothing listens on that port.
 pub(crate) fn note_for_wrong_port(
     peer: &HostName,
     ports: &KnownPorts,
@@ -188,7 +194,8 @@ pub(crate) fn note_for_wrong_port(
     is_refused.then(|| Note::new(what, None))
 }
 
-/// The advice for a name such as `dom0-beta-drbd`, which stands for another network of `real`.
+/// The advice for a `typed` name such as `dom0-beta-drbd`, which stands for another network of the
+/// host `real`, here `dom0-beta`. `None`: the name is not of that form.
 pub(crate) fn advice_for_network_alias(typed: &HostName, real: &HostName) -> Option<Advice> {
     let short = real.as_str().split('.').next()?;
     let rest = typed.as_str().strip_prefix(short)?;
@@ -219,14 +226,16 @@ pub(crate) fn peers_with_several_keys(authorized_keys: &str) -> Vec<HostName> {
     peers
 }
 
-/// The peer and the key of a line as `setup` writes it.
+/// The peer and the key of a line as `setup` writes it:
+/// `OPTIONS,command="... --peer PEER" KEY-TYPE KEY ...`.
 fn migration_key(line: &str) -> Option<(HostName, &str)> {
     if line.trim_start().starts_with('#') {
         return None;
     }
     let (_, rest) = line.split_once(" --peer ")?;
-    let (peer, rest) = rest.split_once("\" ")?;
-    Some((peer.parse().ok()?, rest.split_whitespace().nth(1)?))
+    let (peer, type_and_key) = rest.split_once("\" ")?;
+    let key = type_and_key.split_whitespace().nth(1)?;
+    Some((peer.parse().ok()?, key))
 }
 
 #[cfg(test)]

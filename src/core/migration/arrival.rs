@@ -1,6 +1,8 @@
 //! The steps with which the target cleans up its own side when the source reports success. That
 //! takes one request, instead of a snapshot and two batches of steps. If anything is not as it
 //! should be, the target does nothing, and the source decides from what both hosts show.
+//!
+//! The file also has the checks of a domU that has arrived: for a crash, and of its disks.
 
 use crate::core::action::Action;
 use crate::core::drbd::Role;
@@ -11,6 +13,9 @@ use crate::core::snapshot::{DomainNameKind, DomuSnapshot, resources_of};
 use crate::core::status_file::MigrationState;
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
+
+/// `XenbusStateConnected`: the state of a block device that the guest can use.
+const XENBUS_CONNECTED: u32 = 4;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
 pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
@@ -37,9 +42,9 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
     }
     let changed = cleanup::resources_with_changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
-    // On its home the domU needs no entry, but that is not cleared yet. The source has to restore
-    // its own options first: if the link is cut before that, `recover` finds the reason in the
-    // entry.
+    // A visitor's arrival is saved in its state entry. At its home the domU needs no entry, but it
+    // is not removed yet, because the source has to restore its own options first. If the link is
+    // cut before that, `recover` finds the reason in the entry.
     let comes_home = entry.state == MigrationState::Returning
         || entry
             .home
@@ -63,29 +68,31 @@ pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
     ) || (after.crash.is_some() && after.crash != before.crash)
 }
 
-/// What is wrong with a domU that has arrived on `there`.
+/// What is wrong with the disks of a domU that has arrived on `there`: block devices that are not
+/// connected or are missing, and resources that are not Primary.
 pub(crate) fn disk_problems(there: &DomuSnapshot) -> Vec<Message> {
     let (host, mut problems) = (&there.host, Vec::new());
-    // An HVM guest without PV drivers never connects these devices.
+    // An HVM guest without PV drivers never connects its block devices, so it is left out.
     let domain = there.domain_named(DomainNameKind::Plain);
     let domain = domain.filter(|domain| domain.guest_type.as_deref() != Some("hvm"));
     if let Some(blocks) = domain.and_then(|domain| domain.block_devices.as_ref()) {
-        // 4 is `XenbusStateConnected`.
-        let unconnected = blocks.iter().filter(|block| block.state != 4);
+        let unconnected = blocks
+            .iter()
+            .filter(|block| block.state != XENBUS_CONNECTED);
         let unconnected = Message::join(unconnected.map(BlockDevice::describe), ", ");
-        let disks = there.disks.iter().filter(|d| d.resource.is_some()).count();
-        let count = blocks.len();
+        let drbd_disk_count = there.disks.iter().filter(|d| d.resource.is_some()).count();
+        let device_count = blocks.len();
         if !unconnected.is_empty() {
             problems.push(msg!(
                 "its disks are not connected on {}: {}",
                 host,
                 unconnected
             ));
-        } else if count < disks {
+        } else if device_count < drbd_disk_count {
             problems.push(msg!(
                 "only {} of its {} disks are connected on {}",
-                count,
-                disks,
+                device_count,
+                drbd_disk_count,
                 host
             ));
         }

@@ -5,6 +5,9 @@
 //! arrived then would be stopped with this host. The mark is a file in `/run`, which a reboot
 //! removes. `reverse --evacuated` clears it; the systemd units run that at boot and after rescue
 //! mode.
+//!
+//! A second mark, "emptied", says that `migrate ALL` has moved all domUs away, so the operator may
+//! be about to reboot. Other hosts then do not count on this one for a disk or a quorum.
 
 use crate::core::command::OwnCommand;
 use crate::core::message::Message;
@@ -20,7 +23,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The mark of a shutdown. It contains the time at which that began, or nothing.
-const MARK: &str = "/run/xen-migrate/going-down";
+const GOING_DOWN: &str = "/run/xen-migrate/going-down";
 
 /// The mark of an emptied host. It exists from the success of `migrate ALL` until a reboot or a
 /// `reverse`, and contains that time.
@@ -48,9 +51,9 @@ pub(crate) fn why_shutting_down(system: &dyn System) -> Option<String> {
     {
         return Some(who.to_string());
     }
-    match system.read(Path::new(MARK)) {
+    match system.read(Path::new(GOING_DOWN)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => None,
-        Err(why) => Some(format!("{MARK}: {why}")),
+        Err(why) => Some(format!("{GOING_DOWN}: {why}")),
         // The mark was cleared.
         Ok(text) if text.trim_ascii().is_empty() => None,
         Ok(text) => Some(format!(
@@ -64,9 +67,12 @@ pub(crate) fn why_shutting_down(system: &dyn System) -> Option<String> {
 /// Whether this host shuts down or was emptied, so that others must not count on it for a disk or a
 /// quorum.
 pub(crate) fn may_go_down(system: &dyn System) -> bool {
-    let emptied = system.read(Path::new(EMPTIED));
-    why_shutting_down(system).is_some()
-        || !emptied.is_err_and(|why| why.kind() == io::ErrorKind::NotFound)
+    // A mark that cannot be read counts as set.
+    let is_emptied = match system.read(Path::new(EMPTIED)) {
+        Ok(_) => true,
+        Err(why) => why.kind() != io::ErrorKind::NotFound,
+    };
+    why_shutting_down(system).is_some() || is_emptied
 }
 
 pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
@@ -92,47 +98,51 @@ pub(crate) fn refusal(who: &str) -> Message {
     msg!("the host is shutting down ({})", who)
 }
 
-/// Sets the mark. If that fails, the domUs migrate away all the same: while this process runs, its
-/// lock has the same effect.
+/// Sets the mark of a shutdown. If that fails, the domUs migrate away all the same: while this
+/// process runs, its lock has the same effect.
 pub(crate) fn mark_shutting_down(system: &dyn System, console: &dyn Console) {
     if let Err(why) = system.replace(
-        Path::new(MARK),
+        Path::new(GOING_DOWN),
         format!("{}\n", Moment::from(system.now())).as_bytes(),
     ) {
         console.print_message(
             To::Err,
             &msg!(
                 "Warning: cannot write {} ({}): later migrations to this host are not refused",
-                MARK,
+                GOING_DOWN,
                 why
             ),
         );
     }
 }
 
-/// Clears the mark, because this host stays up. It does nothing while another process migrates
-/// several domUs, since that can be the shutdown itself.
+/// Clears the mark of a shutdown, because this host stays up. It does nothing while another process
+/// migrates several domUs, since that can be the shutdown itself.
 pub(crate) fn clear_shutdown_mark(system: &dyn System, console: &dyn Console) {
     let Ok(_held) = system.lock(BATCH_LOCK, "xen-migrate reverse --return") else {
         return;
     };
     if system
-        .read(Path::new(MARK))
+        .read(Path::new(GOING_DOWN))
         .is_ok_and(|text| !text.is_empty())
-        && let Err(why) = system.replace(Path::new(MARK), b"")
+        && let Err(why) = system.replace(Path::new(GOING_DOWN), b"")
     {
-        console.print_message(To::Err, &msg!("Warning: cannot remove {}: {}", MARK, why));
+        console.print_message(
+            To::Err,
+            &msg!("Warning: cannot remove {}: {}", GOING_DOWN, why),
+        );
     }
 }
 
 /// Waits for the migrations to this host that began before the mark was set, because these domUs
-/// must then migrate away again. No further ones begin, so this ends soon.
+/// must then migrate away again. No further ones begin, so this ends soon. It gives up at `until`,
+/// or when no process has worked on any of them for [`CONFIRMATION_TIME`].
 pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Option<Duration>) {
     let system = context.system;
     let until = until.unwrap_or_else(|| system.clock() + DEFAULT_ARRIVAL_WAIT);
     // When a process was last seen working on one of the arriving domUs.
     let mut last_busy = system.clock();
-    let mut reported = false;
+    let mut has_announced_wait = false;
     loop {
         let Ok(status_file) = status_file::read(system, us) else {
             return;
@@ -152,8 +162,11 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
         if entries.is_empty() || now - last_busy >= CONFIRMATION_TIME || now >= until {
             return;
         }
-        if !std::mem::replace(&mut reported, true) {
-            let names = entries.iter().map(|r| format!("{} ({})", r.domu, r.host));
+        if !has_announced_wait {
+            has_announced_wait = true;
+            let names = entries
+                .iter()
+                .map(|entry| format!("{} ({})", entry.domu, entry.host));
             let text = msg!("Waiting for incoming migrations: {}", join(names, ", "));
             context.console.print_message(To::Err, &text);
         }

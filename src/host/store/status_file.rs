@@ -1,4 +1,8 @@
 //! Reads the state file of this host, `/etc/xen/migrate-status.txt`, and changes it under a lock.
+//!
+//! Each change is also written to a *duplicate* in `/var`, and both name the host that wrote them.
+//! A file with the name of another host is *foreign*: it was copied from there, for example with
+//! the rest of `/etc/xen`, or this host was renamed.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -77,6 +81,7 @@ fn self_reference_error(path: &str, domu: &DomuName) -> InspectError {
     InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
 }
 
+/// The error for a file that the host `of` has written.
 fn foreign_file_error(path: &str, of: &HostName, us: &HostName) -> InspectError {
     let what = msg!("{} belongs to {}, but this host is {}", path, of, us);
     let status = Message::command(OwnCommand::StatusOfFleet.to_string());
@@ -139,14 +144,18 @@ fn read_under_old_name(
 /// Whether the duplicate in `/var` has the same entries. It differs if it could not be written, or
 /// if a person has edited one of the files.
 pub(crate) fn duplicate_matches(system: &dyn System) -> bool {
-    let state_entries = |path| {
-        let file = read_file(system, path).ok();
-        file.map(|file| file.map(|file| file.state_entries))
-    };
-    match state_entries(PATH) {
+    let original = read_file(system, PATH);
+    if matches!(original, Ok(None)) {
         // There is no state file, and so nothing to duplicate.
-        Some(None) => true,
-        first => first == state_entries(DUPLICATE_PATH),
+        return true;
+    }
+    match (original, read_file(system, DUPLICATE_PATH)) {
+        (Ok(Some(original)), Ok(Some(duplicate))) => {
+            original.state_entries == duplicate.state_entries
+        }
+        // Two files that cannot be read are not known to differ.
+        (Err(_), Err(_)) => true,
+        _ => false,
     }
 }
 
@@ -165,7 +174,8 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StateFile>, Inspe
             "Correct the file, or move it away and run {}",
             OwnCommand::StatusOfFleet
         );
-        // As plain text it can be wrapped, where it follows the words of a command or a peer.
+        // This text may be printed after the words of a command or a peer. It is made plain text so
+        // that it can be wrapped there.
         let what = Message::plain(Message::join(faults, "\n").english());
         InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
     })
@@ -229,7 +239,7 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
     if is_only_in_memory(system) {
         system.replace(Path::new(IN_MEMORY), b"")?;
     }
-    // With a full /var, domUs can still migrate away. `check` reports it.
+    // A failure is only logged, so that domUs can migrate with a full /var. `check` reports it.
     if let Err(why) = system.replace(Path::new(DUPLICATE_PATH), text.as_bytes()) {
         system.log(&format!("{DUPLICATE_PATH}: could not be written: {why}"));
     }

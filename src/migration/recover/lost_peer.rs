@@ -19,11 +19,14 @@ use crate::msg;
 /// Why the peer is not waited for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PeerLoss {
+    /// It was declared dead, here or on a third host.
     Dead,
+    /// Neither the table nor drbd.conf names it any more.
     Retired,
 }
 
-/// Ends the migration if its other host is lost, and returns how. `None`: nothing was done.
+/// Ends the migration if its other host is lost, and returns in which way that host is lost.
+/// `None`: nothing was done. A retired host counts only in a recovery of everything.
 pub(super) fn end_migration(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -64,8 +67,8 @@ pub(super) fn end_migration(
     Ok(Some(loss))
 }
 
-/// Whether the peer was declared dead, here or on a third host. This also ends the declarations
-/// here about hosts that DRBD has met since.
+/// Whether the peer is disconnected and was declared dead, here or on a third host. On the way it
+/// ends the declarations here about hosts that DRBD has been connected to since.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
     let (system, domu_here) = (context.system, DomuOnHost::of(here));
     if domu_here
