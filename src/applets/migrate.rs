@@ -1,4 +1,8 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
+//!
+//! This file completes the arguments, and chooses between the code for one domU and `batch`. The
+//! evacuation service runs the same commands: `migrate --shutdown` when the host shuts down, and
+//! `reverse --evacuated` after its boot.
 
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
@@ -21,17 +25,17 @@ const GRACE_AFTER_DEADLINE: Duration = Duration::from_secs(6 * 60);
 
 /// Runs `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult {
-    // As the evacuation service, take the deadline from its settings, and ask systemd to wait that
-    // long.
     let mut args = with_last_word_as_target(context, args);
     if args.which.as_service {
+        // The evacuation service takes its deadline from the settings, and asks systemd to wait
+        // that long.
         let settings = settings::read(context, SettingsFile::Evacuation);
         args.which.deadline = settings.evacuation_deadline.or(args.which.deadline);
         if let Some(deadline) = args.which.deadline {
-            let time = deadline.saturating_add(GRACE_AFTER_DEADLINE).as_micros();
+            let micros = deadline.saturating_add(GRACE_AFTER_DEADLINE).as_micros();
             context
                 .system
-                .notify_service_manager(&format!("EXTEND_TIMEOUT_USEC={time}"));
+                .notify_service_manager(&format!("EXTEND_TIMEOUT_USEC={micros}"));
         }
     }
     let args = &args;
@@ -42,13 +46,13 @@ pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult
         ..context
     };
     let request = BatchRequest::Migrate(args);
-    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.single_domu() {
+    let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
         Some(domu) if !args.shutdown => {
-            batch::attempt_one(context, &request, domu, setbacks, |context| {
+            batch::attempt_one(context, &request, domu, retries, |context| {
                 migrate_one::run(context, domu, args.to.as_ref(), &args.how)
             })
         }
-        _ => batch::run(context, &request, setbacks),
+        _ => batch::run(context, &request, retries),
     };
     with_options(context, &args.which, &|context| {
         batch::run_with_retries(context, &request, attempt)
@@ -68,40 +72,45 @@ fn with_last_word_as_target(context: Context<'_>, args: &MigrateArgs) -> Migrate
         && table.entry(last).is_none()
         && let Ok(host) = last.as_str().parse::<HostName>()
     {
-        let entries = table.entries.iter();
-        let mut hosts: Vec<&HostName> = entries.flat_map(|entry| &entry.hosts).collect();
-        let us = hostname::host(context.system).ok();
-        hosts.extend(&us);
-        // A visiting domU has no entry here, and may migrate to the hosts in its state entry.
-        let status = us.as_ref().map(|us| status_file::read(context.system, us));
-        let status = status.and_then(Result::ok).unwrap_or_default();
-        hosts.extend(
-            status
-                .state_entries
-                .iter()
-                .map(|state_entry| &state_entry.host),
-        );
-        let fallback_hosts = match others {
-            [DomuArgument::Domu(domu)] => {
-                placement::fallback_hosts(context, domu).unwrap_or_default()
-            }
-            _ => Vec::new(),
-        };
-        hosts.extend(&fallback_hosts);
-        let is_known_host = hosts.iter().any(|known| known.same_host(&host));
-        let is_drbd_peer = |us: &HostName| {
-            let drbd = inspect::read_drbd_conf(context.system, us);
-            drbd.peer_names().any(|name| name == host.as_str())
-        };
-        if is_known_host
-            || most_similar(host.as_str(), &hosts).is_some()
-            || us.as_ref().is_some_and(is_drbd_peer)
-        {
+        let table_hosts = table.entries.iter().flat_map(|entry| &entry.hosts);
+        if is_meant_as_host(context, &host, table_hosts.collect(), others) {
             args.to = Some(host);
             args.which.words.pop();
         }
     }
     args
+}
+
+/// Whether `word` is the name of a known host, is close to one, or names a peer in drbd.conf.
+/// `domus` are the words before it on the command line.
+fn is_meant_as_host(
+    context: Context<'_>,
+    word: &HostName,
+    table_hosts: Vec<&HostName>,
+    domus: &[DomuArgument],
+) -> bool {
+    let us = hostname::host(context.system).ok();
+    // A domU that is visiting or was taken over has no entry in the table here. So the hosts of the
+    // state file count too, and those to which a domU may go after a takeover.
+    let state_file = us
+        .as_ref()
+        .and_then(|us| status_file::read(context.system, us).ok())
+        .unwrap_or_default();
+    let fallback_hosts = match domus {
+        [DomuArgument::Domu(domu)] => placement::fallback_hosts(context, domu).unwrap_or_default(),
+        _ => Vec::new(),
+    };
+    let mut known_hosts: Vec<&HostName> = table_hosts;
+    known_hosts.extend(&us);
+    known_hosts.extend(state_file.state_entries.iter().map(|entry| &entry.host));
+    known_hosts.extend(&fallback_hosts);
+    let is_drbd_peer_of = |us: &HostName| {
+        let drbd = inspect::read_drbd_conf(context.system, us);
+        drbd.peer_names().any(|name| name == word.as_str())
+    };
+    known_hosts.iter().any(|known| known.same_host(word))
+        || most_similar(word.as_str(), &known_hosts).is_some()
+        || us.as_ref().is_some_and(is_drbd_peer_of)
 }
 
 /// Runs `xen-migrate reverse`.
@@ -113,8 +122,9 @@ pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult
     }
     let args = &args;
     let was_going_down = shutdown_mark::may_go_down(context.system);
-    // Bringing all domUs back shows that this host stays up, so the mark "emptied", which `migrate
-    // ALL` leaves, is removed at once. For a single domU it is removed only when the domU arrives.
+    // Two files say that this host may go down: "emptied", which `migrate ALL` leaves, and the
+    // shutdown mark. Bringing all domUs back shows that the host stays up, so "emptied" is removed
+    // at once. For a single domU it is removed only when the domU arrives.
     if (args.which.is_all() || args.evacuated) && !args.how.dry_run {
         shutdown_mark::clear_emptied(context.system);
     }
@@ -127,15 +137,15 @@ pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult
         ..context
     };
     let request = BatchRequest::Reverse(args);
-    let attempt = |context: Context<'_>, setbacks: &mut _| match args.which.single_domu() {
+    let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
         Some(domu) if !args.evacuated => {
-            batch::attempt_one(context, &request, domu, setbacks, |context| {
+            batch::attempt_one(context, &request, domu, retries, |context| {
                 reverse_one::run(context, domu, &args.how)
             })
         }
         _ => {
             reverse_one::refuse_in_maintenance_or_shutdown(context, &args.how)?;
-            batch::run(context, &request, setbacks)
+            batch::run(context, &request, retries)
         }
     };
     with_options(context, &args.which, &|context| {

@@ -1,4 +1,8 @@
-//! `start`, `stop` and `reload`, as an init script calls them.
+//! `xen-drbd-auto start`, `stop` and `reload`, as an init script calls them.
+//!
+//! `start` runs one round over the configs in the boot folder. If a domU cannot start yet, it
+//! leaves a daemon behind that runs further rounds. The daemon holds a lock while it lives, by
+//! which the commands here find it and signal it. They return the exit code of the process.
 
 use crate::autostart::round::RoundTrigger;
 use crate::autostart::{round, status};
@@ -31,7 +35,9 @@ pub(crate) fn start(context: Context<'_>, trigger: RoundTrigger) -> CommandResul
     // The lock is held until a daemon is running. Otherwise a daemon that is about to exit could be
     // taken for one that will look after the waiting domUs.
     let _lock = lock_starts(context, "xen-drbd-auto start")?;
-    let round = round::run(context, trigger, true, None)?;
+    let checks_all = true;
+    let known_host_state = None;
+    let round = round::run(context, trigger, checks_all, known_host_state)?;
     print_warnings(context, &round.boot_state);
     if round.boot_state.domus.is_empty() {
         let text = msg!("No domU configs in {}.", autostart_files::FOLDER);
@@ -60,8 +66,8 @@ fn cannot_save(why: &Message) -> Message {
     )
 }
 
-/// Sends the daemon a signal. False: there is none.
-fn signal(system: &dyn System, what: LockSignal) -> Result<bool, Failure> {
+/// Sends the daemon a signal. Returns whether a daemon is running.
+fn signal_daemon(system: &dyn System, what: LockSignal) -> Result<bool, Failure> {
     let found = system.signal_lock_holder(autostart_files::DAEMON, what);
     found.map_err(|why| failed(msg!("daemon: {}", why)))
 }
@@ -70,7 +76,7 @@ fn signal(system: &dyn System, what: LockSignal) -> Result<bool, Failure> {
 fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), Failure> {
     let system = context.system;
     let waiting = boot_state.describe_pending_work();
-    if !signal(system, LockSignal::Reload)? {
+    if !signal_daemon(system, LockSignal::Reload)? {
         let mut argv = vec!["xen-drbd-auto".to_string()];
         argv.extend(context.common_options());
         argv.push("daemon".to_string());
@@ -107,15 +113,15 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
     Ok(0)
 }
 
-/// Stops the daemon and waits until it has exited. False: no daemon was running.
+/// Stops the daemon and waits until it has exited. Returns whether one was running.
 pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     let system = context.system;
-    let mut found = signal(system, LockSignal::Stop)?;
+    let mut found = signal_daemon(system, LockSignal::Stop)?;
     if !found && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
         // Another `start` is running, and may leave a daemon behind. So wait for it, and stop that
         // daemon.
         drop(lock_starts(context, "xen-drbd-auto start")?);
-        found = signal(system, LockSignal::Stop)?;
+        found = signal_daemon(system, LockSignal::Stop)?;
     }
     if !found {
         return Ok(false);
@@ -156,7 +162,8 @@ pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     // Look at the lock again after the signal, because a daemon that is about to exit ignores it.
     // See `Daemon::end`.
-    if !signal(system, LockSignal::Reload)? || system.lock_holder(autostart_files::DAEMON).is_none()
+    if !signal_daemon(system, LockSignal::Reload)?
+        || system.lock_holder(autostart_files::DAEMON).is_none()
     {
         return start(context, RoundTrigger::Recheck);
     }

@@ -9,13 +9,16 @@ use crate::msg;
 use crate::system::{LockError, LockGuard, SleepEnd};
 use std::time::Duration;
 
-/// How long a shutdown waits for another command.
+/// How long a shutdown waits for a holder of the lock that is not an evacuation itself.
 const SHUTDOWN_LOCK_WAIT: Duration = Duration::from_secs(10);
 
-/// Takes the lock, or refuses. `None`: the command goes on without it. A dry run always does, and a
-/// shutdown does if the lock cannot be created. `migrate --shutdown --deadline` waits for another
-/// evacuation, but only briefly for any other command, which may hang. Going on is safe, because
-/// each domU has a lock of its own.
+/// Takes the lock, or refuses if another command holds it.
+///
+/// `migrate --shutdown --deadline` waits instead of refusing. It waits for another evacuation to
+/// end, but only briefly for any other command, which may hang.
+///
+/// Returns `None` if the command goes on without the lock: in a dry run, after that brief wait, and
+/// at a shutdown if the lock cannot be created. That is safe, because each domU has its own lock.
 pub(super) fn take<'a>(
     context: Context<'a>,
     request: &BatchRequest<'_>,
@@ -23,15 +26,15 @@ pub(super) fn take<'a>(
     if request.is_dry_run() {
         return Ok(None);
     }
-    let why = if request.is_shutdown() {
+    let suffix = if request.is_shutdown() {
         format!(", {}", lock_holder::SHUTDOWN_PURPOSE_SUFFIX)
     } else {
         String::new()
     };
-    let purpose = format!("xen-migrate {} of several domUs{why}", request.verb());
+    let purpose = format!("xen-migrate {} of several domUs{suffix}", request.verb());
     let may_wait = request.is_shutdown() && request.selection().deadline.is_some();
-    let until = context.system.clock() + SHUTDOWN_LOCK_WAIT;
-    let mut reported = false;
+    let brief_wait_end = context.system.clock() + SHUTDOWN_LOCK_WAIT;
+    let mut has_announced_wait = false;
     loop {
         match context.system.lock(shutdown_mark::BATCH_LOCK, &purpose) {
             Ok(lock) => return Ok(Some(lock)),
@@ -40,14 +43,18 @@ pub(super) fn take<'a>(
                 return Err(Failure::new(Exit::Failed, msg!("Cannot lock: {}", why)));
             }
             Err(LockError::Held(holder)) => {
-                if may_wait && !holder.evacuates_for_shutdown() && context.system.clock() >= until {
+                if may_wait
+                    && !holder.evacuates_for_shutdown()
+                    && context.system.clock() >= brief_wait_end
+                {
                     return Ok(None);
                 }
                 if !may_wait || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
                     let text = msg!("Locked by {}.\nNo changes made.", holder);
                     return Err(Failure::new(Exit::Refused, text));
                 }
-                if !std::mem::replace(&mut reported, true) {
+                if !has_announced_wait {
+                    has_announced_wait = true;
                     context.warn(msg!("Waiting for {} ...", holder));
                 }
             }

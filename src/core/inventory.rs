@@ -3,6 +3,8 @@
 //! wrong with it.
 //!
 //! It is sent as one answer, so that one ssh connection to each peer is enough for all domUs.
+//! The other host may run another release, so the serialized names never change, and a field that
+//! was added later has a default.
 
 use crate::core::advice::Advice;
 use crate::core::capacity::StartCapacity;
@@ -40,14 +42,14 @@ pub struct InventoryScope {
 
 impl InventoryScope {
     pub fn includes(&self, domu: &DomuName) -> bool {
-        self.domus.is_empty() || self.domus.iter().any(|(d, _)| d == domu)
+        self.domus.is_empty() || self.domus.iter().any(|(name, _)| name == domu)
     }
 }
 
 /// A host's short description of itself: its domains, resources and files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
-    /// [`PROTOCOL`](crate::core::snapshot::PROTOCOL) of the program there.
+    /// The [`PROTOCOL`](crate::core::snapshot::PROTOCOL) number of the host's xen-drbd.
     pub protocol: u32,
     /// The version of xen-drbd.
     pub version: String,
@@ -76,11 +78,11 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "unshown")]
     pub peers_with_unknown_role: Vec<(ResourceName, Option<String>)>,
-    /// The domUs that a process migrates, recovers or starts.
+    /// The domUs that a process is migrating, recovering or starting right now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "working")]
     pub busy_domus: Vec<DomuName>,
-    /// The domUs of `busy_domus` that are only received here.
+    /// Those of `busy_domus` that are busy only because this host is receiving them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub receiving: Vec<DomuName>,
     /// The domUs that `xen-drbd-auto` here waits to start.
@@ -104,7 +106,7 @@ pub struct Inventory {
     /// machines.
     #[serde(skip)]
     pub drbd_addresses: Vec<(HostName, IpAddr)>,
-    /// `in maintenance until …`: no domU is migrated to this host.
+    /// The text `in maintenance until …`, if the host is. No domU is then migrated to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
     /// The last `stop` or `start` of each domU that had one.
@@ -175,7 +177,7 @@ pub struct HostProblem {
     /// The condition under which `fix` helps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<Message>,
-    /// A domU may be down.
+    /// Whether a domU may be down because of the problem.
     #[serde(rename = "critical")]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_critical: bool,
@@ -218,11 +220,11 @@ pub struct ConfigSummary {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reachability {
-    /// The host is up; how that is known.
+    /// The host is up. The text says how that is known.
     Alive(String),
     /// The host did not answer.
     Silent,
-    /// The host could not be asked, or its state is not certain; why.
+    /// The host could not be asked, or its state is not certain. The text says why.
     Unknown(String),
     /// The host's name cannot be resolved.
     #[serde(rename = "stranger")]
@@ -236,11 +238,13 @@ pub struct InventoryTableEntry {
     pub hosts: Vec<HostName>,
 }
 
-/// Everything else on a host that could prevent a migration.
+/// The further facts of a host that `check` needs, to find what could prevent a migration. "The
+/// domUs in question" are those of the [`InventoryScope`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
     /// The hypervisor's version, `4.17.7`.
     pub xen: String,
+    /// Whether the host has DRBD 8.3, 8.4 or 9.
     #[serde(rename = "generation")]
     pub major_version: Option<DrbdVersion>,
     /// The version of the DRBD module; `None`: it does not say.
@@ -310,7 +314,7 @@ pub struct Health {
     /// What xendomains does there. `None`: the host has a release before 0.4.0.
     #[serde(default)]
     pub xendomains: Option<XendomainsSnapshot>,
-    /// The bridges without an uplink: all that releases before 0.4.0 know of them.
+    /// The bridges without an uplink. Releases before 0.4.0 know nothing else about bridges.
     #[serde(default)]
     #[serde(rename = "idle_bridges")]
     pub bridges_without_uplink: Vec<String>,
@@ -378,6 +382,7 @@ impl ConfigSummary {
         std::iter::once(&self.path).chain(&self.other_paths)
     }
 
+    /// Whether the config is in the folder whose domUs are started at boot.
     pub(crate) fn is_for_boot(&self) -> bool {
         self.path.starts_with(BOOT_FOLDER)
     }
@@ -440,15 +445,16 @@ impl Inventory {
         self.domains.extend(more.domains);
         self.replicas.extend(more.replicas);
         self.configured.extend(more.configured);
-        if let (Some(health), Some(more)) = (&mut self.health, more.health) {
-            health.snapshots.extend(more.snapshots);
-            health.resources.extend(more.resources);
+        if let (Some(health), Some(more_health)) = (&mut self.health, more.health) {
+            health.snapshots.extend(more_health.snapshots);
+            health.resources.extend(more_health.resources);
         }
         self
     }
 }
 
-/// The domU to which a domain belongs; `None`: no domU can have this name.
+/// The domU to which a domain of this name belongs, also under the names that `xl` and `xm` give it
+/// during a migration. `None`: no domU can have this name.
 pub(crate) fn domu_of(name: &str) -> Option<DomuName> {
     let plain = name
         .strip_suffix("--incoming")

@@ -1,4 +1,7 @@
-//! `drbdadm get-gi`: the UUIDs of the data generations, a line for each volume.
+//! Runs `drbdadm get-gi`, which prints the UUIDs of the data generations, a line for each volume.
+//!
+//! Two UUIDs of a line are used. The *current* one names the data that the replica has now. The
+//! *bitmap* one names the generation at which a peer was left behind, and is zero if none was.
 
 use super::argv::QUERY_TIMEOUT;
 use super::{DrbdError, not_understood, run_query, stdout_if_ok};
@@ -11,7 +14,7 @@ use std::collections::BTreeMap;
 /// DRBD 8.4 prints seven flags after the UUIDs, and DRBD 9 more.
 const FEWEST_FLAGS: usize = 7;
 
-/// The field of DRBD 9 with the flag `MDF_PEER_CONNECTED`.
+/// The index of the field in which DRBD 9 prints the flag `MDF_PEER_CONNECTED`.
 const PEER_CONNECTED: usize = 11;
 
 /// How many resources are read at the same time.
@@ -20,11 +23,11 @@ const AT_ONCE: usize = 8;
 /// The UUIDs of each volume that the metadata here has for this peer (8.4 and 9).
 pub(crate) fn uuids(
     system: &dyn System,
-    file: &ResourceConfig,
+    config: &ResourceConfig,
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
-    let call = call_about(file, peer);
-    volumes_of(file, &call, &run_query(system, &call)?)
+    let call = get_gi_call(config, peer);
+    parse_volumes(config, &call, &run_query(system, &call)?)
 }
 
 /// Like [`uuids`], for several resources side by side.
@@ -34,36 +37,38 @@ pub(crate) fn uuids_of_each(
 ) -> Vec<Result<Vec<VolumeUuids>, DrbdError>> {
     let calls: Vec<Call> = wanted
         .iter()
-        .map(|(file, peer)| call_about(file, peer))
+        .map(|(config, peer)| get_gi_call(config, peer))
         .collect();
     let outputs = system.run_all(&calls, AT_ONCE);
     let mut found = Vec::new();
-    for (((file, _), call), output) in wanted.iter().zip(&calls).zip(outputs) {
+    for (((config, _), call), output) in wanted.iter().zip(&calls).zip(outputs) {
         let text = output
             .map_err(DrbdError::from)
             .and_then(|output| stdout_if_ok(call, output));
-        found.push(text.and_then(|text| volumes_of(file, call, &text)));
+        found.push(text.and_then(|text| parse_volumes(config, call, &text)));
     }
     found
 }
 
-fn call_about(file: &ResourceConfig, peer: &Peer) -> Call {
-    let target = if file.peers.len() > 1 {
-        file.connection_operand(&peer.name)
+/// The call for one peer. The peer is named only if the resource has several.
+fn get_gi_call(config: &ResourceConfig, peer: &Peer) -> Call {
+    let target = if config.peers.len() > 1 {
+        config.connection_operand(&peer.name)
     } else {
-        file.resource.to_string()
+        config.resource.to_string()
     };
     Call::new("drbdadm", ["get-gi", &target]).with_time_limit(QUERY_TIMEOUT)
 }
 
-fn volumes_of(
-    file: &ResourceConfig,
+/// Parses the output for one peer, which must have a line for each volume of the resource.
+fn parse_volumes(
+    config: &ResourceConfig,
     call: &Call,
     text: &str,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
-    let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume).collect();
+    let volumes: Option<Vec<VolumeUuids>> = text.lines().map(parse_line).collect();
     volumes
-        .filter(|volumes| volumes.len() == file.volumes.len())
+        .filter(|volumes| volumes.len() == config.volumes.len())
         .ok_or_else(|| not_understood(&call.to_string(), text.trim()))
 }
 
@@ -82,7 +87,7 @@ pub(crate) fn generations(
         .collect();
     let outputs = system.run_all(&calls, AT_ONCE);
     for ((name, call), output) in names.iter().zip(&calls).zip(outputs) {
-        match generation(call, output) {
+        match parse_generation(call, output) {
             Ok(generation) => {
                 found.insert(name.clone(), generation);
             }
@@ -93,7 +98,10 @@ pub(crate) fn generations(
 }
 
 /// Reads the lines of a whole resource: one for each volume and peer.
-fn generation(call: &Call, output: Result<Output, CallError>) -> Result<DataGeneration, DrbdError> {
+fn parse_generation(
+    call: &Call,
+    output: Result<Output, CallError>,
+) -> Result<DataGeneration, DrbdError> {
     let text = stdout_if_ok(call, output?)?;
     let volumes: Option<Vec<VolumeUuids>> = text.lines().map(volume_for_generation).collect();
     match volumes {
@@ -105,7 +113,7 @@ fn generation(call: &Call, output: Result<Output, CallError>) -> Result<DataGene
 /// Reads a line, and clears the bitmap UUID if the peer is connected. It can be set even then:
 /// after a cut between two Primaries, a third host has the newer generation in that field.
 fn volume_for_generation(line: &str) -> Option<VolumeUuids> {
-    let mut volume = volume(line)?;
+    let mut volume = parse_line(line)?;
     if line.split(':').nth(PEER_CONNECTED) == Some("1") {
         volume.bitmap = 0;
     }
@@ -113,24 +121,24 @@ fn volume_for_generation(line: &str) -> Option<VolumeUuids> {
 }
 
 /// Reads `CURRENT:BITMAP:HISTORY:HISTORY:FLAG:FLAG…`.
-fn volume(line: &str) -> Option<VolumeUuids> {
+fn parse_line(line: &str) -> Option<VolumeUuids> {
     let fields: Vec<&str> = line.trim().split(':').collect();
     let [current, bitmap, younger, older, flags @ ..] = &fields[..] else {
         return None;
     };
     // The history is not used, but must be well-formed.
-    uuid(younger)?;
-    uuid(older)?;
+    parse_uuid(younger)?;
+    parse_uuid(older)?;
     if flags.len() < FEWEST_FLAGS || !flags.iter().all(|flag| matches!(*flag, "0" | "1")) {
         return None;
     }
     Some(VolumeUuids {
-        current: uuid(current)?,
-        bitmap: uuid(bitmap)?,
+        current: parse_uuid(current)?,
+        bitmap: parse_uuid(bitmap)?,
     })
 }
 
-fn uuid(field: &str) -> Option<u64> {
+fn parse_uuid(field: &str) -> Option<u64> {
     if field.len() != 16 || !field.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }
@@ -141,9 +149,9 @@ fn uuid(field: &str) -> Option<u64> {
 /// absent, DRBD 9 does not begin one before the first I/O request.
 pub(crate) fn begin_generation(
     system: &dyn System,
-    file: &ResourceConfig,
+    config: &ResourceConfig,
 ) -> Result<(), DrbdError> {
-    for volume in &file.volumes {
+    for volume in &config.volumes {
         let input = format!("if=/dev/drbd{}", volume.minor);
         let words = [&input, "of=/dev/null", "bs=4096", "count=1", "iflag=direct"];
         run_query(
@@ -167,23 +175,23 @@ mod tests {
 
     #[test]
     fn a_peer_is_named_by_its_host_and_not_by_its_connection() {
-        let mut file = configured("r0", &["beta", "gamma"]);
-        file.peers[1].name = Some("gamma_delta".into());
-        file.peers[1].hosts.push("delta".into());
-        assert_eq!(file.connection_operand("beta"), "r0:beta");
-        assert_eq!(file.connection_operand("gamma_delta"), "r0:gamma");
+        let mut config = configured("r0", &["beta", "gamma"]);
+        config.peers[1].name = Some("gamma_delta".into());
+        config.peers[1].hosts.push("delta".into());
+        assert_eq!(config.connection_operand("beta"), "r0:beta");
+        assert_eq!(config.connection_operand("gamma_delta"), "r0:gamma");
     }
 
     #[test]
     fn recorded_lines_are_read() {
-        assert_eq!(volume(OF_84).unwrap().current, 0x3B19_B502_320B_655B);
-        assert_eq!(volume(OF_84).unwrap().bitmap, 0xE6EF_99E1_006F_BCC6);
-        assert_eq!(volume(OF_9).unwrap().bitmap, 0x11FA_3CA5_E7B5_7DC4);
+        assert_eq!(parse_line(OF_84).unwrap().current, 0x3B19_B502_320B_655B);
+        assert_eq!(parse_line(OF_84).unwrap().bitmap, 0xE6EF_99E1_006F_BCC6);
+        assert_eq!(parse_line(OF_9).unwrap().bitmap, 0x11FA_3CA5_E7B5_7DC4);
     }
 
     #[test]
     fn only_an_absent_peer_shows_an_earlier_generation() {
-        assert_eq!(volume_for_generation(OF_9), volume(OF_9));
+        assert_eq!(volume_for_generation(OF_9), parse_line(OF_9));
         let connected = OF_9.replace(":0:1:1:0:1", ":1:0:1:0:1");
         assert_eq!(volume_for_generation(&connected).unwrap().bitmap, 0);
     }
@@ -191,10 +199,10 @@ mod tests {
     #[test]
     fn a_line_that_is_cut_off_or_has_other_fields_is_not_read() {
         for end in 0..OF_84.len() {
-            assert_eq!(volume(&OF_84[..end]), None);
+            assert_eq!(parse_line(&OF_84[..end]), None);
         }
-        assert_eq!(volume(&format!("0000000000000001:{OF_84}")), None);
-        assert_eq!(volume(&OF_84.replace("E6EF", "+6EF")), None);
-        assert_eq!(volume("Device has no disk"), None);
+        assert_eq!(parse_line(&format!("0000000000000001:{OF_84}")), None);
+        assert_eq!(parse_line(&OF_84.replace("E6EF", "+6EF")), None);
+        assert_eq!(parse_line("Device has no disk"), None);
     }
 }

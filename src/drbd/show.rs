@@ -83,6 +83,7 @@ impl ShowOutput {
     }
 }
 
+/// The name and the options of a connection (9). `None` if it has no name.
 fn named_options(connection: &Section) -> Option<(String, Options)> {
     let net = connection.subsections("net").next()?;
     let name = net.subsections("_name").next()?.words.get(1)?;
@@ -96,22 +97,31 @@ fn named_options(connection: &Section) -> Option<(String, Options)> {
 /// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
 /// minors. `None`: it is not up. `allowed_in_file`: see [`ShowOutput::resource_options`].
 pub(crate) fn options_of_minors(texts: &[String], allowed_in_file: bool) -> Option<Options> {
-    let minor = |text: &String| {
-        let sections = sections(text)?;
+    if texts.is_empty() {
+        return None;
+    }
+    let mut all_have_net_options = true;
+    let mut allowed_in_kernel = false;
+    let mut fencings = Vec::new();
+    for text in texts {
         let minor = Section {
-            sections,
+            sections: sections(text)?,
             ..Section::default()
         };
         // A minor without this section is not up.
         minor.subsections("_this_host").next()?;
-        let two_primaries = minor.subsections("net").next().map(Section::two_primaries);
-        Some((two_primaries, fencing_of(minor.subsections("disk"))))
-    };
-    let minors: Vec<(Option<bool>, Fencing)> = texts.iter().map(minor).collect::<Option<_>>()?;
-    let (allowed, fencings): (Vec<_>, Vec<_>) = minors.into_iter().unzip();
-    let allowed: Option<Vec<bool>> = allowed.into_iter().collect();
-    (!fencings.is_empty()).then(|| Options {
-        two_primaries: allowed.map_or(allowed_in_file, |allowed| allowed.contains(&true)),
+        match minor.subsections("net").next() {
+            Some(net) => allowed_in_kernel |= net.two_primaries(),
+            None => all_have_net_options = false,
+        }
+        fencings.push(fencing_of(minor.subsections("disk")));
+    }
+    Some(Options {
+        two_primaries: if all_have_net_options {
+            allowed_in_kernel
+        } else {
+            allowed_in_file
+        },
         fencing: weakest(fencings),
     })
 }
@@ -133,6 +143,7 @@ pub(crate) fn strength(fencing: &Fencing) -> u8 {
     }
 }
 
+/// The first `fencing` option in these sections; `dont-care` if none has one.
 fn fencing_of<'a>(mut sections: impl Iterator<Item = &'a Section>) -> Fencing {
     sections
         .find_map(Section::fencing)
@@ -176,11 +187,12 @@ impl Section {
 /// growing the stack without end.
 const MAX_DEPTH: usize = 20;
 
-/// The outermost sections. `None` if the text ends inside a section, because an option may be
-/// missing.
+/// Parses the text, and returns its outermost sections. `None` if the text ends inside a section,
+/// because an option may be missing.
 fn sections(text: &str) -> Option<Vec<Section>> {
     // The sections that have begun and not ended. The first stands for the whole text.
     let mut open = vec![Section::default()];
+    // The words of the statement that is being read.
     let mut words = vec![];
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
@@ -198,7 +210,11 @@ fn sections(text: &str) -> Option<Vec<Section>> {
                 }
             }
             '}' => {
-                let closed = open.pop().filter(|_| words.is_empty())?;
+                // The last statement of the section lacks its `;`.
+                if !words.is_empty() {
+                    return None;
+                }
+                let closed = open.pop()?;
                 open.last_mut()?.sections.push(closed);
             }
             '"' => {

@@ -10,6 +10,7 @@ use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::DrbdVersion;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::failover::Declaration;
+use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::status_file::Moment;
@@ -45,6 +46,49 @@ pub(super) fn save_declaration(
     for change in &declaration.takeovers {
         placement::save_or_warn(context, change);
     }
+    warn_of_domus_without_autostart(context, declaration);
+    let drbd = inspect::drbd_state(system, us);
+    let mut exit = Exit::Done;
+    for host in &declaration.hosts {
+        // `unproved` collects the disks for which the host will not count as dead.
+        let (proved, mut unproved) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
+        unproved.extend(disks_not_yet_declared(
+            system,
+            &drbd,
+            &declaration.possibly_stale_disks,
+            host,
+        ));
+        // A tiebreaker has no disk, so no UUID would show that it has been back.
+        for (tiebreaker, resource) in &declaration.shared_tiebreakers {
+            if tiebreaker.same_host(host) {
+                unproved.push(resource);
+            }
+        }
+        // Two domUs may read the same disk, so it can be in both lists. Then its proof counts.
+        unproved.retain(|name| !proved.contains_key(name));
+        let dead = DeadHost {
+            host: host.clone(),
+            since: Moment::from(system.now()),
+            declared_by: history::requester(context).unwrap_or_else(|| us.to_string()),
+            reason: context.reason.unwrap_or_default().to_string(),
+            disks: proved,
+            domus: declaration.domus.clone(),
+        };
+        abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
+        if let Err(why) = dead_hosts::add(system, dead) {
+            context.warn(msg!("Warning: {}", why));
+            exit = Exit::Failed;
+            continue;
+        }
+        system.log(&format!("{host} was called dead"));
+        let text = describe_declaration(declaration, host, unproved);
+        context.console.print_message(To::Warning, &text);
+    }
+    exit
+}
+
+/// Warns of the running domUs that no host would start at boot.
+fn warn_of_domus_without_autostart(context: Context<'_>, declaration: &Declaration) {
     if !declaration.domus_without_autostart.is_empty() {
         let domus = join(&declaration.domus_without_autostart, ", ");
         let text = msg!(
@@ -55,58 +99,31 @@ pub(super) fn save_declaration(
             "For that, put their configs into {} where they run.",
             BOOT_FOLDER
         );
+        let indent = 2;
         context
             .console
-            .print_with_advice(To::Warning, &text, &[Advice::Do(advice)], 2);
+            .print_with_advice(To::Warning, &text, &[Advice::Do(advice)], indent);
     }
-    let drbd = inspect::drbd_state(system, us);
-    let mut exit = Exit::Done;
-    for host in &declaration.hosts {
-        // `unproved` collects the disks for which the host will not count as dead.
-        let (disks, mut unproved) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
-        unproved.extend(disks_not_yet_declared(
-            system,
-            &drbd,
-            &declaration.possibly_stale_disks,
+}
+
+/// The sentence that the host counts as dead, except for the `unproved` disks.
+fn describe_declaration(
+    declaration: &Declaration,
+    host: &HostName,
+    unproved: Vec<&ResourceName>,
+) -> Message {
+    if unproved.is_empty() && declaration.is_addition {
+        let domus = join(&declaration.domus, ", ");
+        msg!("{} counts as dead for these domUs, too: {}", host, domus)
+    } else if unproved.is_empty() {
+        msg!("{} counts as dead until it answers.", host)
+    } else {
+        msg!(
+            "{} counts as dead until it answers, but not for DRBD {}.",
             host,
-        ));
-        for (tiebreaker, resource) in &declaration.shared_tiebreakers {
-            if tiebreaker.same_host(host) {
-                unproved.push(resource);
-            }
-        }
-        // Two domUs may read the same disk, so it can be in both lists. Then its proof counts.
-        unproved.retain(|name| !disks.contains_key(name));
-        let dead = DeadHost {
-            host: host.clone(),
-            since: Moment::from(system.now()),
-            declared_by: history::requester(context).unwrap_or_else(|| us.to_string()),
-            reason: context.reason.unwrap_or_default().to_string(),
-            disks,
-            domus: declaration.domus.clone(),
-        };
-        abandoned::record_abandoned_data(context, &dead, &declaration.disk_owners);
-        if let Err(why) = dead_hosts::add(system, dead) {
-            context.warn(msg!("Warning: {}", why));
-            exit = Exit::Failed;
-            continue;
-        }
-        system.log(&format!("{host} was called dead"));
-        let text = if unproved.is_empty() && declaration.is_addition {
-            let domus = join(&declaration.domus, ", ");
-            msg!("{} counts as dead for these domUs, too: {}", host, domus)
-        } else if unproved.is_empty() {
-            msg!("{} counts as dead until it answers.", host)
-        } else {
-            msg!(
-                "{} counts as dead until it answers, but not for DRBD {}.",
-                host,
-                join(unique(unproved), ", ")
-            )
-        };
-        context.console.print_message(To::Warning, &text);
+            join(unique(unproved), ", ")
+        )
     }
-    exit
 }
 
 /// The disks among these of which the absent host has a replica, and for which it does not count as
@@ -175,6 +192,7 @@ fn begin_data_generations(
     let mut starter = Starter::begin(context, &purpose)?;
     let host_state = session::host_state(context)?;
     let planned = single::find_config(context, &host_state, domu)?;
+    // The disks are claimed as for a start, so the gate is asked. But no domU is created.
     let wanted = WantedStart {
         planned: &planned,
         cause: StartCause::FailoverOfHost,
@@ -204,6 +222,7 @@ fn begin_data_generations(
             begin_generation_if_primary(system, &drbd, name);
         }
     }
+    // This demotes the disks again, or returns why the claim has failed.
     starter.give_up(claim).map_err(failed)
 }
 

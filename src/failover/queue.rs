@@ -2,9 +2,14 @@
 //! process.
 //!
 //! Only their calls of `xl create` run one after the other. A failover promotes its disks while the
-//! domU before it is being created, and checks and records its domU while the next one is. Each
-//! shows its progress by releasing two locks in turn. The locks end with the process, so one that
-//! is killed holds nobody up.
+//! domU before it is being created, and checks and records its domU while the next one is.
+//!
+//! Each failover takes two locks when it joins the queue, and shows its progress by releasing them:
+//!
+//! 1. `queued-DOMU`, when its `xl create` begins. The next failover may then promote its disks.
+//! 2. `uncreated-DOMU`, when its `xl create` has ended. The next failover may then run its own.
+//!
+//! The locks end with the process, so one that is killed holds nobody up.
 
 use super::silence::SilenceCheck;
 use crate::core::message::Message;
@@ -59,11 +64,15 @@ pub(super) struct QueuePlace<'a> {
 impl<'a> QueuePlace<'a> {
     /// Takes both locks. If that fails, the domU is started all the same, and the later ones do not
     /// wait for it.
-    pub(super) fn join(context: Context<'a>, domu: &DomuName, earlier: &'a [DomuName]) -> Self {
+    pub(super) fn join(
+        context: Context<'a>,
+        domu: &DomuName,
+        earlier_domus: &'a [DomuName],
+    ) -> Self {
         let purpose = format!("xen-migrate failover {domu}");
         QueuePlace {
             context,
-            earlier_domus: earlier,
+            earlier_domus,
             queued_guard: context.system.lock(&queued_lock(domu), &purpose).ok(),
             uncreated_guard: context.system.lock(&uncreated_lock(domu), &purpose).ok(),
         }
@@ -92,23 +101,23 @@ pub(super) struct QueuedStart<'a> {
 }
 
 impl<'a> QueuedStart<'a> {
-    pub(super) fn new(place: QueuePlace<'a>, silence: SilenceCheck) -> Self {
+    pub(super) fn new(place: QueuePlace<'a>, silence_check: SilenceCheck) -> Self {
         QueuedStart {
             wait_deadline: Duration::ZERO,
             place,
-            silence_check: silence,
+            silence_check,
         }
     }
 
     /// Waits until the domU before this one is being created.
     pub(super) fn wait_until_next_in_line(&mut self) -> SleepEnd {
         let system = self.place.context.system;
-        let Some((previous, others)) = self.place.earlier_domus.split_last() else {
+        let Some((previous, further_ahead)) = self.place.earlier_domus.split_last() else {
             return SleepEnd::Elapsed;
         };
         // Each earlier domU gets the full waiting time, so that slow starts, or one that hangs, do
         // not change the order of the rest.
-        for domu in others {
+        for domu in further_ahead {
             let until = system.clock() + MAX_WAIT;
             if self
                 .place
@@ -125,6 +134,7 @@ impl<'a> QueuedStart<'a> {
 }
 
 impl CreationTurn for QueuedStart<'_> {
+    /// Waits until the previous domU has been created. An error means that this one must not be.
     fn wait(&mut self) -> Result<(), Message> {
         let system = self.place.context.system;
         if let Some(previous) = self.place.earlier_domus.last() {
@@ -147,6 +157,7 @@ impl CreationTurn for QueuedStart<'_> {
         Ok(())
     }
 
+    /// Releases both locks, so that the next domU can be created.
     fn pass_on(&mut self) {
         self.place.queued_guard = None;
         self.place.uncreated_guard = None;

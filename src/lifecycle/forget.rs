@@ -1,4 +1,8 @@
 //! `xen-migrate forget DOMU`: removes what the hosts keep of a domU that no longer exists.
+//!
+//! That is its state entry, the copies of its config, its notes (such as the mark of a `stop`) and
+//! its records in the lists. What the operator has written stays, and is only named. Every host
+//! must first show that the domU is not running, or be named with `--dead`.
 
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::advice::Advice;
@@ -13,7 +17,7 @@ use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
-use crate::core::names::has_host;
+use crate::core::names::{HostName, has_host};
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::host::context::Context;
@@ -58,8 +62,8 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         {
             context.out(advice.to_message());
         }
-        for host in all_snapshots() {
-            print_operator_files(context, host);
+        for snapshot in all_snapshots() {
+            print_operator_files(context, snapshot);
         }
         return Ok(Exit::Done);
     }
@@ -70,24 +74,10 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .skip(1)
         .filter(|snapshot| has_something_to_forget(snapshot))
     {
-        let host = &there.host;
-        let advice = if !there.capabilities().supports(Ability::Lifecycle) {
-            context.err(msg!(
-                "{} has an older xen-migrate, and still knows {}.",
-                host,
-                domu
-            ));
-            OwnCommand::Forget(domu).as_fix_if(msg!("it is upgraded"))
-        } else {
-            let peer = peer(context, &fleet, host);
-            let Err(error) = peer.request_lifecycle(domu, &LifecycleRequest::Forget) else {
-                continue;
-            };
-            context.err(error.message());
-            OwnCommand::Forget(domu).as_fix()
-        };
-        context.err(msg!("  {}", advice.on(host)));
-        exit = Exit::PartlyFailed;
+        if let Err(advice) = forget_on_peer(context, &fleet, there, args) {
+            context.err(msg!("  {}", advice.on(&there.host)));
+            exit = Exit::PartlyFailed;
+        }
     }
     if let Err(why) = forget_here(system, here) {
         return recording.end_with(Err(failed(why)));
@@ -96,10 +86,35 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     if exit == Exit::Done {
         context.out(msg!("{} is forgotten.", domu));
     }
-    for host in all_snapshots() {
-        print_operator_files(context, host);
+    for snapshot in all_snapshots() {
+        print_operator_files(context, snapshot);
     }
     Ok(exit)
+}
+
+/// Asks the host of this snapshot to forget the domU. If it does not, prints why, and returns the
+/// advice for that host.
+fn forget_on_peer(
+    context: Context<'_>,
+    fleet: &Fleet,
+    there: &DomuSnapshot,
+    args: &ForgetArgs,
+) -> Result<(), Advice> {
+    let (host, domu) = (&there.host, &args.domu);
+    if !there.capabilities().supports(Ability::Lifecycle) {
+        context.err(msg!(
+            "{} has an older xen-migrate, and still knows {}.",
+            host,
+            domu
+        ));
+        return Err(OwnCommand::Forget(domu).as_fix_if(msg!("it is upgraded")));
+    }
+    let peer = peer(context, fleet, host);
+    if let Err(error) = peer.request_lifecycle(domu, &LifecycleRequest::Forget) {
+        context.err(error.message());
+        return Err(OwnCommand::Forget(domu).as_fix());
+    }
+    Ok(())
 }
 
 /// Refuses a host in `--dead` that is not known here.
@@ -146,37 +161,33 @@ fn check_not_running(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> 
         Failure::new(exit, text)
     };
     for on_host in &domu.hosts {
-        let Some(host) = on_host.snapshot else {
+        let Some(snapshot) = on_host.snapshot else {
             continue;
         };
         if !on_host.domains.is_empty() || on_host.is_rebooting() {
             let why = if on_host.is_rebooting() {
                 msg!("it is rebooting on {}", on_host.host)
             } else {
-                msg!("{}: {}", on_host.host, host.describe_domains())
+                msg!("{}: {}", on_host.host, snapshot.describe_domains())
             };
             let stop = OwnCommand::Stop(name).as_fix_if(msg!("it is no longer needed"));
             let stop = stop.on(on_host.host).as_seen_from(domu.here().host);
             return Err(refusal(Exit::Refused, why).with_advice(stop));
         }
         refuse_if_busy(on_host)?;
-        if let Some(entry) = on_host.state_entry.filter(|_| needs_recovery(host)) {
+        if let Some(entry) = on_host.state_entry
+            && needs_recovery(snapshot)
+        {
             return Err(session::unfinished_migration_failure(entry));
         }
-        if !host.read_errors.is_empty() {
-            let why = msg!("{}: {}", on_host.host, host.read_errors.join("; "));
+        if !snapshot.read_errors.is_empty() {
+            let why = msg!("{}: {}", on_host.host, snapshot.read_errors.join("; "));
             return Err(refusal(Exit::Refused, why));
         }
     }
     for (host, no_answer) in domu.missing_hosts() {
         if !has_host(&args.dead, host) {
-            let mut command = OwnCommand::Forget(name).to_string();
-            for dead in args.dead.iter().chain([host]) {
-                command += &format!(" --dead {dead}");
-            }
-            if let Some(reason) = &args.reason {
-                command += &format!(" --reason {}", quoted(reason));
-            }
+            let command = command_with_dead_host(args, host);
             let advice = Advice::If(msg!("{} is gone", host), command);
             return Err(
                 refusal(Exit::Unreachable, no_answer.describe_with_host(host)).with_advice(advice),
@@ -194,38 +205,51 @@ fn check_not_running(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> 
     Err(refusal(Exit::Refused, why).with_advice(OwnCommand::Where(name).as_see()))
 }
 
+/// The command that was typed, with `--dead` for one more host.
+fn command_with_dead_host(args: &ForgetArgs, host: &HostName) -> String {
+    let mut command = OwnCommand::Forget(&args.domu).to_string();
+    for dead in args.dead.iter().chain([host]) {
+        command += &format!(" --dead {dead}");
+    }
+    if let Some(reason) = &args.reason {
+        command += &format!(" --reason {}", quoted(reason));
+    }
+    command
+}
+
 /// Whether an unfinished migration may have left DRBD options changed. Only the state file
 /// remembers those.
-fn needs_recovery(host: &DomuSnapshot) -> bool {
-    let mut replicas = host.replicas.iter();
-    host.state_entry
+fn needs_recovery(snapshot: &DomuSnapshot) -> bool {
+    let mut replicas = snapshot.replicas.iter();
+    snapshot
+        .state_entry
         .as_ref()
         .is_some_and(|entry| entry.is_unfinished())
         && replicas.any(|resource| resource.replica.is_up() && resource.has_changed_options())
 }
 
 /// The config that the operator has written on that host, as opposed to a copy.
-fn operator_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
-    host.config.found().filter(|config| !config.is_copy())
+fn operator_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
+    snapshot.config.found().filter(|config| !config.is_copy())
 }
 
 /// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
 /// again at the next boot.
-fn notes_to_keep(host: &DomuSnapshot) -> DomuNotes {
-    let is_needed = host.is_kept_off() && operator_config(host).is_some();
+fn notes_to_keep(snapshot: &DomuSnapshot) -> DomuNotes {
+    let is_needed = snapshot.is_kept_off() && operator_config(snapshot).is_some();
     DomuNotes {
-        mark: host.mark().filter(|_| is_needed).cloned(),
+        mark: snapshot.mark().filter(|_| is_needed).cloned(),
         ..DomuNotes::default()
     }
 }
 
-fn has_something_to_forget(host: &DomuSnapshot) -> bool {
-    host.state_entry.is_some()
-        || host.config.found().is_some_and(ConfigSnapshot::is_copy)
-        || host
+fn has_something_to_forget(snapshot: &DomuSnapshot) -> bool {
+    snapshot.state_entry.is_some()
+        || snapshot.config.found().is_some_and(ConfigSnapshot::is_copy)
+        || snapshot
             .notes
             .as_ref()
-            .is_some_and(|notes| *notes != notes_to_keep(host))
+            .is_some_and(|notes| *notes != notes_to_keep(snapshot))
 }
 
 /// Removes what this host keeps of a domU. The caller holds the domU's lock, and has seen that it
@@ -238,6 +262,7 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     domu_lists::forget(system, domu)?;
     config_copies::remove_all(system, domu)?;
     status_file::update(system, |file| file.remove_entry(domu))?;
+    // Without a config of the operator nothing can start the domU again, so no note has to stay.
     if operator_config(here).is_none() {
         autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);
         return domu_notes::remove(system, domu);
@@ -246,19 +271,19 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
 }
 
 /// Names what the operator has written on that host, which `forget` does not remove.
-fn print_operator_files(context: Context<'_>, host: &DomuSnapshot) {
-    if host.table_hosts.is_some() {
+fn print_operator_files(context: Context<'_>, snapshot: &DomuSnapshot) {
+    if snapshot.table_hosts.is_some() {
         let path = migrate_tab::PATH;
         context.warn(msg!(
             "Left for you to remove on {}: its entry in {}",
-            host.host,
+            snapshot.host,
             path
         ));
     }
-    if let Some(config) = operator_config(host) {
+    if let Some(config) = operator_config(snapshot) {
         context.warn(msg!(
             "Left for you to remove on {}: {}",
-            host.host,
+            snapshot.host,
             config.path
         ));
     }

@@ -1,6 +1,8 @@
 //! `xen-migrate stop DOMU`: shuts the domU down, and keeps it off until `xen-migrate start`.
 //!
-//! All hosts are told first, so that none starts the domU when its disks become free.
+//! The stop mark is saved on all hosts first, so that none starts the domU when its disks become
+//! free. Then the *runner*, the host that has the domU, shuts it down. That is this host, or a peer
+//! if this host is the domU's home.
 
 use crate::cli::lifecycle::StopArgs;
 use crate::core::advice::Advice;
@@ -45,18 +47,21 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     check_may_stop(&domu)?;
     migration::fail_if_cancelled(context)?;
 
+    // For a domU that runs nowhere, this host stands in as the runner.
     let runner = domu.current_host().unwrap_or(domu.here());
     let remote_runner = Some(runner.host).filter(|host| **host != fleet.here.host);
     let recording = HistoryRecorder::begin(context, Operation::Stop, name).with_source(runner.host);
+
+    // Save the stop mark. `unsaved` are the writes that have failed, but are not required.
     let order = placement::stop_or_start_order(context, domu.here().host);
     let change = changes(&domu, PlacementEvent::Stopped(&order));
     let unsaved = match placement::save(context.system, &change) {
         Ok(unsaved) => unsaved,
-        Err(refused) if Some(&refused.host) == remote_runner => {
+        Err(failed_write) if Some(&failed_write.host) == remote_runner => {
             let stop_there = OwnCommand::Stop(name).as_fix().on(runner.host);
-            return Err(Failure::from(refused).with_advice(stop_there));
+            return Err(Failure::from(failed_write).with_advice(stop_there));
         }
-        Err(unsaved) => return Err(unsaved.into()),
+        Err(failed_write) => return Err(failed_write.into()),
     };
     marks::warn_of_unnotified(context, &domu, MarkingCommand::Stop, &unsaved);
 
@@ -72,7 +77,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     if let Err(why) = ended {
         return recording.end_with(Err(failure_while_still_running(&domu, runner, why)));
     }
-    record_end(context, &domu);
+    record_back_home(context, &domu);
     if domu.is_kept_off() && domu.current_host().is_none() {
         context.out(msg!("{} is already stopped, and stays off.", name));
     } else {
@@ -82,8 +87,13 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
             name,
             OwnCommand::Start(name)
         ));
-        let mut disks = locked.here.disks.iter();
-        if remote_runner.is_none() && disks.any(|disk| disk.is_local() && disk.stack.is_some()) {
+        // Such a disk lies on DRBD, but only one host at a time can use it.
+        let has_one_host_disk = locked
+            .here
+            .disks
+            .iter()
+            .any(|disk| disk.is_local() && disk.stack.is_some());
+        if remote_runner.is_none() && has_one_host_disk {
             context.out(msg!(
                 "As long as its disk is usable on one host at a time, run xl create on {} before that.",
                 runner.host
@@ -118,6 +128,7 @@ fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
             let advice = Advice::recover(name).on(on_host.host);
             return Err(refused(domu, describe_unfinished(entry), advice));
         }
+        // A domain under another name, such as `web--incoming`, is left from a migration.
         if let Some(domain) = on_host
             .domains
             .iter()
@@ -148,6 +159,7 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
             state.shutdown,
             Some(ShutdownReason::Poweroff | ShutdownReason::Reboot)
         );
+        // A guest that is paused, suspended or has crashed cannot react to a shutdown request.
         if !state.is_executing() && !is_ending && !state.dying {
             return Err(refused(
                 domu,
@@ -164,6 +176,7 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
         let again = Advice::Then(OwnCommand::Stop(name).to_string());
         Err(refused(domu, why, shut_down.on(host)).with_advice(again))
     } else if domu.here().is_home() && !runner.is_home() {
+        // A home may stop its domU on the peer that it is visiting.
         Ok(())
     } else {
         let stop_there = OwnCommand::Stop(name).as_fix().on(host);
@@ -242,7 +255,7 @@ fn failure_while_still_running(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Me
 
 /// Saves that a domU that was away is at home from now on. A write that fails is only reported,
 /// because the next `start` makes up for it.
-fn record_end(context: Context<'_>, before: &Domu<'_>) {
+fn record_back_home(context: Context<'_>, before: &Domu<'_>) {
     if before.state_entry().is_none() {
         return;
     }
@@ -251,8 +264,8 @@ fn record_end(context: Context<'_>, before: &Domu<'_>) {
     };
     let change = changes(&before.with_local_snapshot(&here), PlacementEvent::Ended);
     match placement::save(context.system, &change) {
-        Ok(on_peers) => {
-            for unsaved in on_peers {
+        Ok(failed_optional_writes) => {
+            for unsaved in failed_optional_writes {
                 context.step(unsaved.error.message());
             }
         }

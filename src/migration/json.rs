@@ -1,4 +1,7 @@
 //! `--json`: every line is printed as an event on standard output. The last event is always `done`.
+//!
+//! The command reports events of its own, such as `plan`, `begin` and `done`. Each line that it
+//! would print for a person is wrapped in a text event.
 
 use crate::cli::migrate::DomuSelection;
 use crate::core::event::{Event, RunSummary};
@@ -55,6 +58,7 @@ pub(crate) fn run(
     Ok(exit)
 }
 
+/// Wraps a line of output in a text event. `to` says where the line would have been printed.
 pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
     Event::Text {
         domu: domu.cloned(),
@@ -66,7 +70,7 @@ pub(crate) fn line_event(domu: Option<&DomuName>, to: To, line: &str) -> Event {
     }
 }
 
-/// The line of a text event, and where it goes.
+/// Unwraps a text event into its line, and where that is printed. `None` for any other event.
 pub(crate) fn line_of_event(event: Event) -> Option<(To, String)> {
     let Event::Text {
         to,
@@ -134,20 +138,28 @@ impl EventsSoFar {
             exit: code,
             ..RunSummary::default()
         };
-        let one = selection.single_domu();
-        if let Some((domu, to)) = self.last_begun.filter(|(domu, _)| one == Some(domu)) {
+        let single_domu = selection.single_domu();
+        // The migration of a single domU has begun, so its `end` is made here, too.
+        if let Some((domu, to)) = self.last_begun
+            && single_domu == Some(&domu)
+        {
             match exit {
                 Exit::Done => done.moved.push(domu.clone()),
                 _ => done.failed.push(domu.clone()),
             }
-            let exit = code;
-            return vec![Event::End { domu, to, exit }, Event::Done(done)];
+            let end = Event::End {
+                domu,
+                to,
+                exit: code,
+            };
+            return vec![end, Event::Done(done)];
         }
-        // A named domU that was refused before there was a plan.
-        let is_refused =
-            exit != Exit::Done && self.planned_domus.is_empty() && self.refused_domus.is_empty();
-        let refused = one.filter(|_| is_refused).cloned();
-        done.failed = self.refused_domus.into_iter().chain(refused).collect();
+        let has_no_plan = self.planned_domus.is_empty() && self.refused_domus.is_empty();
+        done.failed = self.refused_domus;
+        if exit != Exit::Done && has_no_plan {
+            // A single domU was refused before there was a plan.
+            done.failed.extend(single_domu.cloned());
+        }
         done.not_begun = self.planned_domus;
         vec![Event::Done(done)]
     }

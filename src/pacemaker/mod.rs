@@ -3,6 +3,9 @@
 //!
 //! A start still needs proof that the domU runs nowhere else: from DRBD, or because the other host
 //! was fenced.
+//!
+//! Pacemaker passes the action as an argument and its parameters in `OCF_…` variables. This file
+//! reads them, calls the module for the action, and turns the result into an OCF exit code.
 
 mod cluster;
 pub(crate) mod handler;
@@ -27,6 +30,12 @@ use std::time::Duration;
 
 const META_DATA: &str = include_str!("meta-data.xml");
 
+/// The time for an action, if Pacemaker does not give one.
+const DEFAULT_ACTION_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// From this `OCF_CHECK_LEVEL` on, `validate-all` checks the host, too.
+const HOST_CHECK_LEVEL: u64 = 10;
+
 /// The exit codes of a resource agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
@@ -46,6 +55,7 @@ struct AgentParameters {
     domu: DomuName,
     /// The time after which Pacemaker kills the agent and its child processes.
     timeout: Duration,
+    /// How long the guest gets to shut down. By default, two thirds of `timeout`.
     shutdown_timeout: Duration,
     /// The action is the regular `monitor` of a running domU, not a probe.
     is_recurring: bool,
@@ -58,26 +68,26 @@ struct AgentParameters {
 impl AgentParameters {
     /// Reads the parameters. An error means that no host can run the domU.
     fn of(environment: &Environment) -> Result<AgentParameters, Message> {
-        let word = |name: &str| environment.ocf.get(name).filter(|value| !value.is_empty());
-        let name = word("OCF_RESKEY_domu").or_else(|| word("OCF_RESOURCE_INSTANCE"));
+        let variable = |name: &str| environment.ocf.get(name).filter(|value| !value.is_empty());
+        let name = variable("OCF_RESKEY_domu").or_else(|| variable("OCF_RESOURCE_INSTANCE"));
         let name = name.ok_or_else(|| msg!("the parameter domu is missing"))?;
         if environment.ocf.contains_key("OCF_RESKEY_CRM_meta_clone") {
             return Err(msg!("a domU cannot be a clone"));
         }
         let domu = name.parse();
         let domu = domu.map_err(|_| msg!("{} is not the name of a domU", name))?;
-        let number = |name: &str| word(name).and_then(|value| value.parse::<u64>().ok());
+        let number = |name: &str| variable(name).and_then(|value| value.parse::<u64>().ok());
         let timeout = number("OCF_RESKEY_CRM_meta_timeout").map(Duration::from_millis);
-        let timeout = timeout.unwrap_or(Duration::from_secs(60));
+        let timeout = timeout.unwrap_or(DEFAULT_ACTION_TIMEOUT);
         let shutdown_timeout = number("OCF_RESKEY_shutdown_timeout").map(Duration::from_secs);
         let interval = number("OCF_RESKEY_CRM_meta_interval").unwrap_or(0);
-        let target = word("OCF_RESKEY_CRM_meta_migrate_target");
+        let target = variable("OCF_RESKEY_CRM_meta_migrate_target");
         Ok(AgentParameters {
             domu,
             timeout,
             shutdown_timeout: shutdown_timeout.unwrap_or(timeout * 2 / 3),
             is_recurring: interval > 0,
-            checks_host: number("OCF_CHECK_LEVEL").is_some_and(|level| level >= 10),
+            checks_host: number("OCF_CHECK_LEVEL").is_some_and(|level| level >= HOST_CHECK_LEVEL),
             target: target.and_then(|target| target.parse().ok()),
         })
     }
@@ -113,8 +123,8 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "stop" => stop::stop(context, &parameters),
         "monitor" | "status" => {
             let runs = monitor::monitor(context, &parameters);
-            // Removes obsolete notes of old data. DRBD's handler could not do that if the cluster
-            // was down.
+            // A note of old data says that a host's replica lacks writes. DRBD's handler removes it
+            // once it is obsolete, but cannot while the cluster is down. So that is done here, too.
             let _ = old_data::remove_obsolete_notes(context.system);
             if matches!(runs, Ok(true)) && parameters.is_recurring {
                 migrate::recover_in_background(context, &parameters.domu);
@@ -122,7 +132,8 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
             match runs {
                 // A probe that finds no domU is no failure.
                 Ok(false) => return OcfExit::NotRunning as i32,
-                runs => runs.map(drop),
+                Ok(true) => Ok(()),
+                Err(failure) => Err(failure),
             }
         }
         "migrate_to" => migrate::migrate_to(context, &parameters),

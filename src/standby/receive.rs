@@ -1,4 +1,9 @@
 //! Takes the list of domUs that a peer sends, for `migrate2`.
+//!
+//! This host is a standby of that peer. The list has a record for each domU, and comes with the
+//! texts of configs. A new config is stored as a *copy*. If the operator has written a config for
+//! the domU here, the new one is only stored beside it as an *offer*. The peer gets a *receipt*,
+//! which says what was not taken. `core::standby::accept` decides how the lists are merged.
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::settings::Settings;
@@ -89,6 +94,7 @@ impl Standby<'_> {
     /// Takes a list: checks each domU, stores the list and the new configs, and returns what was
     /// not taken.
     fn take_list(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
+        // Check what the peer may describe, and have `xl` read the new configs.
         let mut refused = Vec::new();
         let mut texts_to_parse = Vec::new();
         for (domu, listed) in transfer.list.current_records() {
@@ -112,6 +118,8 @@ impl Standby<'_> {
                 Err(why) => refused.push((domu, why.english())),
             }
         }
+
+        // Merge the new list into the previous one.
         let is_back_home_here = |domu: &DomuName| {
             let placement = self.host_state.placement(self.system, domu, None);
             placement.home == Home::Here
@@ -125,12 +133,15 @@ impl Standby<'_> {
             refused,
             is_back_home_here,
         );
-        // The list is saved last, so that the next sync repeats whatever a crash has left out.
+
+        // Store the result. The list is saved last, so that the next sync repeats whatever a crash
+        // has left out.
         for (domu, config) in configs {
             if !receipt.domus_with_newer_config.contains(&domu) {
                 self.install(&domu, config)?;
             }
         }
+        // Hide the copies of the domUs that this list has just removed.
         for (domu, _) in self.previous_list.current_records() {
             if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
                 removed.is_handed_over = self.host_state.has_domain(domu);
@@ -171,13 +182,14 @@ impl Standby<'_> {
         permit_config(&here, self.peer)
     }
 
+    /// Checks that drbd.conf here has each resource, and that the peer may be one of its hosts.
     fn check_shared_with_peer<'n>(
         &self,
         resources: impl Iterator<Item = &'n ResourceName>,
     ) -> Result<(), Message> {
         for name in resources {
-            let file = self.host_state.drbd.configured_resource(name);
-            if !file.is_some_and(|file| file.may_have_host(self.peer)) {
+            let configured = self.host_state.drbd.configured_resource(name);
+            if !configured.is_some_and(|configured| configured.may_have_host(self.peer)) {
                 return Err(msg!(
                     "its drbd.conf has no resource {} with {}",
                     name,
@@ -188,8 +200,8 @@ impl Standby<'_> {
         Ok(())
     }
 
-    /// Ends the takeover of a domU that runs at its home again. If it runs there on other disks
-    /// than the config here names, only the home's list shows that.
+    /// Ends the takeover of a domU that runs on the peer again, if the peer is its home. The list
+    /// is needed for that, because the domU may run there on disks that the config here lacks.
     fn end_takeover_if_home(&self, domu: &DomuName, listed: &ListedDomu) {
         let (system, host_state) = (self.system, self.host_state);
         let is_used_by_peer = |name: &ResourceName| {
@@ -201,7 +213,8 @@ impl Standby<'_> {
                     && resource.links().iter().any(is_peer_primary)
             })
         };
-        if listed.entry.is_some()
+        let is_peer_home = listed.entry.is_some();
+        if is_peer_home
             && placement::has_takeover(system, domu)
             && !host_state.has_domain(domu)
             && !host_state.is_moving(system, domu)
@@ -231,13 +244,19 @@ impl Standby<'_> {
             .current_record(domu)
             .and_then(|listed| listed.config.as_ref());
         let is_known = known.is_some_and(|known| known.digest == *digest);
-        if is_known && self.host_state.find_config(self.system, domu).0.is_some() {
+        if is_known && self.has_config(domu) {
             return None;
         }
         Some((domu.clone(), protocol::decode_hex(texts.get(digest)?)?))
     }
 
-    /// Has the toolstack read these configs in parallel.
+    fn has_config(&self, domu: &DomuName) -> bool {
+        let (config, _disks) = self.host_state.find_config(self.system, domu);
+        config.is_some()
+    }
+
+    /// Lets `xl` parse these configs in parallel, from temporary files, and checks each result. The
+    /// inner error is why one config is refused.
     fn parse(
         &self,
         texts: Vec<(DomuName, Vec<u8>)>,
@@ -296,7 +315,8 @@ impl Standby<'_> {
         let is_same = system
             .read(Path::new(&config_here.path))
             .is_ok_and(|bytes| bytes == new.bytes);
-        if is_same || would_lose_a_disk && self.host_state.taken_over(system).contains_key(domu) {
+        let is_taken_over = || self.host_state.taken_over(system).contains_key(domu);
+        if is_same || (would_lose_a_disk && is_taken_over()) {
             return Ok(());
         }
         config_copies::save_copy(system, self.peer, domu, new.bytes)
@@ -316,8 +336,8 @@ impl Standby<'_> {
         config_copies::save_offer(self.system, self.peer, domu, new.bytes)
     }
 
-    /// Hides the copy that the peer had sent of a domU that it no longer keeps, unless a host needs
-    /// it.
+    /// Hides the copy of a config, when the peer that had sent it no longer keeps the domU. The
+    /// copy stays if this host still has to do with the domU, or another host's list has it.
     fn hide_copy(&self, domu: &DomuName) -> Result<(), Message> {
         let (system, host_state) = (self.system, self.host_state);
         let placement = host_state.placement(system, domu, None);
@@ -370,7 +390,7 @@ impl Standby<'_> {
     }
 }
 
-/// The list that the peer has sent, with its configs.
+/// The list that is stored here for the peer, with its configs.
 pub(crate) fn stored_list(system: &dyn System, peer: &HostName) -> ListTransfer {
     ListTransfer {
         list: domu_lists::read_received(system, peer).unwrap_or_default(),

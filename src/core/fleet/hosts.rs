@@ -1,4 +1,8 @@
 //! The hosts of a fleet, and what each has answered.
+//!
+//! This host asks the others over ssh for their inventories. A [`Fleet`] keeps each answer, or a
+//! [`NoAnswer`] with the reason. A host from which nothing came back is *silent*. It may be dead or
+//! only cut off, so the hosts that have answered can be asked as witnesses whether they reach it.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::Replica;
@@ -167,6 +171,7 @@ impl Fleet {
             .map_or(host, |other| &other.host)
     }
 
+    /// Why the host has not answered. `None` if it has answered, or was not asked.
     pub(crate) fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
         self.unanswered_hosts()
             .find(|(missing, _)| missing.same_host(host))
@@ -195,6 +200,7 @@ impl Fleet {
 
     /// The other hosts that have answered, by the names under which they were reached.
     pub fn witnesses(&self) -> Vec<&HostName> {
+        // The first inventory is that of this host.
         let others = self.inventories().into_iter().skip(1);
         others.map(|other| self.address_of(&other.host)).collect()
     }
@@ -229,8 +235,8 @@ fn with_down_replicas(mut inventory: Inventory) -> Inventory {
     let down: Vec<Replica> = inventory
         .configured
         .iter()
-        .filter(|file| !up.contains(&file.resource))
-        .map(|file| Replica::unknown(&file.resource))
+        .filter(|config| !up.contains(&config.resource))
+        .map(|config| Replica::unknown(&config.resource))
         .collect();
     inventory.replicas.extend(down);
     inventory
@@ -244,7 +250,8 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
         add_host(&mut hosts, &entry.host);
     }
     for link in inventory.links() {
-        if link.peer.is_some() && !link.is_secondary() {
+        let peer_may_be_primary = link.peer.is_some() && !link.is_secondary();
+        if peer_may_be_primary {
             for host in &link.hosts {
                 add_host(&mut hosts, host);
             }
@@ -258,6 +265,7 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
     hosts
 }
 
+/// The answer for a name that has led to another host than the one that was meant.
 fn wrong_host(host: HostName, detail: String) -> HostAnswer {
     HostAnswer {
         host,
@@ -327,8 +335,9 @@ impl fmt::Display for NoAnswer {
     }
 }
 
-/// Marks the host names that may be mistyped: only the table has them, and they have no address.
-/// Nothing is known about such a host, so it gets no advice for a dead one.
+/// Marks the host names that may be mistyped: only the table has them, they have no address, and
+/// they are similar to a known name. Such a host gets the advice "did you mean", and no longer
+/// counts as silent.
 pub(crate) fn mark_mistyped_hosts(here: &Inventory, answers: &mut [HostAnswer]) {
     let mut known = here.drbd_peer_hosts();
     known.extend(here.state_entries.iter().map(|entry| entry.host.clone()));

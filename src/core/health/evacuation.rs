@@ -10,7 +10,7 @@ use crate::core::migration::{Migration, Transfer};
 use crate::core::names::join;
 use crate::msg;
 
-/// The warning that the domUs will not all have left when the deadline is over.
+/// Warns if the domUs will not all have left by the deadline of the evacuation.
 pub(super) fn check_deadline(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let Some(deadline) = facts.evacuation_deadline else {
         return;
@@ -32,7 +32,7 @@ pub(super) fn check_deadline(facts: &HostFacts<'_>, findings: &mut Vec<Finding>)
 }
 
 /// Warns if the domUs do not all fit on the other hosts, although each one may fit on some host.
-/// `migrate ALL` migrates all or none.
+/// That matters because `migrate ALL` migrates all or none.
 pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let plan = facts.plan_migrate_all(PlanRules::default());
     if plan.can_migrate_all() {
@@ -47,28 +47,30 @@ pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
 }
 
 impl HostFacts<'_> {
-    /// The plan for the domUs that run here. One that could not migrate even alone has a finding of
-    /// its own, and is not in it.
+    /// Plans the migration of all domUs that run here, each to one of the hosts that it may go to.
     pub(crate) fn plan_migrate_all(&self, rules: PlanRules) -> BatchPlan {
+        // Only a `migrate ALL` that a person has typed counts as emptying the host.
         let empties_source = !rules.is_shutdown;
+        let is_reverse = false;
         let mut planner = Planner::new(rules);
-        for checked in &self.domus {
-            let here = self.snapshot_here(checked);
+        for domu in &self.domus {
+            let here = self.snapshot_here(domu);
             let Some(here) = here.filter(|here| here.running_domain().is_some()) else {
                 continue;
             };
-            let mut choices = Vec::new();
-            for host in &checked.route {
-                if let Some(there) = self.snapshot_on(host, checked) {
+            let mut targets = Vec::new();
+            for host in &domu.route {
+                if let Some(there) = self.snapshot_on(host, domu) {
                     let migration = Migration {
                         empties_source,
-                        own_transport: checked.own_transport,
-                        ..Migration::planned(here, host, false, Transfer::Live, self.here.now)
+                        own_transport: domu.own_transport,
+                        ..Migration::planned(here, host, is_reverse, Transfer::Live, self.here.now)
                     };
-                    choices.push(planner.check_target(here, there, &migration));
+                    targets.push(planner.check_target(here, there, &migration));
                 }
             }
-            let _ = planner.add_if_possible_alone(here, choices);
+            // A domU that could not migrate even alone is left out. It has a finding of its own.
+            let _ = planner.add_if_possible_alone(here, targets);
         }
         planner.plan()
     }

@@ -27,6 +27,7 @@ impl SshdSettings {
     }
 }
 
+/// The first file of the setting `AuthorizedKeysFile`, unless the setting includes the usual file.
 fn other_key_file(patterns: &str, home: &str) -> Option<String> {
     let files: Vec<String> = patterns
         .split_whitespace()

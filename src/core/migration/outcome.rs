@@ -11,8 +11,11 @@
 //! * So if a domain executes on the source under the plain name, that on the target does not, and
 //!   the other way round.
 //!
-//! The source decides. After the steps of one decision it looks at both hosts and decides again,
-//! until nothing is left to do.
+//! The source decides, so `here` is the source and `there` the target. After the steps of one
+//! decision it looks at both hosts and decides again, until nothing is left to do.
+//!
+//! [`settle`] is the entry point. It finds the [`Outcome`] with `BothHosts::decide`, or with
+//! `decide_without_peer` if the target cannot be inspected. `cleanup` then adds its steps.
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -90,13 +93,13 @@ impl Settlement {
             && self.steps.iter().all(is_bookkeeping)
     }
 
-    fn new(ending: Outcome, commands: Vec<Advice>) -> Settlement {
+    fn new(outcome: Outcome, advice: Vec<Advice>) -> Settlement {
         Settlement {
-            outcome: ending,
+            outcome,
             steps: vec![],
             pending: vec![],
             needs_later_recover: false,
-            advice: commands,
+            advice,
         }
     }
 }
@@ -186,7 +189,8 @@ impl<'a> DomainsByName<'a> {
     fn of(end: &'a DomuSnapshot) -> DomainsByName<'a> {
         let find = |names: &[DomainNameKind]| {
             let mut domains = end.domains.iter();
-            let domain = domains.find(|c| names.contains(&c.name_kind) && !c.domain.state.dying)?;
+            let domain = domains
+                .find(|found| names.contains(&found.name_kind) && !found.domain.state.dying)?;
             let state = &domain.domain.state;
             let liveness = if state.is_suspended() {
                 Liveness::Suspended
@@ -203,7 +207,7 @@ impl<'a> DomainsByName<'a> {
             plain: find(&[DomainNameKind::Plain]),
             incoming: find(&[DomainNameKind::Incoming]),
             sent: find(&[DomainNameKind::MigratedAway, DomainNameKind::Migrating]),
-            dying: end.domains.iter().find(|c| c.domain.state.dying),
+            dying: end.domains.iter().find(|found| found.domain.state.dying),
         }
     }
 
@@ -232,8 +236,11 @@ impl BothHosts<'_> {
         let (here, there) = (self.here, self.there);
         let (on_source, on_target) = (&self.on_source, &self.on_target);
         let domu = &here.domu;
-        let executes =
-            |end: &&DomuSnapshot| end.domains.iter().any(|c| c.domain.state.is_executing());
+        let executes = |end: &&DomuSnapshot| {
+            end.domains
+                .iter()
+                .any(|found| found.domain.state.is_executing())
+        };
         // A domU that runs twice is reported first, whatever its domains are called and whoever
         // holds the lock.
         if [here, there].iter().all(executes) {
@@ -250,6 +257,8 @@ impl BothHosts<'_> {
         }
         let (is_expected, leave_paused) =
             (self.is_expected_on_target(), self.migration.leave_paused);
+        // The columns: the source's domain under its plain name, and renamed as sent; the target's
+        // domain under its plain name, and as incoming. The first arm that fits decides.
         match (
             on_source.plain,
             on_source.sent,
@@ -274,14 +283,13 @@ impl BothHosts<'_> {
                 still_sending(here, domain)
             }
 
-            // The target has a domain that does not execute, but is complete. xend gives it its
-            // final name at once, so a paused one may lack its last pages. Only xend may unpause
-            // it.
+            // The target has a domain that does not execute. xend gives a domain its final name at
+            // once, so a paused one may still lack its last pages. Only xend may unpause it.
             (None, _, Some((domain, Liveness::Paused)), _)
                 if there.toolstack == Toolstack::Xm && !leave_paused =>
             {
                 let what = msg!("xend on {} is still building {}", there.host, domu);
-                let destroy = destroy(there, domain).when(msg!("it stays paused"));
+                let destroy = advice_to_destroy(there, domain).when(msg!("it stays paused"));
                 let again = Advice::Then(OwnCommand::Recover(domu).to_string());
                 Settlement::new(Outcome::InProgress(what), vec![destroy, again])
             }
@@ -328,9 +336,9 @@ impl BothHosts<'_> {
 
             // The source's domain is paused or has ended, and stays as it is.
             (Some((domain, liveness)), None, None, _) => stayed(here, domain, liveness),
-            // Only the incoming domain is left, and it is destroyed. It has never run, but that on
-            // the source may have run on after it was made, so its memory may be older than the
-            // disk.
+            // Only the incoming domain is left, and it is destroyed. The guest may have gone on
+            // running on the source after that domain got its memory, which would then be older
+            // than the disk.
             (None, None, None, Some((domain, Liveness::Paused))) if is_expected => {
                 let destroy = Action::Destroy {
                     name_kind: DomainNameKind::Incoming,
@@ -341,8 +349,8 @@ impl BothHosts<'_> {
             (None, None, None, Some((domain, _))) => {
                 let host = &there.host;
                 let what = msg!("{} is stopped; {} has a part of its memory", domu, host);
-                let commands = vec![destroy(there, domain), recover_afterwards(domu)];
-                Settlement::new(Outcome::RunsNowhere(what), commands)
+                let advice = vec![advice_to_destroy(there, domain), recover_afterwards(domu)];
+                Settlement::new(Outcome::RunsNowhere(what), advice)
             }
             (None, None, None, None) => self.on_third_host(None).unwrap_or_else(|| {
                 let what = msg!("{} is stopped on {} and {}", domu, here.host, there.host);
@@ -362,7 +370,7 @@ impl BothHosts<'_> {
         let (here, there) = (self.here, self.there);
         let list =
             |end: &DomuSnapshot| Advice::See(format!("{} list", end.toolstack)).on(&end.host);
-        let commands = match (
+        let advice = match (
             self.on_source.plain,
             self.on_target.plain,
             self.on_target.incoming,
@@ -370,7 +378,10 @@ impl BothHosts<'_> {
             (Some(_), Some(_), _) => advice_to_choose_domain(here, there),
             // The domU was started again here while a migrated domain was waiting on the target.
             (Some(_), None, Some((domain, Liveness::Paused))) => {
-                vec![destroy(there, domain), recover_afterwards(&here.domu)]
+                vec![
+                    advice_to_destroy(there, domain),
+                    recover_afterwards(&here.domu),
+                ]
             }
             // Each host has an unfinished migration to the other.
             (None, None, None)
@@ -399,7 +410,7 @@ impl BothHosts<'_> {
         };
         let domains = self.describe_both_hosts();
         let what = msg!("it is unclear which {} is right{}", here.domu, domains);
-        Settlement::new(Outcome::Undecided(what), commands)
+        Settlement::new(Outcome::Undecided(what), advice)
     }
 
     /// The advice to unpause the only domain that is left, if that is the target's and its disks
@@ -450,18 +461,20 @@ impl BothHosts<'_> {
     /// Whether some of the domains do not belong to this migration.
     fn has_foreign_domains(&self) -> bool {
         let (on_source, on_target) = (&self.on_source, &self.on_target);
-        let is_other_domu = matches!((on_source.uuid(), on_target.uuid()), (Some(a), Some(b)) if a != b)
-            && (on_target.plain.is_some() || on_target.incoming.is_some());
+        let uuids_differ =
+            matches!((on_source.uuid(), on_target.uuid()), (Some(a), Some(b)) if a != b);
+        let is_other_domu =
+            uuids_differ && (on_target.plain.is_some() || on_target.incoming.is_some());
         // A source has no incoming domain, and a target has no sent one.
-        let is_other_way =
-            on_target.sent.is_some() || on_source.incoming.is_some() && !self.is_rolled_back();
+        let is_opposite_direction =
+            on_target.sent.is_some() || (on_source.incoming.is_some() && !self.is_rolled_back());
         // `xl` never runs a domain under these names.
         let executes = |domain: Option<(_, Liveness)>| {
             domain.is_some_and(|(_, liveness)| liveness == Liveness::Executing)
         };
         let was_started = executes(on_target.incoming)
-            || self.here.toolstack == Toolstack::Xl && executes(on_source.sent);
-        is_other_domu || is_other_way || was_started
+            || (self.here.toolstack == Toolstack::Xl && executes(on_source.sent));
+        is_other_domu || is_opposite_direction || was_started
     }
 
     /// Whether the two hosts have the opposite roles: by its state file this host was the target,
@@ -539,8 +552,8 @@ impl BothHosts<'_> {
             None => third_primary(here, there)?.display_name(),
         };
         let domu = &here.domu;
-        let mut commands = vec![OwnCommand::Where(domu).as_see()];
-        commands.extend(stale.map(|domain| {
+        let mut advice = vec![OwnCommand::Where(domu).as_see()];
+        advice.extend(stale.map(|domain| {
             let (tool, id) = (here.toolstack, domain.domain.id);
             let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
             Advice::If(msg!("it is running there"), destroy).on(&here.host)
@@ -549,7 +562,7 @@ impl BothHosts<'_> {
             Some(next) => msg!("{} forwarded {} to {}", there.host, domu, next),
             None => msg!("{} may be running on {}", domu, third),
         };
-        Some(Settlement::new(Outcome::Undecided(what), commands))
+        Some(Settlement::new(Outcome::Undecided(what), advice))
     }
 
     /// The outcome when the domU executes on the target, or is paused there because of option `-p`.
@@ -563,11 +576,11 @@ impl BothHosts<'_> {
         // After a live migration, check that the guest has its disks, and that they have all its
         // writes.
         let mut problems = arrival::disk_problems(there);
-        let mut commands = Vec::new();
+        let mut advice = Vec::new();
         if !problems.is_empty() {
             let (tool, id) = (there.toolstack, domain_id_or_placeholder(there));
             let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(&here.domu));
-            commands = vec![
+            advice = vec![
                 Advice::See(format!("{tool} block-list {id}")).on(&there.host),
                 Advice::If(msg!("its disks stay disconnected"), destroy).on(&there.host),
             ];
@@ -579,18 +592,18 @@ impl BothHosts<'_> {
                 there.host,
                 join(&suspect_resources, ", ")
             ));
-            commands = advice_to_choose_disk(here, there, &suspect_resources);
+            advice = advice_to_choose_disk(here, there, &suspect_resources);
         }
-        let ending = if problems.is_empty() {
+        let outcome = if problems.is_empty() {
             Outcome::Arrived(None)
         } else {
             Outcome::ArrivedWithProblems(Message::join(problems, "; "))
         };
-        Settlement::new(ending, commands)
+        Settlement::new(outcome, advice)
     }
 }
 
-fn destroy(end: &DomuSnapshot, domain: &DomainSnapshot) -> Advice {
+fn advice_to_destroy(end: &DomuSnapshot, domain: &DomainSnapshot) -> Advice {
     let command = format!("{} destroy {}", end.toolstack, domain.domain.id);
     Advice::Fix(command).on(&end.host)
 }
@@ -604,13 +617,13 @@ fn still_in_progress(what: Message) -> Settlement {
 fn still_sending(here: &DomuSnapshot, domain: &DomainSnapshot) -> Settlement {
     let domu = &here.domu;
     let rename = format!("xm rename {} {domu}", domain.domain.name);
-    let commands = vec![
+    let advice = vec![
         Advice::If(msg!("xend.log shows that the migration has failed"), rename).on(&here.host),
         Advice::Then(OwnCommand::Recover(domu).to_string()),
     ];
     Settlement::new(
         Outcome::InProgress(msg!("xend is still sending {}", domu)),
-        commands,
+        advice,
     )
 }
 
@@ -726,18 +739,18 @@ fn decide_without_peer(
         _ => {}
     }
     let mut what = msg!("{} may be running on {}.\n  {}", domu, to, why);
-    let mut commands = vec![];
+    let mut advice = vec![];
     if !here.domains.is_empty() {
         what += msg!("\n  Here: {}", here.describe_domains());
-        commands.push(Advice::Do(msg!(
+        advice.push(Advice::Do(msg!(
             "Do not resume it here until you know that it is not running there."
         )));
     }
-    let inspect_command = msg!(
+    let look_there = msg!(
         "If you can log in to {} another way, look there: xl list",
         to
     );
-    commands.push(Advice::Do(inspect_command));
+    advice.push(Advice::Do(look_there));
     // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
     // the name `--incoming` it has never run there.
     if let Some((domain, Liveness::Suspended)) = on_source.sent
@@ -748,9 +761,9 @@ fn decide_without_peer(
             "only a paused {} is there, and you have destroyed it",
             incoming
         );
-        commands.push(Advice::If(only, resume_command(here, domain)).on(&here.host));
+        advice.push(Advice::If(only, resume_command(here, domain)).on(&here.host));
     }
-    commands.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
+    advice.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
     // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.
     // `failover` starts the domU from its disk, and not from a suspended domain: if the domU ran on
     // the peer, the domain's memory is older than the disk.
@@ -759,9 +772,9 @@ fn decide_without_peer(
         .any(|r| split_brain::is_connected(r, to))
     {
         let failover = failover::advice_if_dead(here, to);
-        commands.push(failover.on(&here.host));
+        advice.push(failover.on(&here.host));
     }
-    Settlement::new(Outcome::Undecided(what), commands)
+    Settlement::new(Outcome::Undecided(what), advice)
 }
 
 #[cfg(test)]

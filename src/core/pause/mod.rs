@@ -1,10 +1,15 @@
 //! The pause of a guest at the end of a live migration, and how `--max-pause` bounds it.
 //!
-//! Xen copies the memory, then up to four times what has changed meanwhile, then suspends the guest
-//! and makes the last copy, however much is left (`xg_sr_save.c`). The transport of `xl migrate`
-//! reports what passes as [`MemoryCopyEvent`]s. The `controller` answers with a cap for the guest's
-//! processors and a [`StreamControl`] for the stream, and `xen-migrate` learns of that by
-//! [`TransportNote`]s.
+//! Xen copies the memory in rounds: first all of it, then up to four times what has changed
+//! meanwhile. Then it suspends the guest and makes the last copy, however much is left
+//! (`xg_sr_save.c`). The pause lasts as long as that last copy.
+//!
+//! This file has the option, and the types in which the parts talk to each other:
+//!
+//! 1. The transport of `xl migrate` reports what passes through it as [`MemoryCopyEvent`]s.
+//! 2. The `controller` answers with a cap that slows the guest's processors, and with a
+//!    [`StreamControl`] for the stream.
+//! 3. The transport writes [`TransportNote`]s to the log, where `xen-migrate` reads what was done.
 
 pub(crate) mod cap;
 pub(crate) mod controller;
@@ -68,10 +73,12 @@ impl fmt::Display for MaxPause {
 /// What the transport sees of the memory stream. Positions count the bytes that `xl` has written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryCopyEvent {
-    /// A batch of pages begins, which ends at the position `end`. With it, the round has `bytes`.
+    /// A batch of pages begins.
     Batch {
         round: u32,
+        /// The size of the round so far, including this batch.
         bytes: u64,
+        /// The position at which the batch ends.
         end: u64,
         /// The batch is short, which only the last of a round is.
         is_last: bool,
@@ -105,20 +112,21 @@ pub enum StreamControl {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum TransportNote {
-    /// The rounds shrink too slowly or not at all, and the last copy will take so long.
+    /// The rounds shrink too slowly or not at all, and the last copy will take this long.
     NotShrinking(u32),
     /// The guest has this cap now.
     Slowed(u32),
+    /// The guest is no longer slowed.
     FullSpeed,
     /// Why the guest cannot be slowed.
     NoCap(String),
     /// The rounds cannot be followed, so the limit does not hold.
     NotFollowed,
-    /// Cancelled before the suspend, because the last round would take so long.
+    /// Cancelled before the suspend, because the last round would take this long.
     WouldTake(u32),
     /// Cancelled during the last copy.
     TooLong,
-    /// The last copy has just ended, and took so long.
+    /// The last copy has just ended, and took this long.
     LastCopy(u32),
 }
 
@@ -127,7 +135,8 @@ const NOTE_PREFIX: &str = "xen-migrate: copy: ";
 impl TransportNote {
     /// Parses a line of the log. It may begin with a part of another program's line.
     pub(crate) fn of_line(line: &str) -> Option<TransportNote> {
-        serde_json::from_str(line.split_once(NOTE_PREFIX)?.1).ok()
+        let (_, json) = line.split_once(NOTE_PREFIX)?;
+        serde_json::from_str(json).ok()
     }
 
     pub(crate) fn line(&self) -> String {

@@ -1,4 +1,9 @@
-//! Decides what a standby takes from a list. It keeps whatever the sender does not know of.
+//! Decides what a standby takes from a list that a peer has sent.
+//!
+//! A list has a *record* for each domU; a *current* record is one that is not marked as removed.
+//! The sender may have lost its files, or been restored from a backup. So the new list is merged
+//! into the stored one instead of replacing it: the standby keeps whatever the sender does not know
+//! of, and tells the sender about that in the *receipt*.
 
 use super::list::{DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::names::DomuName;
@@ -27,6 +32,7 @@ pub(crate) fn accept(
     list.is_kept_current = transfer.list.is_kept_current;
     for (domu, new) in transfer.list.current_records() {
         let old = stored.current_record(domu);
+        // A domU that the sender may not describe gets no first record.
         if old.is_none() && denied.contains(domu) {
             continue;
         }
@@ -45,7 +51,10 @@ pub(crate) fn accept(
             new.resources.clone_from(&old.resources);
             receipt.domus_with_newer_config.push(domu.clone());
         }
-        if let Some(old) = old.filter(|old| new.has_lost_start_at_boot(old)) {
+        if let Some(old) = old
+            && new.has_lost_start_at_boot(old)
+        {
+            // The sender has forgotten that the domU starts at boot, so the standby remembers it.
             new.starts_at_boot = true;
             new.was_in_boot_folder = true;
             new.config_file_name.clone_from(&old.config_file_name);
@@ -61,7 +70,8 @@ pub(crate) fn accept(
     // A domU that the sender ran for this host counts as removed once it is back here. A sender
     // that has lost its files could not say so itself.
     for (domu, record) in &mut list.domus {
-        if record.entry.is_none() && !transfer.list.domus.contains_key(domu) && is_back_home(domu) {
+        let is_sender_home = record.entry.is_some();
+        if !is_sender_home && !transfer.list.domus.contains_key(domu) && is_back_home(domu) {
             record.is_removed = true;
         }
     }

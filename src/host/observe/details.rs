@@ -97,7 +97,7 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     }
     add_disks(system, inquiry, &mut details);
     if inquiry.cpuid {
-        let text = output(system, &Call::new("xen-cpuid", ["-p"])).unwrap_or_default();
+        let text = stdout_of(system, &Call::new("xen-cpuid", ["-p"])).unwrap_or_default();
         details.cpuid = HostCpuid {
             pv: policy(&text, "PV Max"),
             hvm: policy(&text, "HVM Max"),
@@ -117,6 +117,7 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
 
 /// Adds what lies below the disks of an inquiry. One that cannot be inspected is left out.
 fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
+    // DRBD's state is read only when a disk needs it. `None`: it could not be read completely.
     let drbd = LazyCell::new(|| {
         let us = hostname::host(system).ok()?;
         Some(inspect::drbd_state(system, &us)).filter(|drbd| drbd.read_errors.is_empty())
@@ -124,6 +125,7 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
     let mut mappings = MappingCheck::new(system);
     for path in &inquiry.disks {
         let mut disk = DiskAtPath::default();
+        // `top` is the device at the path, with all layers below it.
         let found = block_layers::layers_below(system, path);
         if let Ok(top) = &found {
             disk.is_on_network = top.is_on_network();
@@ -134,6 +136,8 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
                 let Some(drbd) = &*drbd else { continue };
                 disk.exists = true;
                 disk.stack = top.stack(&drbd.conf.resources);
+                // The mappings are checked only for a disk that several hosts can use, and not
+                // while DRBD has suspended its I/O.
                 if let Some(stack) = &disk.stack
                     && stack.exclusive.is_none()
                     && !drbd.is_suspended(stack)
@@ -141,11 +145,11 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
                     disk.mapping_fault = mappings.first_fault(&top);
                 }
                 for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
-                    if details
+                    let is_listed = details
                         .replicas
                         .iter()
-                        .all(|resource| resource.replica.resource != *name)
-                    {
+                        .any(|listed| listed.replica.resource == *name);
+                    if !is_listed {
                         details.replicas.extend(drbd.replica_without_options(name));
                     }
                 }
@@ -182,8 +186,9 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
     }
 }
 
+/// The first column of `xl cpupool-list`, without its heading.
 pub(super) fn cpu_pool_names(system: &dyn System) -> Option<Vec<String>> {
-    let text = output(system, &Call::new("xl", ["cpupool-list"]))?;
+    let text = stdout_of(system, &Call::new("xl", ["cpupool-list"]))?;
     let names = text
         .lines()
         .skip(1)
@@ -221,18 +226,24 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
     found
 }
 
-fn output(system: &dyn System, call: &Call) -> Option<String> {
+/// The standard output of a call, if it has succeeded.
+fn stdout_of(system: &dyn System, call: &Call) -> Option<String> {
     let output = system.run(call).ok().filter(|output| output.is_success())?;
     Some(output.stdout)
 }
 
 /// The inquiries for some migrations, collected so that each host is asked only once.
-///
-/// The key is the host's own name. The value has its inquiry, and the peer of the migration. For
-/// another host, that is the name under which it is reached. For this host, it is the peer on whose
-/// behalf it answers.
+/// The key is the name that the host has for itself.
 #[derive(Default)]
-pub(crate) struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
+pub(crate) struct Inquiries(BTreeMap<HostName, InquiryForHost>);
+
+/// What one host is to be asked.
+struct InquiryForHost {
+    /// The peer of the migration. If another host is asked, this is the name under which it is
+    /// reached. If this host is asked, it is the peer on whose behalf it answers.
+    peer: HostName,
+    inquiry: Inquiry,
+}
 
 /// The answers of each host, by the name that it has for itself.
 pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
@@ -248,9 +259,11 @@ impl Inquiries {
 
     fn inquiry_for(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
         let entry = self.0.entry(snapshot.host.clone());
-        &mut entry
-            .or_insert_with(|| (peer.clone(), Inquiry::default()))
-            .1
+        let for_host = entry.or_insert_with(|| InquiryForHost {
+            peer: peer.clone(),
+            inquiry: Inquiry::default(),
+        });
+        &mut for_host.inquiry
     }
 
     /// Asks each host its inquiry. `connected` is a peer to which there is a connection already.
@@ -261,10 +274,11 @@ impl Inquiries {
         connected: Option<&RemoteHost<'_>>,
     ) -> InquiryAnswers {
         let mut answers = BTreeMap::new();
-        for (host, (peer, inquiry)) in self.0 {
-            let details = if inquiry.is_empty() {
+        for (host, InquiryForHost { peer, inquiry }) in self.0 {
+            if inquiry.is_empty() {
                 continue;
-            } else if host == *us {
+            }
+            let details = if host == *us {
                 answer_inquiry(system, &inquiry, &peer)
             } else if let Some(connected) = connected.filter(|remote| remote.host == peer) {
                 connected.details(&inquiry)

@@ -1,7 +1,10 @@
 //! The lists of domUs on this host: its own, and those that other hosts have sent.
 //!
+//! A *sync* derives this host's own list and sends it to its standbys. A timer runs one regularly;
+//! when it last ran, and why it failed, is kept here too.
+//!
 //! A file that cannot be read counts as missing. The next sync writes it again, and until then a
-//! failover guesses.
+//! failover has to guess which domUs to start.
 
 use crate::core::damage::OwnFile;
 use crate::core::inventory::HostProblem;
@@ -90,7 +93,7 @@ pub(crate) fn note_sync_failure(system: &dyn System, why: Option<&str>) -> Resul
     }
 }
 
-/// Why a standby may lack the current list.
+/// The reasons why a standby may lack this host's current list, for `status`.
 pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
     let mut problems = read_own(system).problems();
     problems.extend(read(system, FAILURE_PATH).map(|why: String| timer_problem(&why)));
@@ -167,16 +170,17 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
     if read_own(system).list.current_record(domu).is_some() {
         update_own(system, |own| own.deliveries.clear())?;
     }
-    let mut hosts = all_received(system);
-    hosts.retain(|_, list| list.current_record(domu).is_some());
-    for host in hosts.keys() {
+    let mut lists_with_domu = all_received(system);
+    lists_with_domu.retain(|_, list| list.current_record(domu).is_some());
+    for host in lists_with_domu.keys() {
+        // The list is read again under the lock, because the host may have sent a new one.
         let _lock = lock_received(system)?;
         let mut list = read_received(system, host).unwrap_or_default();
         let mut configs = received_configs(system, host);
-        if let Some(in_list) = list.domus.get_mut(domu) {
-            in_list.is_removed = true;
-            in_list.starts_at_boot = false;
-            if let Some(config) = in_list.config.take() {
+        if let Some(record) = list.domus.get_mut(domu) {
+            record.is_removed = true;
+            record.starts_at_boot = false;
+            if let Some(config) = record.config.take() {
                 configs.remove(&config.digest);
             }
         }
@@ -185,6 +189,7 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
     Ok(())
 }
 
+/// Checks that the lists can be read, so that `status` reports a damaged one.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_json::<OwnList>(OwnFile::OwnList, OWN_LIST_PATH);
     audit.check_json_folder::<_, DomuList>(OwnFile::ReceivedList, RECEIVED_FOLDER, ".list");

@@ -27,7 +27,7 @@ pub(crate) struct LastMigration {
 }
 
 /// Saves a migration to `host` as the last one. An error is only logged, because the migration has
-/// succeeded all the same.
+/// succeeded all the same. `began` is the value of `System::clock` at its start.
 pub(crate) fn save(
     system: &dyn System,
     domu: &DomuName,

@@ -22,7 +22,7 @@ const MAX_WARNINGS: usize = 3;
 /// starts at boot.
 pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     let path = file.path();
-    let (settings, warnings) = match text(context.system, file) {
+    let (settings, warnings) = match read_text(context.system, file) {
         Ok(text) => {
             let (settings, mut faults) = file.parse(&text);
             faults.truncate(MAX_WARNINGS);
@@ -30,11 +30,12 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
         }
         Err(why) => {
             let warning = msg!("Warning: ignoring {}: {}", path, why);
-            (file.parse("").0, vec![warning])
+            let (defaults, _) = file.parse("");
+            (defaults, vec![warning])
         }
     };
-    // The warnings are printed on the host that has asked, which has a file of the same name. So
-    // they first say whose file is meant.
+    // If this command runs for a peer, the warnings are printed there. That host has a file of the
+    // same name, so they first say whose file is meant.
     if !warnings.is_empty()
         && context.asked_by.is_some()
         && let Ok(us) = hostname::host(context.system)
@@ -49,21 +50,23 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
 
 /// Like `read`, but prints no warnings. It is for a command that does not use the settings itself.
 pub(crate) fn read_without_warnings(system: &dyn System, file: SettingsFile) -> HostSettings {
-    file.parse(&text(system, file).unwrap_or_default()).0
+    let (settings, _faults) = file.parse(&read_text(system, file).unwrap_or_default());
+    settings
 }
 
-/// Every error in these files, for `check`.
+/// Every error in the settings files, for `check`.
 pub(crate) fn findings(system: &dyn System) -> Vec<Finding> {
     errors(system).into_iter().map(wrong_setting).collect()
 }
 
-/// Every error in these files. Each begins with the name of its file.
+/// Every error in the settings files. Each begins with the name of its file.
 pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
     let mut found = Vec::new();
     for file in SettingsFile::ALL {
-        match text(system, file) {
+        match read_text(system, file) {
             Ok(text) => {
-                for fault in file.parse(&text).1 {
+                let (_, faults) = file.parse(&text);
+                for fault in faults {
                     found.push(msg!("{}:{}", file.path(), fault.message()));
                 }
             }
@@ -74,7 +77,7 @@ pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
 }
 
 /// The text of a file. A missing one counts as empty.
-fn text(system: &dyn System, file: SettingsFile) -> io::Result<String> {
+fn read_text(system: &dyn System, file: SettingsFile) -> io::Result<String> {
     match system.read(Path::new(file.path())) {
         Ok(bytes) => Ok(plain_text::normalized_text(&bytes)),
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),

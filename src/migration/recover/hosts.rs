@@ -16,8 +16,8 @@ use crate::migration::replicas;
 use crate::migration::session::{self, Session};
 use crate::msg;
 
-/// The snapshots of the other hosts that have the domU's disks and answer. None is asked if it is
-/// clear which one matters: there is only one, or a migration is unfinished.
+/// The snapshots of the other hosts that have the domU's disks and answer. No host is asked if it
+/// is clear which one matters: only one has the disks, or an unfinished migration names it.
 pub(super) fn inspect_replicas_unless_migrating(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -77,8 +77,8 @@ pub(super) fn correct_state_entry(
     Ok(exit)
 }
 
-/// Refuses if another domU runs on the disks. One that was renamed looks as if it had gone and left
-/// its disks Primary.
+/// Refuses if another domU runs on the disks. That happens when a domU was renamed: under its old
+/// name it looks as if it had gone and left its disks Primary.
 pub(super) fn refuse_if_disks_are_taken(
     context: Context<'_>,
     here: &DomuSnapshot,

@@ -1,5 +1,10 @@
 //! Checks of the disks that the config does not name as DRBD devices: those on a shared resource,
 //! those that one host at a time can use, and those outside DRBD.
+//!
+//! Such a disk is, for example, a logical volume or a file. Its *stack* is what lies between it and
+//! DRBD. `here` is the source, and `there` the target, if it could be inspected. Each check adds
+//! *objections* to the migration. Its [`Check`] is the word by which `--ignore` can overrule one,
+//! unless it is marked as unignorable.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -38,6 +43,7 @@ impl<'a> Checks<'a> {
                     self.check_same_disk(disk, stack);
                 }
                 (DiskKind::OwnResource(_) | DiskKind::Shared(_), _) => {}
+                // The remaining kinds are a problem only if the guest writes to them.
                 _ if !disk.writable => {}
                 (DiskKind::OneHostAtATime(stack, why), _) => {
                     self.object_to_one_host_disk(disk, stack, why)
@@ -62,13 +68,15 @@ impl<'a> Checks<'a> {
     /// that does not report what lies below its disks.
     fn check_shared_resources_of_target(&mut self) {
         let is_older = !self.here.capabilities().supports(Ability::SharedDisks);
-        let Some(there) = self.there.filter(|_| is_older) else {
+        if !is_older {
+            return;
+        }
+        let Some(there) = self.there else {
             return;
         };
         for name in there.shared_resources() {
-            let resource = there.shared_replica(name);
-            if let Some(Err(what)) =
-                resource.map(|resource| check_handover(resource, &self.here.host))
+            if let Some(resource) = there.shared_replica(name)
+                && let Err(what) = check_handover(resource, &self.here.host)
             {
                 let see = OwnCommand::Status.as_see();
                 self.add_objection(Check::Drbd, what, see.on(&there.host));
@@ -107,15 +115,23 @@ impl<'a> Checks<'a> {
         pair.configured
             .peers
             .retain(|other| other.matches_kernel_peer(peer));
+        // The roles are checked below.
+        let required_role = None;
         let problem = replicas::failed_disk_problem(&pair, to)
             .or_else(|| {
-                replicas::replica_problem(here, &pair, None, Some(&advice_to_restore_link()))
+                replicas::replica_problem(
+                    here,
+                    &pair,
+                    required_role,
+                    Some(&advice_to_restore_link()),
+                )
             })
             .or_else(|| replicas::differing_blocks_problem(here, &pair, to));
         if problem.is_some() {
             return self.add_problem(Check::Drbd, problem);
         }
-        // A disk that one host at a time can use has an objection of its own.
+        // The rest is only for a resource that the domU really shares. If only one host at a time
+        // can use its disk, that gets an objection of its own.
         if !here.shared_resources().contains(&name) {
             return;
         }
@@ -145,6 +161,7 @@ impl<'a> Checks<'a> {
         let Some(on_target) = self.disk_there(disk) else {
             return self.object_to_undescribed_disk(disk);
         };
+        // The target's mapping of the volume is wrong, or could not be checked.
         if let Some(fault) = &on_target.mapping_fault {
             let what = msg!("{}: {}", to, fault.describe(path));
             let check = if fault.is_certain() {
@@ -153,7 +170,7 @@ impl<'a> Checks<'a> {
                 Check::Disks
             };
             let mut objection = Objection::new(check, what, fault.advice().on(to));
-            // The start on the target would be refused.
+            // Ignoring it would not help a cold move: the start on the target would be refused.
             objection.is_unignorable = self.migration.transfer == Transfer::Cold;
             self.objections.push(objection);
             if fault.is_certain() {
@@ -165,12 +182,14 @@ impl<'a> Checks<'a> {
                 msg!("{} has no {}", to, path),
                 disk.how_to_activate(Some(to)),
             ),
+            // The same disk with the same size: all is well.
             Some(target_stack)
                 if target_stack.identity == source_stack.identity
                     && target_stack.sectors == source_stack.sectors =>
             {
                 return;
             }
+            // The same volume, but on the target it is usable by only one host at a time.
             Some(DiskStack {
                 exclusive: Some(why),
                 ..
@@ -234,8 +253,9 @@ impl<'a> Checks<'a> {
         let may_be_exported = match self.disk_there(disk) {
             _ if *why == ExclusiveReason::LvmPool => false,
             Some(on_target) => {
-                on_target.is_on_network
-                    || on_target.stack.is_none() && on_target.is_volume_of(stack)
+                let is_same_volume_without_drbd =
+                    on_target.stack.is_none() && on_target.is_volume_of(stack);
+                on_target.is_on_network || is_same_volume_without_drbd
             }
             None => !self.can_target_show_disks(),
         };
@@ -276,12 +296,18 @@ impl<'a> Checks<'a> {
         disk_at(self.there?, disk)
     }
 
-    /// Checks that both ends of the memory stream can check the shared resources after the suspend.
+    /// Checks that the hosts can guard the handover of a domU on a shared resource. In a live
+    /// migration, both ends of the memory stream must check after the guest's suspend that the
+    /// resource is still connected. That needs a migration key, `xl`, and the transport of
+    /// xen-drbd.
     fn check_handover_can_be_guarded(&mut self) {
         let here = self.here;
-        let Some(there) = self.there.filter(|_| here.running_domain().is_some()) else {
+        let Some(there) = self.there else {
             return;
         };
+        if here.running_domain().is_none() {
+            return;
+        }
         let is_cold = self.migration.transfer == Transfer::Cold;
         // In a live migration only the source needs a key. In a cold move both do, because each end
         // asks the other before it starts the domU.
@@ -324,6 +350,7 @@ fn lacks_target(resource: &ResourceSnapshot, checks: &Checks<'_>) -> bool {
     configured.hosts().next().is_some() && checks.there.is_some_and(is_other)
 }
 
+/// What this host has reported about the path of the disk.
 fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {
     end.details()?.disks.get(&disk.target)
 }
