@@ -1,12 +1,16 @@
 //! `xen-migrate init`: proposes entries of migrate-tab.txt for the domUs that run here, with the
 //! hosts that have their disks. A host that has lost its files gets them back from its standbys.
+//!
+//! There are two sources of entries. The *restoration* has those that this host once had, and that
+//! its standbys still know. Every other domU on DRBD gets a new entry if it runs here and nothing
+//! points to another home. Files are only written with `--write`.
 
 use crate::cli::xen_migrate::InitArgs;
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::NoAnswer;
+use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
 use crate::core::message::Message;
 use crate::core::migrate_tab;
@@ -15,7 +19,7 @@ use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
-use crate::host::observe::inspect::SnapshotPurpose;
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::migration::session;
 use crate::msg;
 use crate::peer::ssh;
@@ -25,26 +29,13 @@ use crate::system::To;
 const TABLE_HEADER: &str =
     "# <domu>     <host>[,<host>...]  <options of xl migrate or xm migrate>\n";
 
+const NEW_ENTRY_OPTIONS: &str = "--live";
+
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
-    let mut domus = fleet::known_domus(context, &host_state);
-    for left_out in fleet::unmanaged_domains(system, &host_state, &domus) {
-        let text = msg!("{} is left out: {}", left_out.name, left_out.why);
-        console.print_message(To::Err, &text);
-    }
-    // Add every domU whose config has a disk on DRBD, on its own resource or on a shared one.
-    let owners = host_state
-        .resource_owners(system)
-        .into_iter()
-        .map(|(_, domu)| domu);
-    for domu in owners.chain(host_state.domus_on_shared_resources(system).cloned()) {
-        if !domus.contains(&domu) {
-            domus.push(domu);
-        }
-    }
-    domus.retain(|domu| host_state.table.faulty_line(domu).is_none());
+    let mut domus = candidate_domus(context, &host_state);
     let here = own_inventory::of(
         context,
         host_state.clone(),
@@ -70,65 +61,14 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         lines.push(table_line(domu, &lost.hosts, &lost.options.join(" ")));
     }
     domus.retain(|domu| !restoration.entries.contains_key(domu));
-    // The other domUs get an entry only if they run here, and nothing points to another home.
     for domu in &domus {
-        let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General)?;
-        let hosts = snapshot.hosts_with_all_disks();
-        let is_primary_on_peer = snapshot
-            .replicas
-            .iter()
-            .any(|r| r.replica.peer_is_primary());
-        let is_elsewhere = is_primary_on_peer
-            || (snapshot.domains.is_empty() && fleet.domu(domu).current_host().is_some());
-        if snapshot.table_hosts.is_some()
-            || snapshot.state_entry.is_some()
-            || hosts.is_empty()
-            || is_elsewhere
-        {
+        let Some(hosts) = hosts_for_new_entry(context, &host_state, &fleet, domu)? else {
             continue;
-        }
-        let home = fleet.inventories().into_iter().skip(1).find_map(|peer| {
-            let has_table_entry = peer.table_entries.iter().any(|entry| entry.domu == *domu);
-            has_table_entry.then_some(&peer.host)
-        });
-        if let Some(home) = home {
-            if snapshot.running_domain().is_none() {
-                continue;
-            }
-            let text = msg!("{} is visiting; its home is {}.", domu, home);
-            let command = OwnCommand::Rebalance.to_string();
-            let bring_home = Advice::If(msg!("it should go home"), command);
-            console.print_with_advice(To::Err, &text, &[bring_home], 2);
-            continue;
-        }
-        let line = table_line(domu, &hosts, "--live");
-        // Propose no entry while one of its hosts is silent. The domU may be here after a failover,
-        // and a second home would keep it from going back.
-        let is_silent = |host: &&HostName| fleet.no_answer(host).is_some_and(NoAnswer::is_silence);
-        if let Some(host) = hosts.iter().find(is_silent) {
-            let text = msg!(
-                "{}: {} is unreachable, and may be its home. If its home is here, add: {}",
-                domu,
-                host,
-                line
-            );
-            console.print_message(To::Err, &text);
-        } else if snapshot.running_domain().is_some() {
-            lines.push(line);
-            let is_new_peer = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
-            let new_peers: Vec<HostName> = hosts.into_iter().filter(is_new_peer).collect();
-            peers.extend(new_peers);
-        } else if snapshot.is_shared_only() && !hosts.iter().all(|host| fleet.has_answered(host)) {
-            let text = msg!(
-                "{} does not run here. If its home is here, add: {}",
-                domu,
-                line
-            );
-            console.print_message(To::Err, &text);
-        } else {
-            let text = msg!("{} is stopped. If its home is here, add: {}", domu, line);
-            console.print_message(To::Err, &text);
-        }
+        };
+        lines.push(table_line(domu, &hosts, NEW_ENTRY_OPTIONS));
+        let is_new_peer = |host: &HostName| !peers.iter().any(|peer| peer.same_host(host));
+        let new_peers: Vec<HostName> = hosts.into_iter().filter(is_new_peer).collect();
+        peers.extend(new_peers);
     }
     let exit = restore_configs(context, args, &restoration)?;
     warn_of_unrestored(context, &restoration);
@@ -146,25 +86,123 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
         .map_err(|why| Failure::new(Exit::Failed, msg!("{}: {}", migrate_tab::PATH, why)))?;
     console.print_message(To::Out, &msg!("Added to {}.", migrate_tab::PATH));
-    let next = |command: String| Advice::Do(Message::plain(command));
-    let lacks_key = !ssh::has_key(system, &us);
-    let setup = peers
+    print_next_steps(context, &us, &peers);
+    Ok(exit)
+}
+
+/// The domUs that may need an entry. It also prints which domains are left out, and why.
+fn candidate_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
+    let (system, console) = (context.system, context.console);
+    let mut domus = fleet::known_domus(context, host_state);
+    for left_out in fleet::unmanaged_domains(system, host_state, &domus) {
+        let text = msg!("{} is left out: {}", left_out.name, left_out.why);
+        console.print_message(To::Err, &text);
+    }
+    // Add every domU whose config has a disk on DRBD, on its own resource or on a shared one.
+    let owners = host_state
+        .resource_owners(system)
+        .into_iter()
+        .map(|(_, domu)| domu);
+    for domu in owners.chain(host_state.domus_on_shared_resources(system).cloned()) {
+        if !domus.contains(&domu) {
+            domus.push(domu);
+        }
+    }
+    // A domU whose line in the table has a fault must not get a second one.
+    domus.retain(|domu| host_state.table.faulty_line(domu).is_none());
+    domus
+}
+
+/// The hosts for a new entry of the domU, or `None` if it gets none. If only the operator can tell
+/// whether its home is here, this prints the line for them to add, and returns `None`.
+fn hosts_for_new_entry(
+    context: Context<'_>,
+    host_state: &HostState,
+    fleet: &Fleet,
+    domu: &DomuName,
+) -> CommandResult<Option<Vec<HostName>>> {
+    let (system, console) = (context.system, context.console);
+    let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General)?;
+    let hosts = snapshot.hosts_with_all_disks();
+    let is_primary_on_peer = snapshot
+        .replicas
         .iter()
-        .filter(|_| lacks_key)
-        .map(|peer| next(format!("{} --install", OwnCommand::Setup(peer.as_str()))));
+        .any(|resource| resource.replica.peer_is_primary());
+    let is_elsewhere = is_primary_on_peer
+        || (snapshot.domains.is_empty() && fleet.domu(domu).current_host().is_some());
+    let is_recorded = snapshot.table_hosts.is_some() || snapshot.state_entry.is_some();
+    if is_recorded || hosts.is_empty() || is_elsewhere {
+        return Ok(None);
+    }
+    let runs_here = snapshot.running_domain().is_some();
+    if let Some(home) = peer_with_entry(fleet, domu) {
+        if runs_here {
+            let text = msg!("{} is visiting; its home is {}.", domu, home);
+            let command = OwnCommand::Rebalance.to_string();
+            let bring_home = Advice::If(msg!("it should go home"), command);
+            console.print_with_advice(To::Err, &text, &[bring_home], 2);
+        }
+        return Ok(None);
+    }
+    let line = table_line(domu, &hosts, NEW_ENTRY_OPTIONS);
+    // Propose no entry while one of its hosts is silent. The domU may be here after a failover,
+    // and a second home would keep it from going back.
+    let is_silent = |host: &&HostName| fleet.no_answer(host).is_some_and(NoAnswer::is_silence);
+    if let Some(host) = hosts.iter().find(is_silent) {
+        let text = msg!(
+            "{}: {} is unreachable, and may be its home. If its home is here, add: {}",
+            domu,
+            host,
+            line
+        );
+        console.print_message(To::Err, &text);
+        return Ok(None);
+    }
+    if runs_here {
+        return Ok(Some(hosts));
+    }
+    // On a shared resource DRBD cannot tell whether a host that has not answered runs the domU.
+    let may_run_elsewhere =
+        snapshot.is_shared_only() && !hosts.iter().all(|host| fleet.has_answered(host));
+    let text = if may_run_elsewhere {
+        msg!(
+            "{} does not run here. If its home is here, add: {}",
+            domu,
+            line
+        )
+    } else {
+        msg!("{} is stopped. If its home is here, add: {}", domu, line)
+    };
+    console.print_message(To::Err, &text);
+    Ok(None)
+}
+
+/// Another host whose table has an entry for the domU.
+fn peer_with_entry<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
+    // The first inventory is that of this host.
+    let mut peers = fleet.inventories().into_iter().skip(1);
+    let home = peers.find(|peer| peer.table_entries.iter().any(|entry| entry.domu == *domu))?;
+    Some(&home.host)
+}
+
+/// Tells the operator what to run now that the table has new entries, which name these `peers`.
+fn print_next_steps(context: Context<'_>, us: &HostName, peers: &[HostName]) {
+    let step = |command: String| Advice::Do(Message::plain(command));
+    let mut steps = Vec::new();
     // With a key, this command sends the list of domUs to the standbys when it ends. Without one,
     // the operator has to send it with `check --sync` after `setup`.
-    let check = next(
-        if lacks_key {
-            OwnCommand::CheckSync
-        } else {
-            OwnCommand::Check
+    if ssh::has_key(context.system, us) {
+        steps.push(step(OwnCommand::Check.to_string()));
+    } else {
+        for peer in peers {
+            let setup = format!("{} --install", OwnCommand::Setup(peer.as_str()));
+            steps.push(step(setup));
         }
-        .to_string(),
-    );
-    let steps: Vec<Advice> = setup.chain([check]).collect();
-    console.print_with_advice(To::Err, &msg!("Next:"), &steps, 2);
-    Ok(exit)
+        steps.push(step(OwnCommand::CheckSync.to_string()));
+    }
+    context
+        .console
+        .print_with_advice(To::Err, &msg!("Next:"), &steps, 2);
 }
 
 /// Creates the configs that the standbys have sent back, or without `--write` says that it could.

@@ -1,4 +1,8 @@
 //! The applets: what the executable does under each of its names.
+//!
+//! The last part of `argv[0]` selects the applet, as with BusyBox. [`main`] first handles the two
+//! uses that are no applet: completion for a shell, and the installer. Otherwise it parses the
+//! command line, sets up the real [`System`], and runs the applet.
 
 mod arguments;
 pub(crate) mod completion;
@@ -47,20 +51,23 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
     if is_applet && let Ok(name) = CString::new(name.as_str()) {
         let _ = rustix::thread::set_name(&name);
     }
-    if std::env::var_os(completion::COMPLETION_ENV_VAR).is_some()
-        && !argv.iter().any(|word| applet_name(word) == "migrate2")
-    {
+    // A request of a peer (`migrate2`) is never a completion, whatever its environment says.
+    let is_completion = std::env::var_os(completion::COMPLETION_ENV_VAR).is_some()
+        && !argv.iter().any(|word| applet_name(word) == "migrate2");
+    if is_completion {
         let root = completion::root_option_in(&argv).or_else(environment_root);
         let system = RealSystem::new(root.map(PathBuf::from));
         completion::complete(&system, &name, &argv);
         return ExitCode::SUCCESS;
     }
+    // Under a name that is no applet, the executable also accepts the verbs of the installer.
     if let [argv0, words @ ..] = argv.as_slice()
         && !is_applet
         && words
             .first()
             .is_some_and(|word| install::VERBS.contains(&word.as_str()))
     {
+        // The installer replaces this process, so the call returns only if it has failed.
         let why = install::exec_installer(argv0, words);
         eprintln!("{argv0}: /bin/sh: {why}");
         return ExitCode::FAILURE;
@@ -74,7 +81,9 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
     let mut code = run_applet(&real, &real, &argv, applet, &Environment::of_this_process());
     // If a part of the output could not be written (a full disk), exit 0 would make it look
     // complete.
-    if let Some(why) = real.output_error().filter(|_| code == 0) {
+    if let Some(why) = real.output_error()
+        && code == 0
+    {
         let text = msg!(
             "the answer could not be written to standard output: {}",
             why
@@ -161,16 +170,16 @@ fn run_applet(
             return exit_code;
         }
     };
-    let everywhere = applet.global_options();
+    let global_options = applet.global_options();
     let typed = typed::command(&applet, argv);
     let context = Context {
         typed_command: typed.as_ref(),
-        toolstack: everywhere.toolstack,
-        root: everywhere.root.as_deref(),
-        path: everywhere.path.as_deref(),
+        toolstack: global_options.toolstack,
+        root: global_options.root.as_deref(),
+        path: global_options.path.as_deref(),
         ..Context::new(system, console, environment)
     };
-    let (name, ended) = match &applet {
+    let (name, result) = match &applet {
         Applet::XenMigrate(cli) => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),
         Applet::SendStream(cli) => ("xen-drbd", Ok(send_stream::run(context, cli))),
@@ -178,7 +187,7 @@ fn run_applet(
         Applet::ResourceAgent(cli) => ("domu", Ok(pacemaker::run(context, &cli.action))),
         Applet::DrbdHandler(cli) => ("xen-drbd", Ok(pacemaker::handler::run(context, cli.event))),
     };
-    ended.unwrap_or_else(|failure| {
+    result.unwrap_or_else(|failure| {
         console.print_message(To::Err, &msg!("{}: {}", name, failure.text()));
         failure.exit.code()
     })

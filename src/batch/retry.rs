@@ -1,4 +1,8 @@
 //! `--wait TIME`: retries every minute until the command succeeds or the time is over.
+//!
+//! It serves `migrate` and `reverse`. An *attempt* is one run of the whole command. The
+//! [`RetryHistory`] remembers the failures of each domU from one attempt to the next, and gives up
+//! a domU that has failed too often.
 
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
@@ -57,29 +61,29 @@ pub(crate) fn run_with_retries(
     request: &BatchRequest<'_>,
     attempt: impl Fn(Context<'_>, &mut RetryHistory) -> CommandResult<BatchEnd>,
 ) -> CommandResult {
-    let mut setbacks = RetryHistory::default();
-    let Some(time) = request.retry_time() else {
-        return attempt(context, &mut setbacks).map(|end| end.exit);
+    let mut history = RetryHistory::default();
+    let Some(retry_time) = request.retry_time() else {
+        return attempt(context, &mut history).map(|end| end.exit);
     };
-    let until = context.system.clock() + time;
+    let until = context.system.clock() + retry_time;
     let console = PrintOnce::new(context.console);
     let context = Context {
         console: &console,
         ..context
     };
     loop {
-        let end = attempt(context, &mut setbacks);
+        let end = attempt(context, &mut history);
         if end.as_ref().is_ok_and(|end| end.exit == Exit::Done) {
-            return setbacks.check_earlier_failures(context);
+            return history.check_earlier_failures(context);
         }
         let time_left = until.saturating_sub(context.system.clock());
-        if !is_worth_a_retry(&end, &setbacks) || time_left.is_zero() || context.should_stop() {
-            return result_of_all_attempts(end, &setbacks);
+        if !is_worth_a_retry(&end, &history) || time_left.is_zero() || context.should_stop() {
+            return result_of_all_attempts(end, &history);
         }
         if let Err(failure) = &end {
             context.err(failure.text());
         }
-        let time = humantime::format_duration(time);
+        let time = humantime::format_duration(retry_time);
         context.warn(msg!("Retrying every minute for {} ...", time));
         let is_reverse = matches!(request, BatchRequest::Reverse(_));
         if is_reverse && maintenance::lasts_longer_than(context.system, time_left) {
@@ -87,29 +91,31 @@ pub(crate) fn run_with_retries(
         }
         if context.sleep(RETRY_INTERVAL.min(time_left)) == SleepEnd::Interrupted {
             let cancelled = |failure: Failure| Failure::new(failure.exit, msg!("Cancelled."));
-            return result_of_all_attempts(end, &setbacks).map_err(cancelled);
+            return result_of_all_attempts(end, &history).map_err(cancelled);
         }
     }
 }
 
-fn result_of_all_attempts(last: CommandResult<BatchEnd>, setbacks: &RetryHistory) -> CommandResult {
+fn result_of_all_attempts(last: CommandResult<BatchEnd>, history: &RetryHistory) -> CommandResult {
     match last {
-        Ok(end) => Ok(setbacks.overall_exit(end.exit)),
+        Ok(end) => Ok(history.overall_exit(end.exit)),
         Err(failure) => Err(Failure::new(
-            setbacks.overall_exit(failure.exit),
+            history.overall_exit(failure.exit),
             failure.text(),
         )),
     }
 }
 
-/// Makes one attempt for a single domU, which migrates in this process.
+/// Makes one attempt for a single domU, which migrates in this process. With `--wait`, a failed
+/// migration is counted in `history`.
 pub(crate) fn attempt_one(
     context: Context<'_>,
     request: &BatchRequest<'_>,
     domu: &DomuName,
-    setbacks: &mut RetryHistory,
+    history: &mut RetryHistory,
     migrate: impl Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult<BatchEnd> {
+    // A cancelled migration shows only in how its lines are printed, so they are watched.
     let is_cancelled = Cell::new(false);
     let say = |to, line: &str| {
         is_cancelled.set(is_cancelled.get() || to == To::Cancelled);
@@ -123,8 +129,8 @@ pub(crate) fn attempt_one(
     if exit != Exit::Failed || request.retry_time().is_none() {
         return result.map(BatchEnd::from_exit);
     }
-    // The attempt has failed, and `--wait` may repeat it. It must not if the domU has moved all the
-    // same.
+    // The attempt has failed, and `--wait` may repeat it. It must not do so if the domU has moved
+    // in spite of the failure: to this host for `reverse`, or away from it for `migrate`.
     let is_wanted_here = matches!(request, BatchRequest::Reverse(_));
     let here = session::host_state(context);
     let has_moved = here.is_ok_and(|here| here.has_domain(domu) == is_wanted_here);
@@ -135,13 +141,14 @@ pub(crate) fn attempt_one(
         Err(failure) => context.err(failure.text()),
         Ok(_) => {}
     }
-    setbacks.count_failure(domu, is_cancelled.get() || has_moved);
+    let is_final = is_cancelled.get() || has_moved;
+    history.count_failure(domu, is_final);
     Ok(BatchEnd::from_exit(exit))
 }
 
 /// Whether another attempt can end differently. An error in a file, and what a person must decide,
 /// stay as they are until a person acts.
-fn is_worth_a_retry(end: &CommandResult<BatchEnd>, setbacks: &RetryHistory) -> bool {
+fn is_worth_a_retry(end: &CommandResult<BatchEnd>, history: &RetryHistory) -> bool {
     let may_succeed_later = end.as_ref().is_ok_and(|end| end.may_succeed_later);
     let exit = end
         .as_ref()
@@ -149,7 +156,8 @@ fn is_worth_a_retry(end: &CommandResult<BatchEnd>, setbacks: &RetryHistory) -> b
     match exit {
         Exit::Done | Exit::Usage => false,
         Exit::Undecided | Exit::PartlyFailed => may_succeed_later,
-        _ if end.is_ok() && !setbacks.given_up_domus().is_empty() => may_succeed_later,
+        // Once a domU was given up, a retry is only worth it for the sake of the others.
+        _ if end.is_ok() && !history.given_up_domus().is_empty() => may_succeed_later,
         _ => true,
     }
 }

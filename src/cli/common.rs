@@ -13,7 +13,7 @@ use std::str::FromStr;
 use std::time::Duration;
 use thiserror::Error;
 
-/// A heading in `--help`, after the options of the verb. clap adds a colon.
+/// The heading of the global options in `--help`, after those of the verb. clap adds a colon.
 const EVERYWHERE: &str = "Global options";
 
 // No doc comment: clap would print it as the description of each applet.
@@ -30,7 +30,7 @@ pub struct GlobalOptions {
     pub toolstack: Option<Toolstack>,
 }
 
-/// Why a value is refused. It stays a message on its way through clap, so that it can be translated.
+/// Why a value is refused. It stays a message on its way through clap, so it can be translated.
 #[derive(Debug, Error)]
 #[error("{}", .0.english())]
 pub(crate) struct BadValue(pub Message);
@@ -66,8 +66,13 @@ pub(crate) fn time(word: &str) -> Result<Duration, BadValue> {
 }
 
 /// Refuses `ALL` together with names, because it is not clear which of them is a mistake.
-pub(crate) fn check_all_or_names(all: bool, words: usize, hint: &str) -> Result<(), Failure> {
-    if all && words > 1 {
+/// `word_count` includes `ALL`, and `hint` is appended to the error.
+pub(crate) fn check_all_or_names(
+    has_all: bool,
+    word_count: usize,
+    hint: &str,
+) -> Result<(), Failure> {
+    if has_all && word_count > 1 {
         Err(Failure::new(
             Exit::Usage,
             msg!("Use either ALL or names{}", hint),

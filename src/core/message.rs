@@ -1,6 +1,6 @@
 //! A message for people as a value: a sentence with `{}` placeholders, and their values.
 //!
-//! It has no text that could be searched, so no decision can depend on its words. It becomes text
+//! It offers no way to search its text, so that no decision depends on its words. It becomes text
 //! only when it is printed: in the user's language by [`crate::messages`], or in English
 //! ([`Message::english`]) for logs, files, JSON and other hosts. [`crate::core::stored_note`]
 //! stores and sends its parts beside that text.
@@ -71,6 +71,7 @@ pub enum MessagePart {
 #[macro_export]
 macro_rules! msg {
     ($sentence:literal $(, $value:expr)* $(,)?) => {{
+        // Fails to compile unless there are as many values as placeholders.
         const { assert!($crate::core::message::places($sentence) == <[&str]>::len(&[$(stringify!($value)),*]), "a value for each place") };
         #[allow(unused_imports)]
         use $crate::core::message::ToMessage as _;
@@ -194,30 +195,32 @@ impl<T: ToMessage> AddAssign<T> for Message {
 pub(crate) fn fill_placeholders(sentence: &str, mut values: Vec<String>) -> String {
     let mut text = String::new();
     let mut rest = sentence;
-    let mut next = 0;
-    while let Some((before, from)) = rest.split_once('{') {
+    let mut filled = 0;
+    while let Some((before, after_brace)) = rest.split_once('{') {
         text += before;
-        let place = from.split_once('}').and_then(|(number, after)| {
-            let at = if number.is_empty() {
-                next
-            } else {
-                number.parse::<usize>().ok()?.checked_sub(1)?
-            };
-            Some((std::mem::take(values.get_mut(at)?), after))
-        });
-        match place {
-            Some((value, after)) => {
-                text += &value;
-                next += 1;
-                rest = after;
-            }
-            None => {
-                text.push('{');
-                rest = from;
-            }
+        if let Some((number, after_placeholder)) = after_brace.split_once('}')
+            && let Some(index) = value_index(number, filled)
+            && let Some(value) = values.get_mut(index)
+        {
+            text += &std::mem::take(value);
+            filled += 1;
+            rest = after_placeholder;
+        } else {
+            // This brace begins no placeholder that has a value, so it is ordinary text.
+            text.push('{');
+            rest = after_brace;
         }
     }
     text + rest
+}
+
+/// The index of the value for a placeholder with `number` between its braces. Numbers begin at 1.
+/// Without a number, it is the count of the placeholders that were `filled` before.
+fn value_index(number: &str, filled: usize) -> Option<usize> {
+    if number.is_empty() {
+        return Some(filled);
+    }
+    number.parse::<usize>().ok()?.checked_sub(1)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
-/// Runs `test` on so many inputs, and panics with the simplest one on which it panics.
+/// Runs `test` on `cases` generated inputs. If it panics, this panics with the simplest such input.
 pub(crate) fn check<S: Strategy>(cases: u32, inputs: S, test: impl Fn(S::Value)) {
     let mut runner = TestRunner::new(Config {
         cases,
@@ -21,11 +21,12 @@ pub(crate) fn check<S: Strategy>(cases: u32, inputs: S, test: impl Fn(S::Value))
     }
 }
 
-/// Up to four places, each with the byte to write there.
+/// Generates damage for [`damaged`]: one to four places, each with the byte to write there.
 pub(crate) fn damage(byte: impl Strategy<Value = u8>) -> impl Strategy<Value = Vec<(Index, u8)>> {
     prop::collection::vec((any::<Index>(), byte), 1..=4)
 }
 
+/// A copy of `original` in which these places are overwritten.
 pub(crate) fn damaged(original: &[u8], damage: &[(Index, u8)]) -> Vec<u8> {
     let mut bytes = original.to_vec();
     if !bytes.is_empty() {

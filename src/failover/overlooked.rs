@@ -1,5 +1,8 @@
 //! Reports the domUs that may be down although `failover ALL` has not selected them, for example
 //! because a host has not answered, a DRBD resource is down, or a config cannot be read.
+//!
+//! Nothing is started here. A `report_` function returns whether a domU that should run may be
+//! down, and a `warn_` function only prints. `dead` are the hosts that the failover is for.
 
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -31,38 +34,55 @@ pub(super) fn report_overlooked_domus(
     known: &[Domu<'_>],
 ) -> bool {
     let mut may_be_down = report_incomplete_answers(context, fleet, dead);
-    let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
-    let mut reported: Vec<&DomuName> = known
-        .iter()
-        .filter(has_a_disk_up)
-        .map(|domu| &domu.name)
-        .collect();
-    reported.extend(&args.except);
-    for host in fleet.inventories() {
-        if !host.read_errors.is_empty() {
-            continue;
-        }
-        let resources = resources_shared_with(host, dead);
-        // A domU whose disks are all down, and that no table has, is not in `known`. Only its
-        // config shows it.
-        for config in &host.configs {
-            let domu = &config.domu;
-            let is_down = |name: &&ResourceName| !host.replica(name).is_some_and(Replica::is_up);
-            let mut with_dead_host = config
-                .all_resources()
-                .filter(|resource| resources.contains(resource));
-            if let Some(name) = with_dead_host.find(is_down)
-                && !reported.contains(&domu)
-            {
-                reported.push(domu);
-                may_be_down |= report_resource_down(context, fleet, domu, name, &host.host);
-            }
-        }
-    }
+    may_be_down |= report_down_resources(context, args, fleet, dead, known);
     may_be_down |= report_unnamed_peers(context, dead, known);
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unnamed_volumes(context, &fleet.here, dead);
     warn_of_hangs(context, &fleet.here.host, known);
+    may_be_down
+}
+
+/// Reports each domU that has a resource with a dead host, if that resource is down on a host that
+/// has answered. Returns whether one of these domUs should run.
+fn report_down_resources(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    fleet: &Fleet,
+    dead: &[HostName],
+    known: &[Domu<'_>],
+) -> bool {
+    let mut may_be_down = false;
+    let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
+    // The domUs that need no report: the failover has dealt with them, the operator has excepted
+    // them, or they were reported for an earlier host.
+    let mut handled: Vec<&DomuName> = known
+        .iter()
+        .filter(has_a_disk_up)
+        .map(|domu| &domu.name)
+        .collect();
+    handled.extend(&args.except);
+    for inventory in fleet.inventories() {
+        if !inventory.read_errors.is_empty() {
+            continue;
+        }
+        let resources = resources_shared_with(inventory, dead);
+        // A domU whose disks are all down, and that no table has, is not in `known`. Only its
+        // config shows it.
+        for config in &inventory.configs {
+            let domu = &config.domu;
+            let is_down =
+                |name: &&ResourceName| !inventory.replica(name).is_some_and(Replica::is_up);
+            let mut with_dead_host = config
+                .all_resources()
+                .filter(|resource| resources.contains(resource));
+            if let Some(name) = with_dead_host.find(is_down)
+                && !handled.contains(&domu)
+            {
+                handled.push(domu);
+                may_be_down |= report_resource_down(context, fleet, domu, name, &inventory.host);
+            }
+        }
+    }
     may_be_down
 }
 
@@ -117,13 +137,15 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
     may_be_down
 }
 
-/// The resources that a host shares with the dead ones. A `floating` resource may be shared with
-/// any host.
-fn resources_shared_with<'a>(host: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
-    let files = host.configured.iter();
-    let files =
-        files.filter(|file| file.is_floating() || dead.iter().any(|host| file.has_host(host)));
-    files.map(|file| &file.resource).collect()
+/// The resources that a host shares with the dead ones. A `floating` resource has addresses instead
+/// of host names in drbd.conf, so it may be shared with any host.
+fn resources_shared_with<'a>(inventory: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
+    inventory
+        .configured
+        .iter()
+        .filter(|file| file.is_floating() || dead.iter().any(|host| file.has_host(host)))
+        .map(|file| &file.resource)
+        .collect()
 }
 
 /// The message for a domU that was stopped on purpose. It says by whom and when, because the dead
@@ -137,8 +159,8 @@ pub(super) fn stopped_on_purpose_message(
     msg!("{} is not started: {} ({})", domu, mark.describe(), since)
 }
 
-/// Reports a domU whose resource is down, and returns whether it should run. Without fencing, DRBD
-/// will call that disk UpToDate, so this is the only warning.
+/// Reports a domU whose resource is down, and returns whether it should run. The disk may lack the
+/// last writes. Without fencing, DRBD will still call it UpToDate, so this is the only warning.
 fn report_resource_down(
     context: Context<'_>,
     fleet: &Fleet,
@@ -214,14 +236,14 @@ fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostNam
 /// Warns of the logical volumes on a shared resource that no config names. There is no such warning
 /// for disk images, because they cannot be told from other files.
 fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
-    let allows_two = |name: &&ResourceName| {
+    let allows_two_primaries = |name: &&ResourceName| {
         let mut files = here.configured.iter();
         files.any(|file| file.resource == **name && file.options.two_primaries)
     };
     let host_state = LazyCell::new(|| session::host_state(context));
     for name in resources_shared_with(here, dead)
         .into_iter()
-        .filter(allows_two)
+        .filter(allows_two_primaries)
     {
         let Ok(host_state) = &*host_state else { return };
         let volumes = host_state.unreferenced_logical_volumes(context.system, name);

@@ -9,10 +9,13 @@ use crate::peer::RemoteHost;
 use crate::system::To;
 use crate::{fleet, msg};
 
+/// Ends the declaration on this host, and then on the others.
 pub(super) fn run(context: Context<'_>, host: &HostName) -> CommandResult {
     let system = context.system;
     let by = history::requester(context).unwrap_or_else(|| "an operator".to_string());
-    if dead_hosts::remove(system, host, &format!("taken back by {by}")).map_err(failed)? {
+    let reason = format!("taken back by {by}");
+    let was_declared = dead_hosts::remove(system, host, &reason).map_err(failed)?;
+    if was_declared {
         context.out(msg!(
             "{} no longer counts as dead. Running domUs are not affected.",
             host
@@ -53,14 +56,16 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
         .iter()
         .filter(|other| !other.host.same_host(host))
     {
-        let why = match &other.answer {
+        let why_not_ended = match &other.answer {
             Ok(there) if there.has_declared_dead(host) => {
                 let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);
-                let Err(error) = peer.end_dead_declaration(host) else {
-                    context.out(msg!("{} no longer counts as dead on {}.", host, there.host));
-                    continue;
-                };
-                error.message()
+                match peer.end_dead_declaration(host) {
+                    Ok(_) => {
+                        context.out(msg!("{} no longer counts as dead on {}.", host, there.host));
+                        continue;
+                    }
+                    Err(error) => error.message(),
+                }
             }
             Err(no_answer) if shares_a_resource(&other.host) => {
                 no_answer.describe_with_host(&other.host)
@@ -71,7 +76,7 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
             "{} may still count as dead on {}: {}",
             host,
             other.host,
-            why
+            why_not_ended
         );
         let advice = OwnCommand::NotDead(host).as_fix().on(&other.host);
         context

@@ -1,4 +1,8 @@
-//! Finds the domUs on other hosts that need this one.
+//! Finds the *dependents* of this host: the domUs on other hosts that would lose their disk if it
+//! went down. This module gathers the facts, and [`DependencyFacts`] decides.
+//!
+//! `planned_uses` is for a dry run: each resource that would be in use on another host after the
+//! planned migrations, with that host.
 
 use super::ask::{FleetRequest, WithoutKey, ask};
 use crate::core::fleet::{DependencyFacts, Dependent, Fleet};
@@ -9,13 +13,13 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 
 /// The domUs that depend on this host. Usually DRBD here shows that there is none, and then no host
-/// is asked. For `planned` see [`DependencyFacts`].
+/// is asked.
 pub(crate) fn dependents(
     context: Context<'_>,
     host_state: &HostState,
-    planned: &[(ResourceName, HostName)],
+    planned_uses: &[(ResourceName, HostName)],
 ) -> Result<Vec<Dependent>, InspectError> {
-    let facts = facts(host_state, planned);
+    let facts = facts(host_state, planned_uses);
     if facts.dependents().is_empty() && !facts.may_have_unconnected_dependents() {
         return Ok(Vec::new());
     }
@@ -27,31 +31,31 @@ pub(crate) fn dependents(
     )?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
-    Ok(dependents_in(&fleet, host_state, planned))
+    Ok(dependents_in(&fleet, host_state, planned_uses))
 }
 
 /// Like [`dependents`], for a caller that has asked all hosts and tiebreakers.
 pub(crate) fn dependents_in(
     fleet: &Fleet,
     host_state: &HostState,
-    planned: &[(ResourceName, HostName)],
+    planned_uses: &[(ResourceName, HostName)],
 ) -> Vec<Dependent> {
     let facts = DependencyFacts {
         fleet: Some(fleet),
-        ..facts(host_state, planned)
+        ..facts(host_state, planned_uses)
     };
     facts.dependents()
 }
 
-/// What this host shows by itself.
+/// The facts that this host has without asking another one.
 pub(super) fn facts<'a>(
     host_state: &'a HostState,
-    planned: &'a [(ResourceName, HostName)],
+    planned_uses: &'a [(ResourceName, HostName)],
 ) -> DependencyFacts<'a> {
     DependencyFacts {
         replicas: &host_state.drbd.replicas,
         files: &host_state.drbd.conf.resources,
-        planned_uses: planned,
+        planned_uses,
         fleet: None,
     }
 }

@@ -1,4 +1,12 @@
 //! `block-drbd add`: finds out why Xen wants the disk, and attaches it if that is safe.
+//!
+//! Xen calls the script once for each disk, and does not say why: a guest may start, reboot or
+//! arrive by a migration, or a running domain may get another disk. [`NewDisk`] infers that
+//! [`AttachReason`], `core` decides from it, and [`attach`] promotes the resource as decided.
+//!
+//! A *backend* is the disk's entry in xenstore. Its `domid` is 0 if Dom0 itself attaches the disk,
+//! as it does for pygrub. A *reservation* is a note that a resource stays Primary for a disk that
+//! is about to be attached: after pygrub, or during a reboot.
 
 use crate::core::advice::{self, Advice};
 use crate::core::command::OwnCommand;
@@ -38,6 +46,7 @@ const UNNAMED: &str = "DOMU";
 /// for xendomains at boot.
 const CONNECTING_TIME: Duration = Duration::from_secs(10);
 
+/// Attaches the disk whose backend is at this `path` in xenstore.
 pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
     let (backend, name) = store::read(context.system, path)?;
     attach(context, &backend, &name).map_err(|why| match backend.domid {
@@ -46,7 +55,7 @@ pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
     })
 }
 
-/// Locks the disk's resource, decides, and attaches the disk.
+/// Locks the disk's resource, decides, and attaches the disk. `name` is that of its domain.
 fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Message> {
     let system = context.system;
     let until = system.clock() + CONNECTING_TIME;
@@ -68,15 +77,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     // DRBD, so that the probe counts towards it: the other volumes are waiting for the lock of this
     // resource.
     if relies_on_declaration {
-        let hosts = unique(dead_peers.iter().map(|peer| peer.host.clone()));
-        let mut peers = Peers::new(system, &hostname::host(system)?);
-        peers.probe(system, &hosts, &[]);
-        if let Some(host) = hosts.iter().find(|host| peers.has_responded(host)) {
-            let mut what = msg!("{} was called dead, and responds", host);
-            let see = OwnCommand::StatusOfFleet.as_see();
-            what += advice::indented_lines(&[see]);
-            return Err(what);
-        }
+        check_still_silent(system, &dead_peers)?;
     }
     if is_worth_waiting || relies_on_declaration {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
@@ -118,6 +119,20 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             Ok(())
         }
     }
+}
+
+/// Probes the hosts that were declared dead, and fails if one of them responds.
+fn check_still_silent(system: &dyn System, dead_peers: &[DeadPeer]) -> Result<(), Message> {
+    let hosts = unique(dead_peers.iter().map(|peer| peer.host.clone()));
+    let mut peers = Peers::new(system, &hostname::host(system)?);
+    peers.probe(system, &hosts, &[]);
+    if let Some(host) = hosts.iter().find(|host| peers.has_responded(host)) {
+        let mut what = msg!("{} was called dead, and responds", host);
+        let see = OwnCommand::StatusOfFleet.as_see();
+        what += advice::indented_lines(&[see]);
+        return Err(what);
+    }
+    Ok(())
 }
 
 /// Warns the person who has typed `xl create` that the guest would die with the login.
@@ -171,12 +186,12 @@ impl<'a> NewDisk<'a> {
             Ok(domu) if self.backend.domid != 0 => domu,
             _ => UNNAMED.parse()?,
         };
-        let (mut entry, errors) = match status_file::read(system, &hostname::host(system)?) {
+        let (mut entry, read_errors) = match status_file::read(system, &hostname::host(system)?) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
             Err(why) => (None, vec![why.message_after_changes().english()]),
         };
-        let occasion = self.occasion(&domu, entry.as_ref())?;
-        let mut busy = start_facts::domu_lock_holder(system, &domu);
+        let reason = self.attach_reason(&domu, entry.as_ref())?;
+        let mut lock_holder = start_facts::domu_lock_holder(system, &domu);
         // Under xend the source does not wait for the target, and may have demoted its disk
         // already. The arrival then looks like a start, which its own migration must not prevent.
         if self.backend.is_xend_drbd_disk
@@ -184,33 +199,33 @@ impl<'a> NewDisk<'a> {
                 .as_ref()
                 .is_some_and(|entry| entry.state.is_incoming())
         {
-            (entry, busy) = (None, None);
+            (entry, lock_holder) = (None, None);
         }
         let boot_state = autostart_files::try_boot_state(system);
-        let (replica, file) = (&self.resource.replica, &self.resource.configured);
-        let old_data = match occasion {
+        let (replica, resource_config) = (&self.resource.replica, &self.resource.configured);
+        let old_data = match reason {
             AttachReason::Start => {
-                disk_doubts::old_data_doubt_of(system, &domu, replica, file, &[])
+                disk_doubts::old_data_doubt_of(system, &domu, replica, resource_config, &[])
             }
             _ => None,
         };
         Ok(hotplug::decide_attach(&AttachFacts {
             domu: &domu,
-            reason: occasion,
+            reason,
             replica,
-            resource_config: file,
+            resource_config,
             state_entry: entry.as_ref(),
             is_shared: self.is_shared(),
             trust_quorum: boot_state.is_ok_and(|boot_state| boot_state.trust_quorum),
             dead_peers,
-            lock_holder: busy,
+            lock_holder,
             doubts: old_data.as_slice(),
-            read_errors: &errors,
+            read_errors: &read_errors,
         }))
     }
 
     /// Finds out why the disk is attached. Fails if something else on this host uses the device.
-    fn occasion(
+    fn attach_reason(
         &mut self,
         domu: &DomuName,
         entry: Option<&StateEntry>,
@@ -254,7 +269,8 @@ impl<'a> NewDisk<'a> {
         if let Some(xl) = self.xl {
             return is_reserved || xl.is_restarting(self.system);
         }
-        // Without xl, `remove` could not tell a reboot from the end of a migration.
+        // Without xl, `block-drbd remove` reserves the disk without knowing whether the guest
+        // reboots or has migrated away. So the domU must also still belong here.
         let state = entry.map_or(MigrationState::Here, |entry| entry.state);
         let is_in_place = match state {
             MigrationState::Here | MigrationState::Visiting => true,
@@ -293,8 +309,9 @@ impl<'a> NewDisk<'a> {
         domains.iter().any(|d| d.id == id && d.state.is_executing())
     }
 
-    /// Whether other guests may use this disk too: this guest does not have it for exclusive
-    /// writing, and has such a `drbd:` disk on another resource, which keeps it from running twice.
+    /// Whether other guests may use this disk too. That needs two things: this guest does not have
+    /// it for exclusive writing, and it does have a `drbd:` disk for exclusive writing on another
+    /// resource. That other disk keeps the guest from running twice.
     fn is_shared(&self) -> bool {
         let has_own_disk = self.backends.iter().any(|other| {
             other.backend.domid == self.backend.domid

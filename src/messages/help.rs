@@ -5,6 +5,9 @@ use crate::messages::layout;
 use clap::builder::{Resettable, StyledStr};
 use clap::{Arg, Command};
 
+/// A row of a table that is indented further than this has an empty first cell.
+const MAX_FIRST_CELL_INDENT: usize = 8;
+
 /// Returns the translation of a text, if there is one.
 pub type Translate<'a> = &'a dyn Fn(&str) -> Option<String>;
 
@@ -30,13 +33,17 @@ pub fn translated(command: Command, translate: Translate<'_>) -> Command {
 }
 
 fn translate_argument(arg: Arg, translate: Translate<'_>) -> Arg {
-    let value = |name: &str| {
+    // The name of a value may list alternatives, such as `ALL|DOMU`. Each is translated by itself.
+    let translate_value_name = |name: &str| {
         let words = name.split('|');
         let words = words.map(|word| translate(word).unwrap_or(word.to_string()));
         leaked(words.collect::<Vec<_>>().join("|"))
     };
     let names = arg.get_value_names().unwrap_or_default();
-    let names: Vec<_> = names.iter().map(|name| value(name)).collect();
+    let names: Vec<_> = names
+        .iter()
+        .map(|name| translate_value_name(name))
+        .collect();
     let help = translate_text(arg.get_help(), translate);
     let long_help = translate_text(arg.get_long_help(), translate);
     let arg = if names.is_empty() {
@@ -47,7 +54,7 @@ fn translate_argument(arg: Arg, translate: Translate<'_>) -> Arg {
     arg.help(help).long_help(long_help)
 }
 
-/// A text that clap lays out.
+/// Translates a text that clap lays out. It is looked up on one line, without its final period.
 fn translate_text(text: Option<&StyledStr>, translate: Translate<'_>) -> Resettable<StyledStr> {
     let translated_or_same = |text: &StyledStr| {
         let words = on_one_line(&text.to_string());
@@ -69,9 +76,10 @@ fn translate_after_help(text: &str, translate: Translate<'_>) -> String {
     let all_lines: Vec<&str> = text.lines().collect();
     // A block is a run of lines that are all indented (a table) or all not (a paragraph). An empty
     // line is a block of its own.
-    for block in all_lines
-        .chunk_by(|a, b| !a.is_empty() && !b.is_empty() && a.starts_with(' ') == b.starts_with(' '))
-    {
+    let is_same_block = |a: &&str, b: &&str| {
+        !a.is_empty() && !b.is_empty() && a.starts_with(' ') == b.starts_with(' ')
+    };
+    for block in all_lines.chunk_by(is_same_block) {
         if block[0].starts_with(' ') {
             lines.extend(translate_table(block, translate));
         } else {
@@ -87,30 +95,16 @@ fn translate_after_help(text: &str, translate: Translate<'_>) -> String {
 
 /// Translates a table and aligns it anew. Cells are separated by at least two spaces.
 fn translate_table(rows: &[&str], translate: Translate<'_>) -> Vec<String> {
-    let cells: Vec<Vec<String>> = rows
+    let table: Vec<Vec<String>> = rows
         .iter()
-        .map(|row| {
-            let mut cells: Vec<String> = row
-                .trim_start()
-                .split("  ")
-                .map(str::trim)
-                .filter(|c| !c.is_empty())
-                .map(|c| translate_cell(c, translate))
-                .collect();
-            // A row that is indented this far has an empty first cell.
-            if row.len() - row.trim_start().len() > 8 {
-                cells.insert(0, String::new());
-            }
-            cells
-        })
+        .map(|row| translate_row(row, translate))
         .collect();
-    let width_of = |cell: &&String| cell.chars().count();
     // The width of the first column. Rows with a single cell do not count.
-    let first_width = cells
+    let first_width = table
         .iter()
         .filter(|row| row.len() > 1)
         .filter_map(|row| row.first())
-        .map(|c| width_of(&c))
+        .map(|cell| cell.chars().count())
         .max()
         .unwrap_or(0);
     let line = |row: &Vec<String>| match row.as_slice() {
@@ -120,7 +114,23 @@ fn translate_table(rows: &[&str], translate: Translate<'_>) -> Vec<String> {
             .to_string(),
         [] => String::new(),
     };
-    cells.iter().map(line).collect()
+    table.iter().map(line).collect()
+}
+
+/// Splits a row of a table into its cells, and translates them.
+fn translate_row(row: &str, translate: Translate<'_>) -> Vec<String> {
+    let mut cells: Vec<String> = row
+        .trim_start()
+        .split("  ")
+        .map(str::trim)
+        .filter(|cell| !cell.is_empty())
+        .map(|cell| translate_cell(cell, translate))
+        .collect();
+    let indent = row.len() - row.trim_start().len();
+    if indent > MAX_FIRST_CELL_INDENT {
+        cells.insert(0, String::new());
+    }
+    cells
 }
 
 /// Translates a cell. A number at the beginning of a cell, an exit code, is not translated.

@@ -1,4 +1,11 @@
 //! The transfer of a live `reverse`: asks the host that has the domU to send it.
+//!
+//! This host is the target. It writes the state entry `returning`, asks the peer, and shows the
+//! peer's progress. Then it inspects itself to see whether the domU has arrived. If the domU has
+//! stayed on the peer, it takes the entry back.
+//!
+//! A peer with a migration key prepares this host and cleans up here by itself. A *keyless* peer
+//! cannot, so this host does its own part before and after the migration.
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -37,7 +44,8 @@ pub(super) struct FetchRequest<'r> {
     pub timeout: Option<Duration>,
 }
 
-/// Asks the host that has the domU to send it, and prints what came of it.
+/// Asks the host that has the domU to send it, and prints what came of it. `here` is this host
+/// before the migration, and `found` has that peer and its snapshot.
 pub(super) fn fetch_live(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -46,23 +54,24 @@ pub(super) fn fetch_live(
     recording: &mut HistoryRecorder<'_>,
 ) -> CommandResult {
     let (context, host) = (session.context, &found.peer.host);
-    let (us, domu, before) = (&here.host, &here.domu, here.state_entry.as_ref());
+    let (us, domu) = (&here.host, &here.domu);
+    let entry_before = here.state_entry.as_ref();
     context.step(msg!("{}: {} -> {}", domu, host, us));
     events::emit_begin(context, &found.there, us);
-    let sending = found.there.capabilities().send_method;
-    prepare(session, sending, here, host)?;
+    let send_method = found.there.capabilities().send_method;
+    prepare(session, send_method, here, host)?;
 
     let mut options = request.options.to_vec();
     options.extend(wire::options_for_source(context, &found.there).arguments());
     // This host enforces the timeout by stopping its `migrate2` that receives the stream. There is
     // one only with `xl`, and if the peer has a migration key.
-    let has_receiver = sending == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
+    let has_receiver = send_method == SendMethod::WithKey && found.there.toolstack == Toolstack::Xl;
     if request.timeout.is_some() && !has_receiver {
         wire::warn_of_bypass(context, "timeout");
     }
     let reply = ask_to_send(session, &found.peer, &options, request.timeout);
     recording.note_pause(reply.pause);
-    let (after, has_crashed) = match sending {
+    let (after, has_crashed) = match send_method {
         // The peer has cleaned up here, and has watched for a crash.
         SendMethod::WithKey => {
             let after = session.inspect_domains()?;
@@ -81,7 +90,7 @@ pub(super) fn fetch_live(
     };
     if has_crashed {
         crash::announce(context, here);
-        // A peer that has seen the crash has reported it.
+        // A peer that has seen the crash has reported it. One that exits with 0 has not seen it.
         if matches!(reply.answer, Ok(0)) {
             crash::report(context, here, here);
             return Err(failed(msg!("{}: {}", us, after.describe_domains())));
@@ -94,7 +103,7 @@ pub(super) fn fetch_live(
     };
     if may_have_succeeded && after.running_domain().is_some() && !after.has_unfinished_migration() {
         // This host had forwarded the domU. Now it is a visitor here again.
-        if let Some(entry) = before.filter(|entry| entry.state == MigrationState::Passed) {
+        if let Some(entry) = entry_before.filter(|entry| entry.state == MigrationState::Passed) {
             let step = Step::here(Action::WriteStateEntry(entry.as_visiting_again()));
             session.execute(host, &[step]).map_err(failed)?;
         }
@@ -118,41 +127,7 @@ pub(super) fn fetch_live(
         Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
         Err(error) => error.has_changed_nothing(),
     };
-    // A peer without a migration key cannot tell this host that the domU has stayed there, so it is
-    // asked.
-    let has_stayed = || {
-        let there = found.peer.inspect(domu, &[]);
-        there.is_ok_and(|there| {
-            there.running_domain().is_some()
-                && !there.is_in_migration()
-                && there.active_lock_holder().is_none()
-        })
-    };
-    // The entry `returning` is taken back if nothing of the domU has come here. Its
-    // `resources_to_restore` lists the resources on which this host has enabled dual-primary mode,
-    // for a peer without a migration key. Those are restored only if the peer has changed nothing
-    // and DRBD is still connected; anything else is left to `recover`.
-    let can_be_undone = |entry: &&StateEntry| {
-        entry.state == MigrationState::Returning
-            && (entry.resources_to_restore.is_empty()
-                || is_peer_unchanged && session.is_replicating())
-    };
-    if after.domains.is_empty()
-        && after.receive_lock_holder.is_none()
-        && let Some(entry) = after.state_entry.as_ref().filter(can_be_undone)
-        && (is_peer_unchanged || has_stayed())
-    {
-        let restore = entry
-            .resources_to_restore
-            .iter()
-            .cloned()
-            .map(Action::RestoreOptions);
-        let former = before
-            .cloned()
-            .map_or(Action::RemoveStateEntry, Action::WriteStateEntry);
-        let steps: Vec<Step> = restore.chain([former]).map(Step::here).collect();
-        session.execute(host, &steps).map_err(failed)?;
-    }
+    undo_preparation(session, &found.peer, here, &after, is_peer_unchanged)?;
     let (exit, text) = match reply.answer {
         Ok(0) => (
             Exit::Undecided,
@@ -181,18 +156,64 @@ pub(super) fn fetch_live(
     }))
 }
 
+/// Takes back what [`prepare`] has done, if nothing of the domU has come here and it has stayed on
+/// the peer. Anything else is left to `recover`. `before` and `after` are this host before and
+/// after the attempt.
+fn undo_preparation(
+    session: &Session<'_>,
+    peer: &RemoteHost<'_>,
+    before: &DomuSnapshot,
+    after: &DomuSnapshot,
+    is_peer_unchanged: bool,
+) -> CommandResult<()> {
+    if !after.domains.is_empty() || after.receive_lock_holder.is_some() {
+        return Ok(());
+    }
+    let Some(entry) = &after.state_entry else {
+        return Ok(());
+    };
+    // `resources_to_restore` are those on which this host has enabled dual-primary mode for a
+    // keyless peer. They are restored only if the peer has changed nothing, and DRBD is still
+    // connected.
+    let can_be_undone = entry.state == MigrationState::Returning
+        && (entry.resources_to_restore.is_empty()
+            || (is_peer_unchanged && session.is_replicating()));
+    if can_be_undone && (is_peer_unchanged || has_stayed_on(peer, &before.domu)) {
+        let mut steps = Vec::new();
+        for name in &entry.resources_to_restore {
+            steps.push(Step::here(Action::RestoreOptions(name.clone())));
+        }
+        steps.push(Step::here(match &before.state_entry {
+            Some(former) => Action::WriteStateEntry(former.clone()),
+            None => Action::RemoveStateEntry,
+        }));
+        session.execute(&peer.host, &steps).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Asks the peer whether it still runs the domU, and has ended its attempt. A keyless peer cannot
+/// tell this host that by itself.
+fn has_stayed_on(peer: &RemoteHost<'_>, domu: &DomuName) -> bool {
+    peer.inspect(domu, &[]).is_ok_and(|there| {
+        there.running_domain().is_some()
+            && !there.is_in_migration()
+            && there.active_lock_holder().is_none()
+    })
+}
+
 /// Saves that the domU is returning, before the peer is asked. For a peer without a migration key
-/// it also sets DRBD's options here, which that peer cannot do. Without their fencing, this host
-/// could be promoted after the link was cut.
+/// it also sets DRBD's options here, which that peer cannot do. These options include fencing,
+/// without which this host could be promoted after the link was cut.
 fn prepare(
     session: &Session<'_>,
-    sending: SendMethod,
+    send_method: SendMethod,
     here: &DomuSnapshot,
     host: &HostName,
 ) -> CommandResult<()> {
     let now = Moment::from(session.context.system.now());
     let mut entry = StateEntry::new(&here.domu, MigrationState::Returning, host, now);
-    match sending {
+    match send_method {
         SendMethod::WithKey => session
             .execute(host, &[Step::here(Action::WriteStateEntry(entry))])
             .map_err(|why| failed(msg!("{}\nNo changes made.", why))),
@@ -240,7 +261,8 @@ fn finish_for_keyless_peer(
     {
         let migration = Migration::of_entry(entry, Moment::from(system.now()));
         session.connect_peer(&peer.host);
-        session.settle(&migration, false)?;
+        let has_xl_reported_success = false;
+        session.settle(&migration, has_xl_reported_success)?;
     }
     Ok(())
 }
@@ -264,10 +286,13 @@ fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
 
 /// How the peer has ended a migration to this host.
 struct FetchReply {
+    /// The exit code of its command, or why there is none.
     answer: Result<i32, PeerError>,
     /// What it has printed about the result. That is printed here only if the domU has not arrived.
     printed_lines: Vec<String>,
+    /// How long the migration has taken, as text for the operator.
     took: Message,
+    /// How long the guest was paused, if the peer has said so.
     pause: Option<Duration>,
     /// The migration was cancelled, by `--timeout` here or by the peer.
     was_cancelled: bool,
@@ -284,6 +309,7 @@ fn ask_to_send(
     let progress = RefCell::new(Progress::new(session.context, domu));
     let printed = RefCell::new(Vec::new());
     let has_peer_cancelled = Cell::new(false);
+    // Takes each line of the peer. Progress is shown at once, and the rest is kept for later.
     let say = |to, line: &str| match to {
         To::Progress {
             sent_bytes,
@@ -318,6 +344,8 @@ fn ask_to_send(
     let system = session.context.system;
     let until = timeout.map(|time| system.clock() + time);
     let (mut is_cancelled, mut has_timed_out) = (false, false);
+    // The closure is called while the peer works. It cancels the migration after a signal or at the
+    // timeout, and tries again until there is a receiver to stop.
     let answer = peer.send_domu_here(&redirected, domu, options, &mut || {
         let is_late = until.is_some_and(|until| system.clock() >= until);
         if (session.context.should_stop() || is_late) && !is_cancelled {

@@ -1,5 +1,10 @@
 //! The source's last check of the shared resources of a domU, in the transport of `xl migrate`. The
 //! guest is suspended by then, and the end of its memory waits for the result.
+//!
+//! A shared resource is Primary on both hosts all the time, so no promotion fails if the link is
+//! cut. Without this check the guest could go on at a target that lacks its last writes. If the
+//! check fails, the stream is ended and the guest stays here. The reason goes into the log of
+//! `xl migrate`, from which [`parse_refusal`] reads it back.
 
 use crate::core::drbd::Replica;
 use crate::core::message::Message;
@@ -11,7 +16,7 @@ use crate::msg;
 use crate::system::System;
 
 /// The beginning of the line in the log of `xl migrate` that says why the stream was ended.
-const STOPPED: &str = "xen-migrate: no handover: ";
+const REFUSAL_PREFIX: &str = "xen-migrate: no handover: ";
 
 /// Checks the shared resources of a domU just before the handover.
 pub(super) struct HandoverGuard<'a> {
@@ -40,9 +45,10 @@ impl<'a> HandoverGuard<'a> {
     /// The line for the log, if the domU must stay here.
     pub(super) fn refusal(&self) -> Option<String> {
         let why = self.check().err()?;
-        Some(format!("{STOPPED}{}", why.english()))
+        Some(format!("{REFUSAL_PREFIX}{}", why.english()))
     }
 
+    /// Reads DRBD's current state. Each resource must be Primary and UpToDate on both hosts.
     fn check(&self) -> Result<(), Message> {
         let drbd = self.drbd.as_ref().map_err(Message::clone)?;
         let replicas = drbd.query_replicas(self.system)?;
@@ -59,5 +65,6 @@ impl<'a> HandoverGuard<'a> {
 
 /// The reason in a line of [`HandoverGuard::refusal`].
 pub(super) fn parse_refusal(line: &str) -> Option<Message> {
-    Some(Message::plain(line.split_once(STOPPED)?.1))
+    let (_, reason) = line.split_once(REFUSAL_PREFIX)?;
+    Some(Message::plain(reason))
 }

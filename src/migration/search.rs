@@ -1,5 +1,6 @@
-//! Finds the host that has a domU, for `reverse` and `recover`, by following its [`Trail`] from
-//! host to host.
+//! Finds the host that has a domU, for `reverse` and `recover`. A domU may have been forwarded from
+//! the host that it was sent to, so the search follows its [`Trail`]: the hosts that are still to
+//! be asked, to which each answer may add more.
 
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::fleet::{Trail, TrailSources};
@@ -20,11 +21,12 @@ pub(crate) struct PeerInspection<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotDepth {
     Full,
-    /// See [`RemoteHost::inspect_briefly`].
+    /// Only what it takes to ask for the domU.
     Brief,
 }
 
 impl<'a> PeerInspection<'a> {
+    /// Asks `host` about the domU. `meanwhile` runs here while the answer is awaited.
     pub(super) fn ask(
         context: Context<'a>,
         us: &HostName,
@@ -56,8 +58,8 @@ pub(crate) struct DomuSearchResult<'a> {
 /// their state files or because DRBD is Primary there. If none has the domU, the first that
 /// answered is returned.
 ///
-/// The domU must be locked, see [`RemoteHost::with_shared_connection`]. `early_answer` is the
-/// answer of a host that was asked already.
+/// The caller must hold the domU's lock, which [`RemoteHost::with_shared_connection`] requires.
+/// `early_answer` is the answer of a host that was asked already.
 pub(crate) fn find<'a>(
     context: Context<'a>,
     here: &DomuSnapshot,
@@ -65,19 +67,22 @@ pub(crate) fn find<'a>(
     mut early_answer: Option<PeerInspection<'a>>,
 ) -> CommandResult<DomuSearchResult<'a>> {
     let (us, domu) = (&here.host, &here.domu);
-    let (mut found, mut silent, mut passed) = (None, None, vec![]);
+    let mut found = None;
+    let mut first_peer_error = None;
+    let mut forwarding_hosts = Vec::new();
     let mut trail = Trail::new(here, hosts, TrailSources::StateFilesAndDrbd);
     while let Some(host) = trail.next_host() {
-        let PeerInspection { peer, answer } = early_answer
-            .take_if(|early_answer| early_answer.peer.host == host)
-            .unwrap_or_else(|| {
-                PeerInspection::ask(context, us, &host, domu, SnapshotDepth::Full, &mut || ())
-            });
+        let PeerInspection { peer, answer } = match early_answer
+            .take_if(|early| early.peer.host == host)
+        {
+            Some(early) => early,
+            None => PeerInspection::ask(context, us, &host, domu, SnapshotDepth::Full, &mut || ()),
+        };
         let there = match answer {
             Ok(there) => there,
             Err(error) => {
-                silent.get_or_insert(error);
-                passed.push(host);
+                first_peer_error.get_or_insert(error);
+                forwarding_hosts.push(host);
                 continue;
             }
         };
@@ -87,15 +92,16 @@ pub(crate) fn find<'a>(
         }
         let entry = there.state_entry.as_ref();
         if entry.is_some_and(|entry| entry.state == MigrationState::Passed) {
-            passed.push(host.clone());
+            forwarding_hosts.push(host.clone());
         }
         for next in trail.follow(&there) {
             context.step(msg!("  {}: looking for {} on {}", host, domu, next));
         }
+        // The first host that has answered is the result, unless a later one has the domU.
         found.get_or_insert((peer, there));
     }
     let Some((peer, there)) = found else {
-        return Err(match silent {
+        return Err(match first_peer_error {
             Some(error) => unreachable_failure(context, us, &error),
             None => Failure::new(Exit::Usage, msg!("No peer is known for {}.", domu)),
         });
@@ -103,8 +109,8 @@ pub(crate) fn find<'a>(
     Ok(DomuSearchResult {
         peer,
         there,
-        forwarding_hosts: passed,
-        first_peer_error: silent,
+        forwarding_hosts,
+        first_peer_error,
     })
 }
 

@@ -36,7 +36,9 @@ pub(super) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView 
 /// The name of a host in the cluster. corosync.conf may have it with a domain and drbd.conf
 /// without, or the other way round.
 pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName> {
-    let cluster = inspect(system).ok()??;
+    let Ok(Some(cluster)) = inspect(system) else {
+        return None;
+    };
     cluster
         .hosts
         .into_iter()
@@ -48,7 +50,10 @@ pub(super) fn node_name(system: &dyn System, host: &HostName) -> Option<HostName
 /// understood.
 fn inspect(system: &dyn System) -> Result<Option<Cluster>, CallError> {
     let output = crm_mon(system)?;
-    Ok(output.is_success().then(|| parse(&output.stdout)).flatten())
+    if !output.is_success() {
+        return Ok(None);
+    }
+    Ok(parse(&output.stdout))
 }
 
 impl Cluster {
@@ -71,7 +76,8 @@ fn parse(text: &str) -> Option<Cluster> {
         ..Default::default()
     };
     let document = roxmltree::Document::parse_with_options(text, options).ok()?;
-    let says = |tag: &str, names: &[&str]| {
+    // Whether an element with this tag has one of these attributes set to "true".
+    let is_any_true = |tag: &str, names: &[&str]| {
         let mut tags = document.descendants().filter(|node| node.has_tag_name(tag));
         tags.any(|node| {
             names
@@ -80,23 +86,33 @@ fn parse(text: &str) -> Option<Cluster> {
         })
     };
     // Pacemaker 3.0.2 renamed the option.
-    let has_fencing = says("cluster_options", &["stonith-enabled", "fencing-enabled"]);
-    let state = |node: roxmltree::Node<'_, '_>| match ["online", "unclean", "pending"]
-        .map(|name| node.attribute(name))
-    {
-        [Some("true"), Some("false"), Some("false")] => PeerInCluster::Online,
-        [Some("false"), Some("false"), Some("false")] if has_fencing => PeerInCluster::Down,
-        _ => PeerInCluster::Unclear,
-    };
+    let has_fencing = is_any_true("cluster_options", &["stonith-enabled", "fencing-enabled"]);
     let nodes = document
         .descendants()
         .filter(|node| node.has_tag_name("node") && node.has_attribute("online"));
     Some(Cluster {
-        has_quorum: says("current_dc", &["with_quorum"]),
+        has_quorum: is_any_true("current_dc", &["with_quorum"]),
         hosts: nodes
-            .filter_map(|node| Some((node.attribute("name")?.parse().ok()?, state(node))))
+            .filter_map(|node| {
+                Some((
+                    node.attribute("name")?.parse().ok()?,
+                    node_state(node, has_fencing),
+                ))
+            })
             .collect(),
     })
+}
+
+/// The state of the host in a `<node>` element. Without fencing, a host that is offline may only be
+/// cut off, so it does not count as down.
+fn node_state(node: roxmltree::Node<'_, '_>, has_fencing: bool) -> PeerInCluster {
+    let is_settled =
+        node.attribute("unclean") == Some("false") && node.attribute("pending") == Some("false");
+    match node.attribute("online") {
+        Some("true") if is_settled => PeerInCluster::Online,
+        Some("false") if is_settled && has_fencing => PeerInCluster::Down,
+        _ => PeerInCluster::Unclear,
+    }
 }
 
 #[cfg(test)]

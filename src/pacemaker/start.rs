@@ -1,4 +1,10 @@
-//! The action `start`: starts the domU as soon as it is certain that no other host runs it.
+//! The action `start` of the resource agent: starts the domU as soon as it is certain that no other
+//! host runs it. The action `validate-all` is here, too.
+//!
+//! The usual start is tried first. If it is refused while DRBD is not connected to some hosts, the
+//! *missing peers*, there are two more ways. If the cluster shows all of them as down, the domU is
+//! started as in a failover. If all of them say over ssh that their data is unusable, it is started
+//! without them.
 
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::fencing::DataState;
@@ -22,8 +28,10 @@ use std::time::Duration;
 /// The time between two attempts. DRBD may connect, or a host be fenced, within seconds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Tries to start the domU until that succeeds, or Pacemaker's timeout is nearly over.
 pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let system = context.system;
+    // The last sixth of the timeout is kept in reserve for an attempt that is under way.
     let until = system.clock() + parameters.timeout * 5 / 6;
     loop {
         let why = match try_start(context, &parameters.domu) {
@@ -57,27 +65,27 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         Some(_) => remove_state_entry(context, domu)?,
         None => {}
     }
-    // The usual start comes first. After a refusal, the domU may still start if the hosts that DRBD
-    // misses are all down according to the cluster, or have all marked their data as unusable.
-    let Err(refused) = single::start(context, domu, StartCause::Cluster, false) else {
+    let trust_quorum = false;
+    let Err(refused) = single::start(context, domu, StartCause::Cluster, trust_quorum) else {
         return Ok(());
     };
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
     let (_, disks) = host_state.find_config(context.system, domu);
     let resources = all_resources_of(&disks);
     let missing = missing_peers(&host_state.drbd, &resources)?;
-    let down = cluster::hosts_down(context.system);
-    let is_down = |(host, _): &MissingPeer| down.iter().any(|down| down.same_host(host));
-    let are_down = missing.iter().all(is_down);
-    let is_outdated = |(host, name): &MissingPeer| {
-        let peer = RemoteHost::new(context.system, &host_state.host, host);
-        let state = peer.data_state(name);
+    let down_hosts = cluster::hosts_down(context.system);
+    let is_down = |peer: &MissingPeer| down_hosts.iter().any(|host| host.same_host(&peer.host));
+    let are_all_down = missing.iter().all(is_down);
+    let is_outdated = |peer: &MissingPeer| {
+        let remote = RemoteHost::new(context.system, &host_state.host, &peer.host);
+        let state = remote.data_state(&peer.resource);
         matches!(state, Ok(DataState::Outdated | DataState::Inconsistent))
     };
-    if missing.is_empty() || (!are_down && !missing.iter().all(is_outdated)) {
+    if missing.is_empty() || (!are_all_down && !missing.iter().all(is_outdated)) {
         return Err(refused);
     }
-    // DRBD may show old data as UpToDate, so the notes in the cluster are checked too.
+    // DRBD may show old data here as UpToDate. A host that went on without this one has then left a
+    // note in the cluster's configuration, so those notes are checked too.
     let notes = old_data::read_notes(context.system).map_err(failed)?;
     let note_about = |name: &&ResourceName| old_data::find_note(&notes, &host_state.host, name);
     if let Some(note) = resources.iter().find_map(note_about) {
@@ -88,17 +96,21 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         );
         return Err(failed(why));
     }
-    if !are_down {
-        return single::start(context, domu, StartCause::ClusterWithOutdatedPeers, false).map(drop);
+    if !are_all_down {
+        let cause = StartCause::ClusterWithOutdatedPeers;
+        return single::start(context, domu, cause, trust_quorum).map(drop);
     }
-    let mut hosts: Vec<HostName> = missing.into_iter().map(|(host, _)| host).collect();
+    let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
     hosts.sort();
     hosts.dedup();
     failover::start_after_fencing(context, domu, hosts).map(drop)
 }
 
 /// A host to which DRBD is not connected, for this resource.
-type MissingPeer = (HostName, ResourceName);
+struct MissingPeer {
+    host: HostName,
+    resource: ResourceName,
+}
 
 /// The hosts to which DRBD is not connected: the domU may run there. An error if the data here may
 /// be old, because then the domU must not start even if all of them are fenced.
@@ -125,17 +137,22 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
                     link.display_name()
                 )));
             };
-            missing.push((host.clone(), resource.clone()));
+            missing.push(MissingPeer {
+                host: host.clone(),
+                resource: resource.clone(),
+            });
         }
     }
     Ok(missing)
 }
 
-/// The action `validate-all` at level 10: the domU must have a usable config here.
+/// The action `validate-all` with `OCF_CHECK_LEVEL` 10, which includes checks of this host: the
+/// domU must have a usable config here.
 pub(super) fn validate(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
     let unusable = |why| Err(Failure::new(Exit::Usage, why));
-    match host_state.find_config(context.system, &parameters.domu).0 {
+    let (config, _) = host_state.find_config(context.system, &parameters.domu);
+    match config {
         None => unusable(msg!("no config for {} on this host", parameters.domu)),
         Some(config) => match config.read_error {
             Some(why) => unusable(msg!("{}: {}", config.path, why)),

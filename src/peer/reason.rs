@@ -11,6 +11,7 @@ use crate::core::stored_note::StoredMessage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+/// The line that carries this reason: `xen-migrate/1 {"reason":...}`.
 pub(crate) fn line(reason: &Message) -> String {
     let json = json!({ "reason": StoredMessage::of(reason) });
     format!("xen-migrate/{PROTOCOL} {json}")

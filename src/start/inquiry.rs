@@ -1,5 +1,13 @@
 //! Asks the other hosts before a start whether they have the domU, and whether it is kept off. DRBD
 //! only knows about the disks that the config here names, and that config may be out of date.
+//!
+//! A start uses a [`StartInquiry`] in two steps. [`StartInquiry::first_decision`] comes before the
+//! domU's lock is taken, and asks only if the answers may matter. [`StartInquiry::ask_under_lock`]
+//! gets the answers on which the gate decides.
+//!
+//! Asking also brings this host up to date. It saves the other hosts' marks, which record the last
+//! `stop` or `start`, and probes the hosts that were declared dead. An *absent* host is one to
+//! which DRBD is not connected. A *rival* is another host that is starting the same domU.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::dead_host::DeadHost;
@@ -35,7 +43,7 @@ const RIVAL_TIMEOUT: Duration = Duration::from_secs(45);
 #[derive(Debug)]
 pub(crate) struct StartInquiry {
     peers: Peers,
-    /// See [`PeerAnswers::disconnected_for_move`].
+    /// In a cold move: the resources whose absent hosts were disconnected before the shutdown.
     disconnected_for_move: Vec<ResourceName>,
     /// The answers about the domU that was asked about last.
     pub last_snapshots: Vec<DomuSnapshot>,
@@ -58,8 +66,8 @@ impl StartInquiry {
         self
     }
 
-    /// Leaves out the hosts that a cold move has disconnected. Its guest is down, so it does not
-    /// wait for them.
+    /// Leaves out the hosts that a cold move has disconnected. The guest is down during the move,
+    /// so no time is spent waiting for them.
     pub(crate) fn skipping_disconnected_thirds(
         mut self,
         host_state: &HostState,
@@ -112,13 +120,38 @@ impl StartInquiry {
             &hosts,
             &[(&planned.domu, resources.clone())],
         );
-        // The other hosts' declarations count too, unless the dead host responds. Then the host
-        // that has the declaration is told so.
+        let declared_dead =
+            self.check_peer_declarations(system, host_state, &snapshots, &resources);
+        // Without a migration key no host could be asked, so none counts as silent.
+        let mut silent_hosts = hosts;
+        silent_hosts.retain(|host| {
+            self.peers.has_key() && !snapshots.iter().any(|there| there.host.same_host(host))
+        });
+        self.last_snapshots.clone_from(&snapshots);
+        PeerAnswers {
+            were_asked: true,
+            snapshots,
+            first_snapshots: Vec::new(),
+            silent_hosts,
+            declared_dead,
+            disconnected_for_move: self.disconnected_for_move.clone(),
+        }
+    }
+
+    /// Returns the declarations in the other hosts' `snapshots` that still hold, because they count
+    /// here too. If a host that was declared dead responds, the host that has declared it is told.
+    fn check_peer_declarations(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        snapshots: &[DomuSnapshot],
+        resources: &[&ResourceName],
+    ) -> Vec<DeadHost> {
         let declared_by_peers = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
-        let mut called_dead: Vec<DeadHost> = declared_by_peers.collect();
-        self.probe_dead_hosts(system, host_state, &called_dead, &resources);
-        called_dead.retain(|dead| !self.peers.has_responded(&dead.host));
-        for there in &snapshots {
+        let mut declared: Vec<DeadHost> = declared_by_peers.collect();
+        self.probe_dead_hosts(system, host_state, &declared, resources);
+        declared.retain(|dead| !self.peers.has_responded(&dead.host));
+        for there in snapshots {
             for dead in &there.dead_hosts {
                 if self.peers.has_responded(&dead.host) {
                     signs_of_life::report_to_peer(
@@ -130,23 +163,13 @@ impl StartInquiry {
                 }
             }
         }
-        let mut silent = hosts;
-        silent.retain(|host| {
-            self.peers.has_key() && !snapshots.iter().any(|there| there.host.same_host(host))
-        });
-        self.last_snapshots.clone_from(&snapshots);
-        PeerAnswers {
-            were_asked: true,
-            snapshots,
-            first_snapshots: Vec::new(),
-            silent_hosts: silent,
-            declared_dead: called_dead,
-            disconnected_for_move: self.disconnected_for_move.clone(),
-        }
+        declared
     }
 
     /// Like `ask`, for a caller that holds the domU's lock, and starts it on these answers.
-    /// [`shared`] says why there are two rounds on a shared resource.
+    ///
+    /// On a shared resource the hosts are asked twice. A host lists its domains before it reads its
+    /// lock, so one answer can miss a start that ends in between. See [`shared`].
     pub(crate) fn ask_under_lock(
         &mut self,
         system: &dyn System,
@@ -250,8 +273,8 @@ impl StartInquiry {
         let may_peers_know_more = || {
             is_shared
                 || has_witness(host_state, wanted.planned)
-                || wanted.cause == StartCause::Operator
-                    && self.has_absent_host_answered(host_state, wanted.planned)
+                || (wanted.cause == StartCause::Operator
+                    && self.has_absent_host_answered(host_state, wanted.planned))
         };
         if matches!(decision, Decision::Wait(_)) && may_peers_know_more() {
             let answers = self.ask(system, host_state, wanted.planned);
@@ -259,13 +282,14 @@ impl StartInquiry {
         }
         // This host may have been down at a `stop` or at a later `start`. So the others are asked
         // about a domU that seems to be off, or that has migrated away and may have ended there.
-        let has_ended_away =
+        let seems_down_away =
             matches!(&decision, Decision::Migrated(evidence) if !evidence.is_healthy);
-        let may_have_ended_away = is_shared && matches!(decision, Decision::Migrated(_));
+        // On a shared resource DRBD cannot show whether it still runs there.
+        let is_away_on_shared_resource = is_shared && matches!(decision, Decision::Migrated(_));
         let may_be_off = wanted.cause.is_blocked_by_stop_mark()
-            && (has_ended_away
+            && (seems_down_away
                 || host_state.placement(system, domu, None).desired_state != DesiredState::Running);
-        if !may_be_off && !may_have_ended_away {
+        if !may_be_off && !is_away_on_shared_resource {
             return decision;
         }
         let answers = self.ask(system, host_state, wanted.planned);
@@ -301,7 +325,7 @@ impl StartInquiry {
         host_state: &HostState,
         planned: &[&PlannedStart],
     ) {
-        let is_planned = |domu: &DomuName| planned.iter().any(|start| start.domu == *domu);
+        let starts_at_boot = |domu: &DomuName| planned.iter().any(|start| start.domu == *domu);
         let is_unused = |name: &ResourceName| {
             let resource = host_state.drbd.replica_without_options(name);
             resource
@@ -320,18 +344,19 @@ impl StartInquiry {
             .iter()
             .map(|replica| &replica.resource);
         let marks = placement::marks(system);
-        if !resources.any(|name| !planned_resources.contains(&name) && is_unused(name))
-            && !marks
-                .iter()
-                .any(|(domu, mark)| mark.off && !is_planned(domu))
-        {
+        let has_other_unused =
+            resources.any(|name| !planned_resources.contains(&name) && is_unused(name));
+        let is_other_off = marks
+            .iter()
+            .any(|(domu, mark)| mark.off && !starts_at_boot(domu));
+        if !has_other_unused && !is_other_off {
             return;
         }
         let owners = host_state.resource_owners(system);
         let mut domus = Vec::new();
         for (name, domu) in &owners {
             let is_off = marks.get(domu).is_some_and(|mark| mark.off);
-            if !is_planned(domu) && (is_off || is_unused(name)) {
+            if !starts_at_boot(domu) && (is_off || is_unused(name)) {
                 domus.push((domu, vec![name]));
             }
         }
@@ -339,7 +364,8 @@ impl StartInquiry {
         self.ask_hosts(system, host_state, &inventory::peers(host_state), &domus);
     }
 
-    /// Asks about these domUs, and saves the marks of the hosts that have their disks.
+    /// Asks `hosts` about these domUs, each given with its resources, and returns their snapshots.
+    /// The mark in a snapshot is saved here only if drbd.conf gives that host one of the resources.
     fn ask_hosts(
         &mut self,
         system: &dyn System,

@@ -1,5 +1,14 @@
 //! Finds what is wrong with a domU. The rules are the same whether one host was asked or all: more
 //! answers only turn a suspicion into a certainty, or clear it.
+//!
+//! [`Domu::problems`] is the entry. It goes through the hosts that have answered, and then adds
+//! what only a comparison of the hosts shows. Throughout, `on` is the domU as one of those hosts
+//! has it, and "this host" is that one.
+//!
+//! A domU is *busy* while a process migrates, recovers or starts it, or while it reboots. It then
+//! passes through states that would be problems if they lasted, so most rules apply only *at rest*:
+//! see [`Domu::problems_at_rest`]. A domU is *kept off* after `xen-migrate stop`. A host is
+//! *retired* if neither the table nor drbd.conf names it any more.
 
 use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::hosts::AnswerStatus;
@@ -28,48 +37,18 @@ impl<'a> Domu<'a> {
             return vec![self.problem_on(self.here(), self.running_twice())];
         }
         let mut found: Vec<DomuProblem> = Vec::new();
+        // Two tables have the domU as their own, and no migration explains that.
         if let [one, other, ..] = self.hosts_with_own_entry()[..]
             && self.state_entries().next().is_none()
         {
             let problem = Problem::TwoHomes(one.clone(), other.clone());
             found.push(self.problem_on(self.here(), problem));
         }
-        // A reboot passes through states that would be problems if they lasted.
         let is_busy = self.is_busy() || self.is_rebooting();
         for on in &self.hosts {
-            let mut problems = Vec::new();
-            if on.running_domain().is_some() {
-                problems.extend(
-                    on.disks
-                        .iter()
-                        .filter_map(|disk| blocked_io_problem(self, disk)),
-                );
-            }
-            if is_busy {
-                problems.extend(worker_problem(on));
-                if on.running_domain().is_some() {
-                    problems.extend(on.disks.iter().flat_map(replication_problems));
-                }
-            } else {
-                problems.extend(self.problems_at_rest(on));
-            }
-            problems.extend(self.uplink_problems(on));
-            problems.extend(read_problems(on));
-            // One `recover` repairs the other hosts, too. So once it is advised, drop the further
-            // problems that it would solve. It does not look at a third replica.
+            let mut problems = self.problems_of_host(on, is_busy);
             if found.iter().any(|earlier| earlier.problem.needs_recover()) {
-                let is_third =
-                    self.hosts.len() > 2 && on.state_entry.is_none() && on.domains.is_empty();
-                // An interrupted migration is still reported beside an outdated entry, because that
-                // entry is only corrected once no migration is unfinished.
-                let is_outdated =
-                    |found: &DomuProblem| matches!(found.problem, Problem::OutdatedEntry(_));
-                problems.retain(|problem| match problem {
-                    Problem::SecondDomain(_) | Problem::LeftoverCpuCap => true,
-                    Problem::Interrupted(..) => found.iter().any(is_outdated),
-                    Problem::StandAlone => is_third,
-                    other => !other.needs_recover(),
-                });
+                self.drop_solved_by_recover(&mut problems, on, &found);
             }
             for problem in problems {
                 let problem = self.problem_on(on, problem);
@@ -107,6 +86,51 @@ impl<'a> Domu<'a> {
         found.extend(self.stalled_resync());
         found.extend(self.shared_split_brain_problems());
         found
+    }
+
+    /// The problems that one host shows.
+    fn problems_of_host(&self, on: &DomuOnHost<'a>, is_busy: bool) -> Vec<Problem> {
+        let runs_here = on.running_domain().is_some();
+        let mut problems = Vec::new();
+        if runs_here {
+            for disk in &on.disks {
+                problems.extend(blocked_io_problem(self, disk));
+            }
+        }
+        if is_busy {
+            problems.extend(worker_problem(on));
+            if runs_here {
+                problems.extend(on.disks.iter().flat_map(replication_problems));
+            }
+        } else {
+            problems.extend(self.problems_at_rest(on));
+        }
+        problems.extend(self.uplink_problems(on));
+        problems.extend(read_problems(on));
+        problems
+    }
+
+    /// Drops those `problems` of a host that `recover` would solve, after an `earlier` problem has
+    /// advised it. One `recover` repairs the other hosts, too.
+    fn drop_solved_by_recover(
+        &self,
+        problems: &mut Vec<Problem>,
+        on: &DomuOnHost<'a>,
+        earlier: &[DomuProblem],
+    ) {
+        let is_third = self.hosts.len() > 2 && on.state_entry.is_none() && on.domains.is_empty();
+        let has_outdated_entry = earlier
+            .iter()
+            .any(|found| matches!(found.problem, Problem::OutdatedEntry(_)));
+        problems.retain(|problem| match problem {
+            Problem::SecondDomain(_) | Problem::LeftoverCpuCap => true,
+            // An outdated entry is only corrected once no migration is unfinished, so the
+            // interrupted one is reported beside it.
+            Problem::Interrupted(..) => has_outdated_entry,
+            // `recover` does not look at the replica of a third host.
+            Problem::StandAlone => is_third,
+            other => !other.needs_recover(),
+        });
     }
 
     /// The note that one of the disks is back at the data that a host had when it was declared
@@ -194,6 +218,7 @@ impl<'a> Domu<'a> {
         found
     }
 
+    /// Whether the domU is kept off, or it is not known that it should run.
     fn may_be_kept_off(&self) -> bool {
         self.placement.desired_state != DesiredState::Running
     }
@@ -223,11 +248,12 @@ impl<'a> Domu<'a> {
     /// connected to both. Attaching that disk could pass the data of one side on to the other.
     fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
         let replicas = || self.disks().filter(|disk| disk.name() == name);
-        let has_one_side = |disk: &DiskOnHost<'_>| {
+        // A failed disk that is connected to one peer at most cannot join two sides.
+        let is_failed_on_one_side = |disk: &DiskOnHost<'_>| {
             disk.has_failed() && disk.links.iter().filter(|link| link.is_connected()).count() < 2
         };
-        replicas().any(|disk| disk.links.len() > 1 && disk.replica.is_standalone())
-            && !replicas().any(has_one_side)
+        let is_split = replicas().any(|disk| disk.links.len() > 1 && disk.replica.is_standalone());
+        is_split && !replicas().any(is_failed_on_one_side)
     }
 
     fn running_twice(&self) -> Problem {
@@ -283,9 +309,11 @@ impl<'a> Domu<'a> {
         if on.running_domain().is_none() || on.is_in_migration() {
             return None;
         }
+        // It should not run here if the state file has it elsewhere, or if its disk is Secondary.
+        let is_sent_away = on.sent_to().is_some();
         on.disks
             .iter()
-            .filter(|disk| !disk.is_shared && on.sent_to().is_some() || on.runs_on_secondary(disk))
+            .filter(|disk| (is_sent_away && !disk.is_shared) || on.runs_on_secondary(disk))
             .find_map(|disk| self.link_to_hidden_primary(disk))
             .map(|link| Problem::ProbablyRunningTwice(PeerName::of(link)))
     }
@@ -438,8 +466,8 @@ impl<'a> Domu<'a> {
                 .all(|link| link.is_secondary() || link.is_trying_to_connect())
     }
 
-    /// The problem of a domU that has no domain on this host, if no state file there says where it
-    /// is.
+    /// The problem of a domU that has no domain on this host, unless the state file of this host
+    /// says where it is. Only one host reports it, which is normally the home.
     fn absence_problem(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
         let is_recorded = on
             .state_entry
@@ -450,14 +478,14 @@ impl<'a> Domu<'a> {
         let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
         match self.location {
             Location::On(..) | Location::PrimaryOn(_) if is_home => {
-                let is_used = self.is_only_on_shared_resources()
+                let may_be_in_use = self.is_only_on_shared_resources()
                     || on.exclusive_disk_links().any(DrbdLink::is_primary);
-                is_used.then_some(Problem::StartedElsewhere)
+                may_be_in_use.then_some(Problem::StartedElsewhere)
             }
             _ if on.missing_disk.is_some() && (is_home || self.is_only_host_to_report(on)) => {
                 disk_missing(on)
             }
-            // A lost connection is reported as such.
+            // If a connection is lost, that is reported instead.
             Location::Unknown(_) if is_home && on.is_only_on_shared_resources() => {
                 let is_lost = on.links().any(DrbdLink::is_trying_to_connect);
                 (!is_lost).then_some(Problem::NotRunningHere)
@@ -476,7 +504,7 @@ impl<'a> Domu<'a> {
 
     /// The problem that all hosts are connected, and the best disk among them is Outdated.
     fn older_disk_problem(&self) -> Option<Problem> {
-        let is_best = |disk: &&DiskOnHost<'_>| {
+        let is_outdated_and_best = |disk: &&DiskOnHost<'_>| {
             let peers = disk.replica.peers.iter();
             let mut peer_volumes = peers.flat_map(|peer| &peer.volumes);
             let mut local_volumes = disk.replica.volumes.iter();
@@ -488,10 +516,11 @@ impl<'a> Domu<'a> {
         for on in &self.hosts {
             found.extend(
                 on.exclusive_disks()
-                    .filter(is_best)
+                    .filter(is_outdated_and_best)
                     .map(|disk| (disk.name(), on.host)),
             );
         }
+        // Only the first such resource is reported, with all hosts on which it is Outdated.
         let (name, _) = *found.first()?;
         found.retain(|(other, _)| *other == name);
         Some(Problem::StoppedWithOlderDisk {
@@ -504,7 +533,8 @@ impl<'a> Domu<'a> {
         })
     }
 
-    /// Whether the domU runs on no host that has answered, and its home is not among them.
+    /// Whether `on` has to report in place of the home: it is the host that runs this command, the
+    /// home has not answered, and nothing shows the domU on any host.
     fn is_only_host_to_report(&self, on: &DomuOnHost<'a>) -> bool {
         let has_home = self.home().is_some_and(|home| self.on(home).is_some());
         on.host == self.here().host
@@ -519,7 +549,8 @@ impl<'a> Domu<'a> {
         primaries.any(|link| link.host().is_none_or(|host| self.on(host).is_none()))
     }
 
-    /// The host on which a stopped domU can simply be started: its home, if that has answered.
+    /// The host on which a stopped domU can simply be started: its home if that has answered, and
+    /// otherwise the first host that wants it.
     fn host_to_start_on(&self) -> Option<&DomuOnHost<'a>> {
         if self.is_in_migration() || self.hosts.iter().any(|on| self.is_stopped_away(on)) {
             return None;
@@ -531,7 +562,7 @@ impl<'a> Domu<'a> {
         let is_wanted = |on: &&DomuOnHost<'a>| {
             on.table_hosts.is_some()
                 || on.awaits_autostart
-                || on.has_config_for_boot && is_on_drbd
+                || (on.has_config_for_boot && is_on_drbd)
                 || on.snapshot.is_some()
         };
         let home = self.home().and_then(|home| self.on(home));
@@ -584,7 +615,7 @@ fn worker_problem(on: &DomuOnHost<'_>) -> Option<Problem> {
     }
 }
 
-/// What the host could not find out about this domU alone.
+/// The read errors of a host that concern only this domU, and not the host as a whole.
 fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
     let Some(snapshot) = on.snapshot else {
         return Vec::new();
@@ -636,8 +667,9 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
 
 /// Another domU that runs on this host with the domU's disks.
 pub(super) fn other_domu_using_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
-    let mut shared = on.snapshot?.resources_used_by_others.iter();
-    let (_, user) = shared.find(|(name, _)| on.disk(name).is_none_or(|disk| !disk.is_shareable))?;
+    let mut in_use = on.snapshot?.resources_used_by_others.iter();
+    let is_exclusive = |name: &ResourceName| on.disk(name).is_none_or(|disk| !disk.is_shareable);
+    let (_, user) = in_use.find(|(name, _)| is_exclusive(name))?;
     Some(user)
 }
 

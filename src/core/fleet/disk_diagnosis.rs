@@ -1,5 +1,9 @@
 //! Finds what is wrong with one DRBD resource of a domU: its disk, its role and its links. That is
 //! a part of [`Domu::problems`].
+//!
+//! Throughout, `on` is the domU as one host has it, `disk` is one of its resources there, and a
+//! `link` is the connection from that replica to one peer. Both ends of a link often see the same
+//! problem, so several rules only decide which host reports it.
 
 use super::diagnosis::other_domu_using_disks;
 use super::disk_in_use::{only_disk_away_problem, replication_problems, unpromoted_target_problem};
@@ -18,12 +22,15 @@ impl<'a> Domu<'a> {
     pub(super) fn disk_problems(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
         let name = disk.name();
         if !disk.replica.is_up() {
-            let down = Problem::DrbdDown(name.clone());
-            return Vec::from_iter((!on.has_read_errors()).then_some(down));
+            // After a read error, the resource may only seem to be down.
+            if on.has_read_errors() {
+                return Vec::new();
+            }
+            return vec![Problem::DrbdDown(name.clone())];
         }
         let mut problems = Vec::from_iter(self.role_problem(on, disk));
         // A migration or its cleanup is not over, which explains changed options and StandAlone.
-        let is_pending = on.is_in_migration()
+        let is_cleanup_pending = on.is_in_migration()
             || on
                 .state_entry
                 .is_some_and(|entry| entry.resources_to_restore.contains(name));
@@ -32,22 +39,14 @@ impl<'a> Domu<'a> {
             problems.extend(unpromoted_target_problem(on, disk));
             let resource = on.snapshot.and_then(|snapshot| snapshot.any_replica(name));
             if resource.is_some_and(|resource| resource.is_temporarily_dual_primary())
-                && !is_pending
+                && !is_cleanup_pending
             {
                 problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
             }
             problems.extend(self.unreplicated_peer_problems(on, disk));
-            for peer in &disk.replica.peers {
-                if let Some((end, resource)) = on.snapshot.zip(resource)
-                    && let Some((what, advice)) =
-                        verify::report_differing_blocks(end, resource, peer)
-                    && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.configured))
-                {
-                    problems.push(Problem::OutOfSync(Note::new(what, [advice])));
-                }
-            }
+            problems.extend(self.out_of_sync_problems(on, disk));
         }
-        // The failed disk of a running domU is reported by the host that runs it, see above.
+        // The failed disk of a running domU is among the `replication_problems` of its host.
         if self.current_host().is_none() && disk.configured.is_some() && disk.has_failed() {
             problems.push(
                 only_disk_away_problem(disk).unwrap_or(Problem::PeerDiskFailed {
@@ -73,7 +72,7 @@ impl<'a> Domu<'a> {
                 let standalone = disk.links.iter().filter(|link| link.is_standalone());
                 let command = connect::commands(name, disk.configured, standalone);
                 Problem::TiebreakerStandAlone(name.clone(), command)
-            } else if is_pending {
+            } else if is_cleanup_pending {
                 Problem::StandAloneAfterMigration
             } else {
                 self.split_brain_suspect(on, disk)
@@ -83,18 +82,39 @@ impl<'a> Domu<'a> {
         problems
     }
 
-    /// The problem of a disk that is Primary without the domU, or Secondary below it.
+    /// The blocks that differ between this disk and its peers. A link on which the comparison of
+    /// both ends has found a mismatch is left out, because that is reported instead.
+    fn out_of_sync_problems(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
+        let Some(snapshot) = on.snapshot else {
+            return Vec::new();
+        };
+        let Some(resource) = snapshot.any_replica(disk.name()) else {
+            return Vec::new();
+        };
+        let mut problems = Vec::new();
+        for peer in &disk.replica.peers {
+            if let Some((what, advice)) = verify::report_differing_blocks(snapshot, resource, peer)
+                && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.configured))
+            {
+                problems.push(Problem::OutOfSync(Note::new(what, [advice])));
+            }
+        }
+        problems
+    }
+
+    /// The problem of a wrong role: the disk is Secondary below the running domU, Primary without
+    /// the domU, or Primary on two hosts.
     fn role_problem(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Option<Problem> {
         let name = disk.name().clone();
         if on.runs_on_secondary(disk) {
             return Some(Problem::RunningOnSecondary(name));
         }
-        let may_serve_another =
+        let may_serve_another_domu =
             disk.is_shareable && (disk.used_by.is_some() || !on.domains.is_empty());
-        if !disk.is_primary() || disk.is_shared || may_serve_another {
+        if !disk.is_primary() || disk.is_shared || may_serve_another_domu {
             return None;
         }
-        let is_dual = disk.replica.peer_is_primary();
+        let is_dual_primary = disk.replica.peer_is_primary();
         let fix = if self.is_in_migration() {
             PrimaryFix::Recover
         } else {
@@ -110,11 +130,11 @@ impl<'a> Domu<'a> {
                     Problem::ConfigHasDiskOf(name, user.clone())
                 }
                 Some(user) => Problem::DiskUsedBy(name, user.clone()),
-                None if is_dual => Problem::DualPrimary(name, fix),
+                None if is_dual_primary => Problem::DualPrimary(name, fix),
                 None => Problem::PrimaryWithoutDomu(name, fix),
             });
         }
-        if is_dual && on.is_in_migration() {
+        if is_dual_primary && on.is_in_migration() {
             return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
         }
         // A second Primary is reported here only if it has not answered. One that has answered gets
@@ -149,7 +169,7 @@ impl<'a> Domu<'a> {
         disk: &DiskOnHost<'a>,
         link: &DrbdLink<'a>,
     ) -> Option<Problem> {
-        let is_home_without_it = on.is_home()
+        let is_missing_from_home = on.is_home()
             && on.domains.is_empty()
             && !on.has_migration_in_flight()
             && !self.is_kept_off();
@@ -157,7 +177,7 @@ impl<'a> Domu<'a> {
             // That host is the problem, and is reported once for all domUs.
             Some((_, AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_))) => return None,
             Some((host, AnswerStatus::Answered)) => self.link_fix_towards(on, disk, host)?,
-            _ if is_home_without_it && self.may_have_run_on(link) => LinkFix::Failover,
+            _ if is_missing_from_home && self.may_have_run_on(link) => LinkFix::Failover,
             _ => LinkFix::Nothing,
         };
         let effect = if link.is_diskless {
@@ -167,7 +187,7 @@ impl<'a> Domu<'a> {
                 Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
                 None => LinkEffect::NotReplicated(link.connection()?.clone()),
             }
-        } else if is_home_without_it && on.sent_to().is_none() {
+        } else if is_missing_from_home && on.sent_to().is_none() {
             LinkEffect::NotAtHome
         } else {
             LinkEffect::Other
@@ -204,7 +224,8 @@ impl<'a> Domu<'a> {
                 .iter()
                 .any(|link| link.is_trying_to_connect() && link.may_lead_to(on.host))
         });
-        // If both hosts try to connect, the link is at fault, and only one of them reports it.
+        // If the other host does not try to connect, it has a problem of its own. If both try, the
+        // link is at fault, and only one of them reports it.
         if !is_trying {
             Some(LinkFix::Nothing)
         } else if self.reporting_rank(other) < self.reporting_rank(on) {
@@ -215,6 +236,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Orders the hosts. Of two with the same problem, the one with the lower rank reports it.
+    /// The host that runs the domU comes first, then its home, then the others in their order.
     fn reporting_rank(&self, on: &DomuOnHost<'a>) -> (bool, bool, Option<usize>) {
         let position = self.hosts.iter().position(|host| host.host == on.host);
         (on.running_domain().is_none(), !on.is_home(), position)

@@ -2,7 +2,21 @@
 //! that has answered has its domain, the location is inferred from DRBD's roles and the state
 //! files.
 //!
-//! An *unanswered* host is one that has given no answer, or was not asked.
+//! An *unanswered* host is one that has given no answer, or was not asked. A *link* is DRBD's
+//! connection from a replica to one peer. The *possible* links are those to unanswered hosts that
+//! may be using the domU's disks. A *shared* resource is always Primary on two hosts, so its roles
+//! do not tell where a domU is.
+//!
+//! [`Domu::locate`] decides the location, and takes the first of these that applies:
+//!
+//! 1. a host that has answered has a domain under the domU's own name;
+//! 2. DRBD shows an unanswered host as Primary, and no migration has left a domain;
+//! 3. a state file has the domU on an unanswered host, and DRBD does not contradict that;
+//! 4. a migration has left a domain under another name;
+//! 5. an unanswered host may have the domU, so its location is unknown;
+//! 6. it is stopped, or was not found at all.
+//!
+//! The other methods are small questions about the domU, for the diagnosis and the commands.
 
 use super::hosts::{AnswerStatus, Fleet, NoAnswer};
 use super::links::DrbdLink;
@@ -117,10 +131,12 @@ impl<'a> Domu<'a> {
         self.fleet.map_or(host, |fleet| fleet.address_of(host))
     }
 
+    /// The domU on this host.
     pub fn here(&self) -> &DomuOnHost<'a> {
         &self.hosts[0]
     }
 
+    /// The domU on the given host, if that has answered.
     pub fn on(&self, host: &HostName) -> Option<&DomuOnHost<'a>> {
         self.hosts
             .iter()
@@ -214,15 +230,20 @@ impl<'a> Domu<'a> {
     /// The link to a host that has not answered, and is Primary for a disk of the domU. On a shared
     /// resource that role means nothing.
     fn link_to_unanswered_primary(&self) -> Option<&DrbdLink<'a>> {
+        if self.is_only_on_shared_resources() {
+            return None;
+        }
         let mut possible_links = self.links_to_possible_hosts().into_iter();
-        possible_links.find(|link| link.is_primary() && !self.is_only_on_shared_resources())
+        possible_links.find(|link| link.is_primary())
     }
 
-    /// See [`DomuOnHost::is_only_on_shared_resources`].
+    /// Whether the domU is on a shared resource, and has no disk that is for it alone. Then no role
+    /// tells where it is.
     pub(crate) fn is_only_on_shared_resources(&self) -> bool {
         self.disks().any(|disk| disk.is_shared) && self.disks().all(|disk| disk.is_shareable)
     }
 
+    /// Whether the given host was asked, and has answered.
     pub fn reach(&self, host: &HostName) -> AnswerStatus<'a> {
         match self.fleet {
             Some(fleet) => fleet.answer_status(host),
@@ -316,8 +337,8 @@ impl<'a> Domu<'a> {
         link: &DrbdLink<'_>,
     ) -> bool {
         if link.hosts.is_empty() {
-            // drbd.conf does not name this peer, so count instead: the disk has one replica more
-            // than links, and one is unanswered unless that many hosts have answered.
+            // drbd.conf does not name this peer, so count instead. A disk with N links has N + 1
+            // replicas. If no more than N hosts have answered with it, one is unanswered.
             let answered = self
                 .hosts
                 .iter()
@@ -336,7 +357,7 @@ impl<'a> Domu<'a> {
         let is_shared_only = self.is_only_on_shared_resources();
         // Only the domU's own disks tell where it is. If it has none, the shared ones must do.
         let tells_location =
-            |disk: &&DiskOnHost<'_>| !disk.is_shareable || is_shared_only && disk.is_shared;
+            |disk: &&DiskOnHost<'_>| !disk.is_shareable || (is_shared_only && disk.is_shared);
         for disk in self.disks().filter(tells_location) {
             for link in &disk.links {
                 if self.leads_to_unanswered_host(disk, link)
@@ -369,8 +390,8 @@ impl<'a> Domu<'a> {
 
     /// Whether the link is lost, and some host counts its other end as dead for this disk.
     fn leads_to_dead_host(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
-        let same = self.disks().filter(|other| other.name() == disk.name());
-        let mut dead = same.flat_map(|other| &other.dead_hosts);
+        let replicas = self.disks().filter(|other| other.name() == disk.name());
+        let mut dead = replicas.flat_map(|other| &other.dead_hosts);
         link.is_trying_to_connect() && dead.any(|host| link.leads_only_to(host))
     }
 
@@ -379,7 +400,11 @@ impl<'a> Domu<'a> {
         if link.is_secondary() {
             return disk.is_state_fully_known();
         }
-        let Some(host) = link.host().filter(|_| !link.is_primary()) else {
+        if link.is_primary() {
+            return false;
+        }
+        // This link does not show the role, but the link from another replica may.
+        let Some(host) = link.host() else {
             return false;
         };
         self.disks()
@@ -461,7 +486,8 @@ impl<'a> Domu<'a> {
         // No disk tells which hosts could have it.
         let missing = self.all_missing_hosts();
         let is_unclear = self.here().has_read_errors() || self.here().missing_disk.is_some();
-        if !missing.is_empty() || self.hosts.len() == 1 && is_unclear {
+        let is_only_answer = self.hosts.len() == 1;
+        if !missing.is_empty() || (is_only_answer && is_unclear) {
             Location::Unknown(missing.into_iter().cloned().collect())
         } else if self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) {
             Location::Stopped
@@ -483,7 +509,9 @@ impl<'a> Domu<'a> {
             let has_disks = self.disks().next().is_some();
             return if has_disks { None } else { Some(host) };
         }
-        // It may have been forwarded to a host to which DRBD here has no connection.
+        // DRBD contradicts the entry only if it shows that host as Secondary, and no possible link
+        // may lead to it. A link that drbd.conf does not have may lead to any host. A missing link
+        // proves nothing: the domU may have been forwarded to a host that DRBD here does not know.
         let is_possible = possible_links
             .iter()
             .any(|link| link.may_lead_to(host) || !link.is_configured);
@@ -496,6 +524,7 @@ impl<'a> Domu<'a> {
         Some(host)
     }
 
+    /// All hosts of the fleet that were asked and gave no answer, whatever disks they have.
     fn all_missing_hosts(&self) -> Vec<&'a HostName> {
         let missing = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
         missing.map(|(host, _)| host).collect()

@@ -1,4 +1,8 @@
 //! Tells a resync that stands still from a slow one, by what earlier checks have recorded.
+//!
+//! Each check calls [`resync_progress`], and stores the result for the next one. A resync that is
+//! still at the same position keeps the time at which it was first seen there.
+//! [`stalled_resyncs`] reports those that have not moved for too long.
 
 use crate::core::drbd::{PeerVolume, Replica, Replication};
 use crate::core::names::ResourceName;
@@ -24,7 +28,9 @@ struct Position {
     resource: ResourceName,
     peer: String,
     volume: u32,
+    /// The KiB that are still out of sync.
     left: Option<u64>,
+    /// The progress, in hundredths of a percent.
     done: Option<u16>,
 }
 
@@ -37,13 +43,15 @@ pub(crate) fn resync_progress(
     let peers = replicas.iter().flat_map(|replica| &replica.peers);
     let mut volumes = peers.flat_map(|peer| &peer.volumes);
     // With `resync-after`, a resync is paused while another one runs. That is no stall.
-    let is_one_active = volumes.any(|volume| is_in_resync(volume) && !is_paused(volume));
+    let is_any_active = volumes.any(|volume| is_in_resync(volume) && !is_paused(volume));
     let mut found = Vec::new();
     for replica in replicas {
         for peer in &replica.peers {
             for volume in peer.volumes.iter().filter(|volume| is_in_resync(volume)) {
-                let is_shown = volume.out_of_sync_kib.is_some() || volume.sync_progress.is_some();
-                if !is_shown || is_paused(volume) && is_one_active {
+                let shows_progress =
+                    volume.out_of_sync_kib.is_some() || volume.sync_progress.is_some();
+                let waits_for_its_turn = is_paused(volume) && is_any_active;
+                if !shows_progress || waits_for_its_turn {
                     continue;
                 }
                 let position = Position {

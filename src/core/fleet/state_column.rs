@@ -1,5 +1,9 @@
 //! Sums up the state of a domU in one word, for the column STATE of `status` and the label `state`
 //! of the metrics.
+//!
+//! The state follows mostly from the domU's [`Location`]. If no host that has answered has the
+//! domU, it also matters whether the host that may have it was asked at all: a host that was not
+//! asked is no reason for alarm, and one that stays silent is.
 
 use super::hosts::AnswerStatus;
 use super::location::{Domu, Location};
@@ -83,9 +87,11 @@ impl Domu<'_> {
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
         let here = self.here();
         let was_asked = host.is_some_and(|host| self.reach(host) != AnswerStatus::NotAsked);
+        let has_left_this_host = !self.is_at_home() && (here.is_home() || here.sent_to().is_some());
+        // A host that has not answered still counts as running the domU while DRBD is connected.
         if was_asked && !self.is_shown_by_drbd() {
             DomuState::Unreachable
-        } else if !was_asked && !self.is_at_home() && (here.is_home() || here.sent_to().is_some()) {
+        } else if !was_asked && has_left_this_host {
             DomuState::Away
         } else {
             DomuState::Running
@@ -107,15 +113,15 @@ impl Domu<'_> {
         }
     }
 
-    /// Whether only tiebreakers could be running the domU unnoticed, and neither its entry nor a
-    /// state file names one of them. That keeps the domU from starting, but is no reason to show it
-    /// on such a host.
+    /// Whether the only hosts that could be running the domU unnoticed are tiebreakers, and neither
+    /// its table entry nor a state file names one of them. Such a missing host keeps the domU from
+    /// starting, but the domU is not shown as being there.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
-        let Some(entry) = self.home().and_then(|home| self.on(home)?.table_hosts) else {
+        let Some(table_hosts) = self.home().and_then(|home| self.on(home)?.table_hosts) else {
             return false;
         };
         let is_named = |host: &HostName| {
-            has_host(entry, host)
+            has_host(table_hosts, host)
                 || self
                     .state_entries()
                     .any(|state_entry| state_entry.host.same_host(host))
@@ -126,7 +132,7 @@ impl Domu<'_> {
             && !self.possible_unseen_hosts().iter().any(is_named)
     }
 
-    /// The column HOST.
+    /// The hosts that `status` shows in the column HOST. There are none if it would have to guess.
     pub(crate) fn host_column(&self) -> Vec<&HostName> {
         match &self.location {
             Location::RunningTwice(hosts) => hosts.clone(),

@@ -1,5 +1,8 @@
 //! The part of `check` that uses the model of the whole fleet: domUs that hang, failovers that
 //! would not work, and domUs that depend on this host.
+//!
+//! Each result is a [`Finding`]. It has a subject, the name of the check that has made it (such as
+//! `"drbd"` or `"failover"`), and a note with advice.
 
 use std::collections::HashSet;
 
@@ -27,18 +30,19 @@ pub(super) fn check_hangs(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Reports what the death of a host would leave down. Nothing is refused for it.
+/// Reports what the death of a host would leave down, as found by the rehearsal, which plans a
+/// failover for each host. These are warnings at most, so nothing is refused because of them.
 pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let faults = findings
         .iter()
         .filter(|finding| finding.level() == Level::Fault);
-    let with_fault: HashSet<DomuName> = faults
+    let domus_with_fault: HashSet<DomuName> = faults
         .filter_map(|finding| finding.subject().domu())
         .cloned()
         .collect();
     for risk in facts
         .rehearsal
-        .risks_not_yet_reported(&with_fault, facts.peer_answers)
+        .risks_not_yet_reported(&domus_with_fault, facts.peer_answers)
     {
         let note = risk.note(&facts.here.host);
         findings.push(Finding::warning(&risk.domu, "failover", note));
@@ -50,7 +54,8 @@ pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Vec<Finding>
 }
 
 impl HostFacts<'_> {
-    /// The warning that the other hosts cannot hold all domUs of one, unless that is accepted.
+    /// The finding that the other hosts lack the memory for all domUs of one host. It is a warning,
+    /// unless the operator has accepted that with the setting `ACCEPT_LOW_MEMORY`.
     pub(super) fn low_memory_finding(
         &self,
         about: Subject,
@@ -66,8 +71,8 @@ impl HostFacts<'_> {
 }
 
 impl Finding {
-    /// The warning for a host that has lost files which `init` would restore. `this_host` prints
-    /// it.
+    /// The warning for a host that has lost files which `init` would restore. Its advice is worded
+    /// for an operator on `this_host`.
     pub(crate) fn of_lost_files(
         host: &HostName,
         problem: &HostProblem,
@@ -106,6 +111,10 @@ impl Finding {
 
     /// The domU that this finds ready to migrate or to return.
     pub(crate) fn ready_domu(&self) -> Option<&DomuName> {
-        self.subject().domu().filter(|_| self.ready)
+        if self.ready {
+            self.subject().domu()
+        } else {
+            None
+        }
     }
 }

@@ -52,14 +52,14 @@ impl StartCause {
         matches!(self, Self::Boot | Self::DaemonRetry)
     }
 
-    /// Whether a maintenance forbids the start. It does not for a domU that was running until a
-    /// moment ago.
+    /// Whether a maintenance forbids the start. A failover and a cold move are allowed, because
+    /// their domU was running until a moment ago.
     pub(crate) fn is_blocked_by_maintenance(self) -> bool {
         !self.is_failover() && !self.is_cold_move()
     }
 
-    /// Whether SIGINT and SIGTERM may end the start. They must not keep a domU off that this
-    /// command has shut down.
+    /// Whether SIGINT and SIGTERM may end the start. In a cold move they may not, because this
+    /// command has shut the domU down, and must not leave it off.
     pub(crate) fn can_be_cancelled(self) -> bool {
         !self.is_cold_move()
     }

@@ -38,7 +38,8 @@ pub(crate) enum DiskKind<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskStack {
     pub resources: Vec<ResourceName>,
-    /// A text that is equal on two hosts if the data is the same, whatever it is called.
+    /// A text that is equal on two hosts if the data is the same, whatever it is called. It
+    /// describes the layers from the top down, and its first word stands for the top layer.
     pub identity: String,
     #[serde(default)]
     pub extent: DiskExtent,
@@ -181,7 +182,8 @@ impl DiskSnapshot {
         (path.starts_with("/dev/") && mapping::is_shell_safe(path)).then_some(path)
     }
 
-    /// What makes the disk appear on a host whose resource is Primary.
+    /// The advice that makes the disk appear on a host whose resource is Primary. Without `host`,
+    /// the advice names none.
     pub(crate) fn how_to_activate(&self, host: Option<&HostName>) -> Advice {
         let path = &self.target;
         match host {
@@ -190,7 +192,10 @@ impl DiskSnapshot {
                 // A thin pool or a snapshot that is active on two hosts destroys itself.
                 let is_plain = msg!("it is a logical volume, not thin and without a snapshot");
                 let advice = Advice::If(is_plain, command);
-                host.into_iter().fold(advice, Advice::on)
+                match host {
+                    Some(host) => advice.on(host),
+                    None => advice,
+                }
             }
             Some(host) => Advice::Do(msg!("Mount the file system with {} on {}.", path, host)),
             None => Advice::Do(msg!("Mount the file system with {}.", path)),
@@ -246,7 +251,7 @@ pub(crate) fn writable_disks_only_in<'a>(
     let is_same = |one: &DiskSnapshot, other: &DiskSnapshot| {
         let stacks = one.stack.as_ref().zip(other.stack.as_ref());
         one.target == other.target
-            || one.resource.is_some() && one.resource == other.resource
+            || (one.resource.is_some() && one.resource == other.resource)
             || stacks.is_some_and(|(one, other)| one.extent == other.extent)
     };
     disks.iter().filter(move |disk| {
@@ -285,7 +290,7 @@ pub(crate) fn start_needs_all_sharing_hosts(disks: &[DiskSnapshot]) -> bool {
     is_shared_only(disks) || !shared_resources_of(written).is_empty()
 }
 
-/// Why this program does nothing for a domU with these disks; `None` if it does.
+/// Why this program does not manage a domU with these disks. `None` if it manages the domU.
 pub(crate) fn why_unmanaged(disks: &[DiskSnapshot]) -> Option<Message> {
     if !all_resources_of(disks).is_empty() || is_shared_only(disks) {
         return None;

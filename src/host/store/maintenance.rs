@@ -14,7 +14,8 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-/// The file of the maintenance. It contains `2026-12-21T18:00:00Z new fan`, or nothing.
+/// The file of the maintenance. It has the end time and the reason, as in
+/// `2026-12-21T18:00:00Z new fan`. It is empty or missing if there is no maintenance.
 const PATH: &str = "/var/lib/xen-migrate/maintenance";
 
 /// Describes the maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new
@@ -55,9 +56,10 @@ pub(crate) fn end(system: &dyn System) -> io::Result<()> {
 /// maintenance. `None` if it takes domUs.
 pub(crate) fn why_host_refuses_domus(system: &dyn System) -> Option<Message> {
     let down = shutdown_mark::why_shutting_down(system).map(|who| shutdown_mark::refusal(&who));
-    down.or_else(|| description(system).map(|mark| msg!("the host is {}", mark)))
+    down.or_else(|| description(system).map(|state| msg!("the host is {}", state)))
 }
 
+/// Reports the file as damaged if it has text that does not begin with a time.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_text(OwnFile::Maintenance, PATH, |text| {
         let is_valid = text.trim().is_empty() || parse_end_time(text).is_some();

@@ -2,6 +2,13 @@
 //! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back until the
 //! follower lets it go on. The [`Reporter`] is in the thread that reads from xl, and the
 //! [`Listener`] in the follower's thread.
+//!
+//! Holding the stream back makes xl wait. At the end of a round, the follower uses that to choose
+//! when xl goes on; such a follower *steers*. At the end of the whole stream, it can make a last
+//! check before the handover. The follower answers only to a *tick*, an event which says that all
+//! earlier ones were reported. Its answer is to go on, to keep holding, or to stop.
+//!
+//! A *receipt* is the target's confirmation that it has passed a part of the stream on to its xl.
 
 use crate::core::migration::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
@@ -20,16 +27,17 @@ const ROUND_TAIL_BYTES: u64 = 68 * 1024;
 /// How often a follower that steers is asked while nothing happens.
 const STEERING_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Makes the two ends for one stream. `has_receipts`: whether the target sends receipts.
 pub(super) fn connect(
     follower: StreamFollower<'_>,
     has_receipts: bool,
 ) -> io::Result<(Reporter, Listener<'_>)> {
     let (to_listener, events) = channel();
     let (release, released) = channel();
-    let (bell, ring) = io::pipe()?;
+    let (wakeup_reader, wakeup_writer) = io::pipe()?;
     let reporter = Reporter {
         events: to_listener,
-        wakeup: ring,
+        wakeup: wakeup_writer,
         released,
         holds_round_ends: follower.holds_round_ends,
         holds_stream_end: follower.holds_stream_end,
@@ -40,7 +48,7 @@ pub(super) fn connect(
     let listener = Listener {
         follower,
         events,
-        wakeup: Some(bell),
+        wakeup: Some(wakeup_reader),
         release,
         is_held: false,
         confirmed: 0,
@@ -85,8 +93,9 @@ impl Reporter {
         &mut buffer[..length as usize]
     }
 
-    /// Notes that xl has written `sent` bytes, which were fed to the stream. Waits if they are the
-    /// last ones, and the follower guards the end.
+    /// Notes that xl has written `sent` bytes, which `stream` has parsed. `mark` is what the parser
+    /// has found in the latest of them. Waits if they are the last ones, and the follower holds the
+    /// end of the stream.
     pub(super) fn on_read(
         &mut self,
         stream: &StreamParser,
@@ -156,6 +165,7 @@ pub(super) struct Listener<'a> {
     release: Sender<()>,
     /// The reporter waits to be released.
     is_held: bool,
+    /// The last position from a receipt that the follower was told.
     confirmed: u64,
 }
 
@@ -177,13 +187,13 @@ impl Listener<'_> {
     /// `confirmed` is the number of bytes that all receipts so far confirm.
     pub(super) fn follow(&mut self, confirmed: u64) -> Flow {
         // Empties the wakeup pipe, and drops it once the reporter has closed it.
-        self.wakeup.take_if(|bell| {
-            let has_rung = is_readable(iter::once(bell.as_fd()), Duration::ZERO) == Ok(true);
-            has_rung && matches!(bell.read(&mut [0; 4096]), Ok(0))
+        self.wakeup.take_if(|pipe| {
+            let is_ready = is_readable(iter::once(pipe.as_fd()), Duration::ZERO) == Ok(true);
+            is_ready && matches!(pipe.read(&mut [0; 4096]), Ok(0))
         });
         // The follower may take long over an event, and more receipts arrive meanwhile. It gets a
         // tick only when it knows all receipts, so after an event the tick waits for the next call.
-        let mut is_up_to_date = true;
+        let mut may_tick = true;
         if confirmed > self.confirmed {
             self.confirmed = confirmed;
             (self.follower.on_event)(MemoryCopyEvent::Confirmed(confirmed));
@@ -194,12 +204,12 @@ impl Listener<'_> {
                 MemoryCopyEvent::Complete { .. } => self.follower.holds_stream_end,
                 _ => false,
             };
-            // `Confirmed` does not put off the tick. Without frames it comes all the time, and the
-            // follower checks its deadline only at a tick.
-            is_up_to_date &= matches!(event, MemoryCopyEvent::Confirmed(_));
+            // `Confirmed` does not put off the tick. Without receipts it comes all the time, and
+            // the follower checks its deadline only at a tick.
+            may_tick &= matches!(event, MemoryCopyEvent::Confirmed(_));
             (self.follower.on_event)(event);
         }
-        if !is_up_to_date {
+        if !may_tick {
             return Flow::Continue;
         }
         match (self.follower.on_event)(MemoryCopyEvent::Tick) {
