@@ -1,5 +1,6 @@
-//! Recognises the commands that name domUs, so that advice can repeat one that has to be typed on
-//! another host.
+//! Turns a parsed command line into a [`TypedCommand`]: its text, the domUs that it names, and what
+//! it wants to do with them. If the operator has typed it on the wrong host, the advice can then
+//! repeat it for the right one.
 
 use crate::applets::arguments::{Applet, applet_name};
 use crate::cli::migrate::{DomuArgument, MigrateArgs};
@@ -9,8 +10,8 @@ use crate::core::names::{DomuName, join};
 use crate::core::right_host::{CommandIntent, TypedCommand};
 use crate::system::quoted;
 
-/// The command as it was typed, if it names domUs. `None` also for the forms that programs use,
-/// which must not wait for other hosts.
+/// The command as it was typed. `None` for a verb that takes no domU, and for the forms that
+/// programs use, such as `--json`: finding the right host would make them wait for other hosts.
 pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> {
     let (intent, domus) = match applet {
         Applet::XenMigrate(cli) => intent_of_xen_migrate(&cli.verb)?,
@@ -18,10 +19,10 @@ pub(super) fn command(applet: &Applet, argv: &[String]) -> Option<TypedCommand> 
         _ => return None,
     };
     let (program, args) = argv.split_first()?;
-    let args = join(args.iter().map(|word| quoted(word)), " ");
+    let quoted_args = join(args.iter().map(|word| quoted(word)), " ");
     let migrate = migrate_args(applet);
     Some(TypedCommand {
-        line: format!("{} {args}", applet_name(program)),
+        line: format!("{} {quoted_args}", applet_name(program)),
         intent,
         domus,
         to: migrate.and_then(|args| args.to.clone()),
@@ -43,6 +44,7 @@ fn migrate_args(applet: &Applet) -> Option<&MigrateArgs> {
 
 /// What a verb of `xen-migrate` wants, and the domUs that it names.
 fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
+    // `selected_domus([])` gives only the domUs that were named: `ALL` adds none.
     Some(match verb {
         XenMigrateVerb::Migrate(args) if !args.which.json => {
             (CommandIntent::Migrate, args.which.selected_domus([]))
@@ -59,12 +61,14 @@ fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<Do
         XenMigrateVerb::History(args) if !args.json => {
             (CommandIntent::NeedsTableEntry, vec![args.domu.clone()?])
         }
-        XenMigrateVerb::Status(args) if !args.json && args.output.is_none() => {
-            (CommandIntent::NeedsRunningDomain, names(&args.domus))
-        }
-        XenMigrateVerb::Check(args) if !args.json && args.output.is_none() => {
-            (CommandIntent::NeedsTableEntry, names(&args.domus))
-        }
+        XenMigrateVerb::Status(args) if !args.json && args.output.is_none() => (
+            CommandIntent::NeedsRunningDomain,
+            valid_domu_names(&args.domus),
+        ),
+        XenMigrateVerb::Check(args) if !args.json && args.output.is_none() => (
+            CommandIntent::NeedsTableEntry,
+            valid_domu_names(&args.domus),
+        ),
         XenMigrateVerb::Failover(args) => return intent_of_failover(args),
         _ => return None,
     })
@@ -92,6 +96,6 @@ fn intent_of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuNam
     }
 }
 
-fn names(words: &[String]) -> Vec<DomuName> {
+fn valid_domu_names(words: &[String]) -> Vec<DomuName> {
     words.iter().filter_map(|word| word.parse().ok()).collect()
 }

@@ -1,5 +1,7 @@
-//! `rebalance --dry-run`: makes the checks of each migration, and plans them together as `migrate
-//! ALL` does, which adds up their memory.
+//! `rebalance --dry-run`: foresees whether the domUs that are away could migrate home.
+//!
+//! Each migration is first checked by itself. Those that pass are then planned together, as for
+//! `migrate ALL`, because a home needs enough memory for all of its domUs.
 
 use crate::core::advice::Note;
 use crate::core::batch::BlockedDomu;
@@ -28,16 +30,18 @@ struct HomewardSnapshots {
     target: DomuSnapshot,
 }
 
-/// Prints what speaks against these migrations, and returns the exit codes for that.
+/// Prints what speaks against migrating these domUs home. Returns an exit code for each domU, and a
+/// further one for each that is blocked only in the plan of all migrations.
 pub(super) fn check_migrations_home(
     context: Context<'_>,
     us: &HostName,
     visitors: &[Visitor],
 ) -> Vec<Exit> {
     let mut planner = Planner::default();
-    let (mut exits, mut leaving) = (Vec::new(), Vec::new());
+    let mut exits = Vec::new();
+    let mut leaving = Vec::new();
     for visitor in visitors {
-        let snapshots = match inspect(context, us, visitor) {
+        let snapshots = match inspect_both_hosts(context, us, visitor) {
             Ok(snapshots) => snapshots,
             Err(failure) => {
                 context.err(msg!("{}: {}", visitor.domu, failure.text()));
@@ -74,12 +78,13 @@ pub(super) fn check_migrations_home(
     exits
 }
 
-fn inspect(
+fn inspect_both_hosts(
     context: Context<'_>,
     us: &HostName,
     visitor: &Visitor,
 ) -> CommandResult<HomewardSnapshots> {
     let (system, domu) = (context.system, &visitor.domu);
+    // The snapshot also shows the resources in `known`, even if that host's config lacks them.
     let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
         if host.same_host(us) {
             let host_state = session::host_state(context)?;
@@ -88,7 +93,8 @@ fn inspect(
         Ok(RemoteHost::new(system, us, host).inspect(domu, known)?)
     };
     let source = inspect(&visitor.host, &[])?;
-    let target = inspect(&visitor.home, &Vec::from_iter(source.resources().cloned()))?;
+    let resources: Vec<ResourceName> = source.resources().cloned().collect();
+    let target = inspect(&visitor.home, &resources)?;
     Ok(HomewardSnapshots { source, target })
 }
 
@@ -104,8 +110,8 @@ fn add_to_plan(
         ..Migration::to(home, Moment::from(context.system.now()))
     };
     let mut choice = planner.check_target(&snapshots.source, &snapshots.target, &migration);
-    let unwilling = precheck::refusal_to_send(&snapshots.source, home);
-    choice.objections.extend(unwilling);
+    let refusal_of_source = precheck::refusal_to_send(&snapshots.source, home);
+    choice.objections.extend(refusal_of_source);
     planner.add_if_possible_alone(&snapshots.source, vec![choice])
 }
 

@@ -1,4 +1,5 @@
-//! The state that all parts of one `migrate` or `reverse` for several domUs share.
+//! The state that all parts of one `migrate` or `reverse` for several domUs share, and the
+//! inspections of this host that keep it up to date.
 
 use crate::batch::request::BatchRequest;
 use crate::core::command::OwnCommand;
@@ -26,9 +27,9 @@ pub(super) struct BatchRun<'a> {
     pub here: HostState,
     /// What `migrate --shutdown` has migrated, here or in an earlier run.
     pub evacuated: EvacuatedDomus,
-    /// Every migration that was begun in this run.
+    /// The domU and the other host of every migration that was begun in this run.
     pub tried_migrations: BTreeSet<(DomuName, HostName)>,
-    /// The domUs that crashed when they arrived, with their targets.
+    /// The domUs that crashed when they arrived, as pairs of target and domU.
     pub crashes: Vec<(HostName, DomuName)>,
     /// The domUs that `--wait` does not try again.
     pub given_up_domus: Vec<DomuName>,
@@ -51,12 +52,13 @@ impl<'a> BatchRun<'a> {
         }
     }
 
+    /// Updates `here` before migrations are begun. A failure may say that nothing was changed.
     pub(crate) fn inspect_here(&mut self) -> Result<(), Failure> {
         self.here = session::host_state(self.context)?.prefetch_for_many_domus(self.context.system);
         Ok(())
     }
 
-    /// Inspects this host again, after migrations were begun.
+    /// Updates `here` after migrations were begun. A failure says that domUs may have moved.
     pub(crate) fn inspect_here_again(&mut self) -> Result<(), Failure> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let here = inspect::host_state(system, toolstack).map_err(inspection_failure)?;
@@ -77,6 +79,7 @@ pub(super) fn retry_inspection<T, E>(
             result => return result,
         };
     }
+    // The last attempt.
     inspect()
 }
 

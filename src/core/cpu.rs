@@ -4,6 +4,10 @@
 //! compared with the target, and not its present host. Xen itself compares only the highest leaves
 //! (`x86_cpu_policies_are_compatible`), and drops missing features without a word: the guest then
 //! crashes when it uses one.
+//!
+//! Three tables name the bits that are compared. A target that lacks one of `INSTRUCTIONS` or
+//! `SPECULATION_CONTROLS` cannot run the domU ([`Cpuid::mismatch`]). One that lacks `MITIGATIONS`
+//! runs it less safely ([`Cpuid::missing_mitigations`]).
 
 use serde::{Deserialize, Serialize};
 
@@ -47,17 +51,19 @@ const EBX: usize = 1;
 const ECX: usize = 2;
 const EDX: usize = 3;
 
+/// The number of the first extended leaf.
 const EXTENDED: u32 = 0x8000_0000;
 
-/// The leaves whose eax is the highest basic leaf, subleaf of 7, and extended leaf.
+/// The leaves whose eax tells how far CPUID goes: leaf 0 has the highest basic leaf, leaf 7 its own
+/// highest subleaf, and the first extended leaf the highest extended one.
 const HIGHEST_LEAF_QUERIES: [u32; 3] = [0, 7, EXTENDED];
 
 /// The register `IA32_ARCH_CAPABILITIES`. No CPUID leaf has this number, so it is stored as one:
 /// the low half in eax, the high half in edx.
 pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
-/// Leaves and subleaves that older versions do not send. They are kept even if they are all zeros,
-/// so that a missing one means unknown.
+/// The leaves, as (leaf, subleaf), that older releases of this program do not send. This release
+/// keeps them even if they are all zeros, so a missing one means "unknown" and not "no features".
 const OPTIONAL_LEAVES: [(u32, u32); 3] = [(7, 2), (EXTENDED + 0x21, 0), (ARCH_CAPS, 0)];
 
 /// Some bits of one register, with their names.
@@ -140,7 +146,7 @@ const MITIGATIONS: &[Features] = &[
 ];
 
 impl Cpuid {
-    /// Keeps the leaves that are compared. `None` without the first, which every CPU has.
+    /// Keeps the leaves that are compared. `None` if leaf 0 is missing, which every CPU has.
     pub fn new(mut leaves: Vec<Leaf>) -> Option<Cpuid> {
         leaves.retain(is_compared);
         let mut cpuid = Cpuid(leaves);
@@ -186,6 +192,7 @@ impl Cpuid {
         self.missing_features(host, MITIGATIONS)
     }
 
+    /// The names of the bits in `table` that this CPUID has and `host` lacks.
     fn missing_features(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
         let mut names = Vec::new();
         for features in table {

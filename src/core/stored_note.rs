@@ -1,15 +1,19 @@
 //! The forms in which a [`Message`] and a [`Note`] are stored, and sent to another host.
 //!
-//! Released versions read only English text. The parts go beside that text, where those versions
-//! do not look, so that the reader can translate a message and tell its advice apart.
+//! A message consists of parts: sentences that can be translated, commands, and plain text. A note
+//! is a message with advice. Each is stored twice:
+//!
+//! * As English text, which is all that released versions read. See `as_lines` and `from_text`.
+//! * As its parts, under a key that those versions ignore, so that a newer reader can translate it
+//!   and tell the advice apart. See [`StoredMessage`] and [`StoredNote`].
 
 use crate::core::advice::{Advice, Note};
 use crate::core::message::{Message, MessagePart};
 use crate::core::names::HostName;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A note as released versions have it in the boot state: one text, with each advice on an indented
-/// line.
+/// For `#[serde(with)]`: a note as released versions have it in the boot state. That is one text,
+/// with each advice on an indented line.
 pub(crate) mod as_lines {
     use crate::core::advice::{Advice, Note};
     use crate::core::message::{Message, ToMessage};
@@ -52,6 +56,7 @@ enum StoredPart {
         sentence: String,
         values: Vec<StoredMessage>,
     },
+    /// Text that an older release has written without parts.
     OfOlderRelease {
         english: String,
     },
@@ -119,9 +124,10 @@ struct StoredAdvice {
     kind: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     command: String,
-    /// The condition, or the whole sentence.
+    /// The condition of `if`, or the sentence of `do`.
     #[serde(skip_serializing_if = "StoredMessage::is_empty")]
     text: StoredMessage,
+    /// The host on which the advice is to be followed.
     #[serde(skip_serializing_if = "Option::is_none")]
     host: Option<HostName>,
 }

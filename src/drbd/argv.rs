@@ -1,7 +1,8 @@
-//! The commands of `drbdadm` and `drbdsetup`, and their time limits.
+//! Builds the command lines of `drbdadm` and `drbdsetup`, each as a [`Call`] with a time limit.
+//! Nothing is run here.
 //!
-//! drbdadm has limits of its own, but waits 121 s for a promotion on 8.3, and up to 600 s in later
-//! versions.
+//! drbdadm has time limits of its own, but they can be long: it waits 121 s for a promotion on 8.3,
+//! and up to 600 s in later versions.
 
 use crate::core::drbd::{DrbdVersion, Options, ResourceConfig};
 use crate::core::names::ResourceName;
@@ -36,13 +37,15 @@ pub(crate) fn show_all() -> Call {
     Call::new("drbdsetup", ["show"]).with_time_limit(QUERY_TIMEOUT)
 }
 
+/// A call of `drbdadm` that changes something.
 pub(super) fn change(args: &[&str], limit: Duration) -> Call {
     Call::new("drbdadm", args.iter().copied())
         .with_time_limit(limit)
         .marked_as_change()
 }
 
-/// What `drbdadm primary` runs: one call on DRBD 9, and one for each volume on DRBD 8.
+/// The calls of `drbdsetup` that promote a resource, as `drbdadm primary` would run them: one on
+/// DRBD 9, and one for each volume on DRBD 8.
 pub(super) fn primary(version: DrbdVersion, configured: &ResourceConfig) -> Vec<Call> {
     let minors = configured.volumes.iter().map(|v| v.minor.to_string());
     match version {
@@ -61,7 +64,8 @@ fn set_role(args: [&str; 2]) -> Call {
 /// The calls that change the options from `present` to `wanted`; none when they are the same.
 ///
 /// On 8.4 `fencing` is strengthened before two Primaries are allowed, and weakened after they are
-/// forbidden.
+/// forbidden. On 8.3 they cannot be changed at run time, so the error says what to put into
+/// drbd.conf.
 pub fn set_options(
     version: DrbdVersion,
     resource: &ResourceName,
@@ -104,8 +108,9 @@ pub fn set_options(
                     CHANGE_TIMEOUT,
                 ));
             }
-            let relaxes = strength(&wanted.fencing) < strength(&present.fencing);
-            if relaxes && !wanted.two_primaries {
+            let weakens_fencing = strength(&wanted.fencing) < strength(&present.fencing);
+            if weakens_fencing && !wanted.two_primaries {
+                // Forbid two Primaries first.
                 calls.reverse();
             }
             Ok(calls)
@@ -124,6 +129,7 @@ pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
     )
 }
 
+/// The command-line flags for `fencing` and for `allow-two-primaries`, in that order.
 fn flags(options: &Options) -> (String, &'static str) {
     let two_primaries = if options.two_primaries {
         "--allow-two-primaries=yes"

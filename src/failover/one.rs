@@ -2,7 +2,10 @@
 //! starts the domU, and updates the state files.
 //!
 //! It runs for `failover DOMU`, for each domU of a `failover ALL`, and for Pacemaker after fencing.
-//! The [`StartCause`] tells these apart.
+//! The [`StartCause`] tells these apart: `Failover` is the first, and `FailoverOfHost` the second.
+//!
+//! A resource is *forced* if it is promoted although a peer is not connected. It is *unrestored* if
+//! its DRBD options still differ from drbd.conf after the start, which leaves work for `recover`.
 
 use super::abandoned;
 use super::by_lists;
@@ -152,8 +155,9 @@ fn attempt_failover(
         check_confirmed(&plan, confirmed).map_err(|refusal| refusal.failure(domu, &args.dead))?;
     }
 
+    // Warn the operator, and end here if this is a dry run or a confirmation is needed.
     let in_fleet = fleet.domu(domu);
-    let peer_snapshots: Vec<_> = in_fleet.hosts[1..]
+    let peer_snapshots: Vec<_> = on_other_hosts(&in_fleet)
         .iter()
         .filter_map(|there| there.snapshot)
         .collect();
@@ -173,6 +177,7 @@ fn attempt_failover(
         return Ok(AttemptEnd::NeedsConfirmation(plan.dead_hosts));
     }
 
+    // Start the domU, with a record in the history.
     let reason = Some(args.reason.trim());
     let context = Context { reason, ..context };
     let mut recording = HistoryRecorder::begin(context, Operation::Failover, domu).with_target(&us);
@@ -190,24 +195,23 @@ fn attempt_failover(
         snapshot: &snapshot,
         plan: &plan,
     };
-    // `unrestored` has the resources whose DRBD options still differ from drbd.conf afterwards.
     let StartResult {
-        outcome: result,
+        outcome,
         resources_to_restore: unrestored,
         ..
     } = start::start(context, &session, args, checked, entry.as_ref(), queued)?;
-    let StartOutcome::Started(warning) = &result else {
+    let StartOutcome::Started(warning) = &outcome else {
         recording.end(Exit::Failed);
-        let failure = single::not_started(domu, Exit::Failed, result.evidence().to_message());
-        let Some(entry) = &entry else {
-            return Err(failure);
-        };
-        restore_state_entry(&session, &here, entry, &unrestored)?;
-        if unrestored.is_empty() {
-            return Err(failure);
+        let mut failure = single::not_started(domu, Exit::Failed, outcome.evidence().to_message());
+        if let Some(entry) = &entry {
+            restore_state_entry(&session, &here, entry, &unrestored)?;
+            if !unrestored.is_empty() {
+                failure = failure.with_advice(Advice::recover(domu));
+            }
         }
-        return Err(failure.with_advice(Advice::recover(domu)));
+        return Err(failure);
     };
+
     // The domU runs. The rest records that, and cleans up.
     recording.end(Exit::Done);
     reconnect_third_hosts(&session, &snapshot, &unrestored);
@@ -216,23 +220,69 @@ fn attempt_failover(
     }
     record_placement(context, &in_fleet, &planned, &plan);
     if !cause.is_for_cluster() && has_unconnected_peer {
-        let declaration = Declaration {
-            hosts: plan.dead_hosts.clone(),
-            disks: plan.forced_resources.clone(),
-            domus: vec![domu.clone()],
-            disk_owners: plan
-                .forced_resources
-                .iter()
-                .map(|name| (name.clone(), domu.clone()))
-                .collect(),
-            ..Declaration::default()
-        };
-        save_declaration(context, &us, &declaration);
+        save_declaration(context, &us, &declaration_for(domu, &plan));
     }
     let reminder = match &entry {
         Some(entry) => update_state_file_at_home(&mut session, &fleet, entry, &unrestored)?,
         None => update_state_file_away_from_home(&session, &here, &plan)?,
     };
+    print_success(context, &us, domu, warning, reminder);
+    // This releases the domU's lock.
+    drop(session);
+    if cause != StartCause::Failover {
+        return Ok(AttemptEnd::Done(Exit::Done));
+    }
+    let exit = finish_single_failover(context, &us, domu, &snapshot, &plan);
+    Ok(AttemptEnd::Done(exit))
+}
+
+/// The last steps of `failover DOMU`: declares the hosts dead for other domUs too, and compares the
+/// disks with those of connected hosts. `failover ALL` compares them when all its domUs run.
+fn finish_single_failover(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    snapshot: &DomuSnapshot,
+    plan: &FailoverPlan,
+) -> Exit {
+    if !plan.forced_resources.is_empty() {
+        running::declare_dead_for_other_domus(context, domu, &plan.dead_hosts);
+    }
+    if snapshot.hosts_to_compare_with().is_empty() {
+        return Exit::Done;
+    }
+    replicas::repair(context, us, domu, RepairScope::Generations)
+}
+
+/// What each host other than this one has of the domU.
+fn on_other_hosts<'d, 'a>(domu: &'d Domu<'a>) -> &'d [DomuOnHost<'a>] {
+    &domu.hosts[1..]
+}
+
+/// The declaration that the plan's hosts are dead, for the forced resources of this domU.
+fn declaration_for(domu: &DomuName, plan: &FailoverPlan) -> Declaration {
+    Declaration {
+        hosts: plan.dead_hosts.clone(),
+        disks: plan.forced_resources.clone(),
+        domus: vec![domu.clone()],
+        disk_owners: plan
+            .forced_resources
+            .iter()
+            .map(|name| (name.clone(), domu.clone()))
+            .collect(),
+        ..Declaration::default()
+    }
+}
+
+/// Says that the domU runs, with the `warning` of its start, which may be empty.
+fn print_success(
+    context: Context<'_>,
+    us: &HostName,
+    domu: &DomuName,
+    warning: &Message,
+    reminder: Option<Message>,
+) {
+    let console = context.console;
     if !warning.is_empty() {
         console.print_message(To::Err, &msg!("{}: {}", domu, warning));
     }
@@ -240,20 +290,6 @@ fn attempt_failover(
     if let Some(reminder) = reminder {
         console.print_message(To::Warning, &reminder);
     }
-    drop(session);
-    if cause == StartCause::Failover && has_unconnected_peer {
-        running::declare_dead_for_other_domus(context, domu, &plan.dead_hosts);
-    }
-    // `failover ALL` compares the disks when all its domUs run.
-    if cause == StartCause::Failover && !snapshot.hosts_to_compare_with().is_empty() {
-        return Ok(AttemptEnd::Done(replicas::repair(
-            context,
-            &us,
-            domu,
-            RepairScope::Generations,
-        )));
-    }
-    Ok(AttemptEnd::Done(Exit::Done))
 }
 
 /// Prints what the operator should know before the domU is started.
@@ -295,7 +331,8 @@ fn print_warnings(
 }
 
 /// Reconnects the third hosts that an interrupted migration has disconnected. Nothing would do that
-/// once its entry is gone, and no host counts as dead for a disk that is StandAlone.
+/// once the migration's state entry is gone. The disk must not stay StandAlone, because a
+/// declaration that a host is dead does not hold for such a disk.
 fn reconnect_third_hosts(
     session: &Session<'_>,
     before: &DomuSnapshot,
@@ -323,7 +360,8 @@ fn record_placement(
     plan: &FailoverPlan,
 ) {
     let us = domu.here().host;
-    // The start mark comes first, because only a mark replaces notes that are damaged.
+    // The mark that the domU was started comes first. If the file with the domU's notes is damaged,
+    // only writing a mark replaces it.
     let order = placement::stop_or_start_order(context, us);
     placement::record(context, domu, PlacementEvent::Started(&order));
     if plan.permit.cause().is_for_cluster() {
@@ -377,7 +415,7 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
     if domu.hosts.iter().any(|on_host| !on_host.domains.is_empty()) {
         return None;
     }
-    let other_hosts = &domu.hosts[1..];
+    let other_hosts = on_other_hosts(&domu);
     let host = other_hosts.iter().find(|there| there.can_start())?.host;
     let text = msg!("{} cannot start here, but {} has its disks.", name, host);
     let advice = OwnCommand::failover(name).as_fix().on(host);
@@ -483,8 +521,9 @@ fn remove_visitor_entries_on_peers(
     entry: &StateEntry,
 ) -> bool {
     let us = &fleet.here.host;
-    let mut is_released = false;
-    for there in &fleet.domu(&entry.domu).hosts[1..] {
+    let mut is_entry_host_clean = false;
+    let in_fleet = fleet.domu(&entry.domu);
+    for there in on_other_hosts(&in_fleet) {
         let is_our_visitor = there.state_entry.is_some_and(|state_entry| {
             matches!(
                 state_entry.state,
@@ -499,7 +538,7 @@ fn remove_visitor_entries_on_peers(
                 continue;
             }
         }
-        is_released |= there.host.same_host(&entry.host);
+        is_entry_host_clean |= there.host.same_host(&entry.host);
     }
-    is_released
+    is_entry_host_clean
 }

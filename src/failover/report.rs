@@ -1,5 +1,9 @@
 //! What `failover ALL` prints about the domUs of a dead host. Nothing here asks a question or
 //! changes anything.
+//!
+//! [`Orphans`] has the domUs that are down, sorted by what the failover does with them. In the
+//! arguments, `dead` is the host that the command is for, and `args.dead` has those of `--dead`.
+//! Most advice repeats the operator's command with the same options, for another host or domU.
 
 use super::by_lists;
 use super::overlooked;
@@ -46,8 +50,8 @@ pub(super) fn print_findings(
     may_be_down || lacks_config
 }
 
-/// Says that no domU is down. It says "no other" if `--except` or [`print_findings`] has named one
-/// that may be.
+/// Says that no domU is down. It says "no other domU" if one that may be down was left out by
+/// `--except`, or named by [`print_findings`]. `has_overlooked` is the result of that function.
 pub(super) fn print_nothing_to_start(
     context: Context<'_>,
     selection: &OrphanSelection<'_>,
@@ -83,12 +87,12 @@ pub(super) fn print_risks(
     uncertain: &[DomuName],
 ) {
     let us = &fleet.here.host;
-    let dead = join(named_dead_hosts(args, dead), ", ");
+    let dead_names = join(named_dead_hosts(args, dead), ", ");
     let text = msg!("Can be started on {}: {}", us, join(domus, ", "));
     context.console.print_message(To::Out, &text);
     let text = msg!(
         "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",
-        dead
+        dead_names
     );
     context.console.print_message(To::Err, &text);
     let named = fleet.domus_named(domus);
@@ -106,7 +110,7 @@ pub(super) fn print_risks(
     if !uncertain.is_empty() {
         let text = msg!(
             "WARNING: the data here may be older than on {}: {}",
-            dead,
+            dead_names,
             join(uncertain, ", ")
         );
         context.console.print_message(To::Err, &text);
@@ -162,7 +166,8 @@ pub(super) fn print_possibly_stale_domus(
 
 /// Prints what is left for a person: the domUs that other hosts can start, those whose data may be
 /// old, those that no host can start, and those that may be stopped on purpose or running
-/// elsewhere. The old data of the domUs in `reported` has been mentioned already.
+/// elsewhere. `reported` has the domUs of which the operator was already told that their data may
+/// be old.
 pub(super) fn print_remaining_orphans(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -171,7 +176,42 @@ pub(super) fn print_remaining_orphans(
     orphans: &Orphans,
     reported: &[DomuName],
 ) {
-    let (console, us) = (context.console, &fleet.here.host);
+    let us = &fleet.here.host;
+    print_startable_elsewhere(context, args, dead, fleet, orphans);
+    let mut unstartable = Vec::new();
+    for orphan in &orphans.to_start {
+        let domu = &orphan.domu;
+        let Some(host) = &orphan.start_on else {
+            unstartable.push(domu);
+            continue;
+        };
+        // `disk` is set if the data on the host that could start the domU may be old.
+        if let Some(disk) = &orphan.disk
+            && !reported.contains(domu)
+        {
+            let advice = failover_advice_if(args, domu, msg!("its last writes may be lost"));
+            let advice = advice.on(host).as_seen_from(us);
+            let text = old_data_message(domu, host, disk);
+            context
+                .console
+                .print_with_advice(To::Out, &text, &[advice], 2);
+        }
+    }
+    if !unstartable.is_empty() {
+        print_unstartable(context, fleet, unstartable);
+    }
+    print_doubtful_orphans(context, args, us, orphans);
+}
+
+/// Names the domUs that each other host can start, with the `failover ALL` to type there.
+fn print_startable_elsewhere(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    dead: &HostName,
+    fleet: &Fleet,
+    orphans: &Orphans,
+) {
+    let console = context.console;
     let reason = quoted(args.reason.trim());
     let failover_all = OwnCommand::FailoverAll {
         host: dead,
@@ -179,6 +219,7 @@ pub(super) fn print_remaining_orphans(
         except: &args.except,
         reason: Some(&reason),
     };
+    // The first inventory is that of this host.
     for inventory in &fleet.inventories()[1..] {
         let (host, ready) = (&inventory.host, orphans_ready_on(orphans, &inventory.host));
         if !ready.is_empty() {
@@ -186,51 +227,52 @@ pub(super) fn print_remaining_orphans(
             console.print_with_advice(To::Out, &text, &[failover_all.as_fix().on(host)], 2);
         }
     }
-    let mut unstartable = Vec::new();
-    for orphan in &orphans.to_start {
-        // `disk` is set if the data on the host that could start the domU may be old.
-        match (&orphan.domu, &orphan.start_on, &orphan.disk) {
-            (domu, None, _) => unstartable.push(domu),
-            (domu, ..) if reported.contains(domu) => {}
-            (domu, Some(host), Some(disk)) => {
-                // A disk that is UpToDate is in doubt because of its connection, so that is named.
-                let disk = match disk {
-                    Disk::UpToDate => Connection::StandAlone.to_string(),
-                    disk => disk.to_string(),
-                };
-                let text = msg!(
-                    "{} is not started: its data on {} may be old (DRBD {}).",
-                    domu,
-                    host,
-                    disk
-                );
-                let advice = failover_advice_if(args, domu, msg!("its last writes may be lost"));
-                console.print_with_advice(To::Out, &text, &[advice.on(host).as_seen_from(us)], 2);
-            }
-            (_, Some(_), None) => {}
+}
+
+/// Says that a domU is not started because its data on `host` may be old.
+fn old_data_message(domu: &DomuName, host: &HostName, disk: &Disk) -> Message {
+    // A disk that is UpToDate is in doubt because of its connection, so that is named.
+    let drbd_state = match disk {
+        Disk::UpToDate => Connection::StandAlone.to_string(),
+        disk => disk.to_string(),
+    };
+    msg!(
+        "{} is not started: its data on {} may be old (DRBD {}).",
+        domu,
+        host,
+        drbd_state
+    )
+}
+
+/// Names the domUs that no host can start, and any split brain of a shared resource under them.
+fn print_unstartable(context: Context<'_>, fleet: &Fleet, domus: Vec<&DomuName>) {
+    let console = context.console;
+    let text = msg!(
+        "No host that answers has the config and usable disks of: {}",
+        join(&domus, ", ")
+    );
+    console.print_message(To::Err, &text);
+    let mut splits = Vec::new();
+    for found in fleet.domus_named(domus).iter().flat_map(Domu::problems) {
+        if let Problem::SharedSplit(split) = found.problem {
+            splits.push(split.note());
         }
     }
-    if !unstartable.is_empty() {
-        let text = msg!(
-            "No host that answers has the config and usable disks of: {}",
-            join(&unstartable, ", ")
-        );
-        console.print_message(To::Err, &text);
-        let mut splits = Vec::new();
-        for found in fleet
-            .domus_named(unstartable)
-            .iter()
-            .flat_map(Domu::problems)
-        {
-            if let Problem::SharedSplit(split) = found.problem {
-                splits.push(split.note());
-            }
-        }
-        splits.dedup();
-        for note in splits {
-            console.print_with_advice(To::Err, &note.what, &note.advice, 2);
-        }
+    splits.dedup();
+    for note in splits {
+        console.print_with_advice(To::Err, &note.what, &note.advice, 2);
     }
+}
+
+/// Names the domUs that are not started because they may be stopped on purpose, or may be running
+/// elsewhere.
+fn print_doubtful_orphans(
+    context: Context<'_>,
+    args: &FailoverArgs,
+    us: &HostName,
+    orphans: &Orphans,
+) {
+    let console = context.console;
     for Orphan { domu, start_on, .. } in &orphans.stopped_at_home {
         let home = start_on.as_ref().unwrap_or(us);
         let advice = failover_advice_if(args, domu, msg!("it should run")).on(home);
@@ -254,8 +296,8 @@ pub(super) fn print_remaining_orphans(
     }
 }
 
-/// Warns of further absent hosts for which starts will wait. Their declaration may have been lost
-/// with the dead host.
+/// Warns of further hosts that are absent but not declared dead here, so that starts will wait for
+/// them. They may have been declared dead only on the host that has now died.
 pub(super) fn warn_of_other_absent_hosts(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -281,8 +323,8 @@ pub(super) fn warn_of_other_absent_hosts(
     }
 }
 
-/// Warns of survivors that need the declaration too. Those that have a domU to start were named by
-/// [`print_remaining_orphans`].
+/// Warns of surviving hosts on which the operator has to declare the host dead too. Those that have
+/// a domU to start are left out, because [`print_remaining_orphans`] gives the command for them.
 pub(super) fn warn_of_survivors_to_notify(
     context: Context<'_>,
     args: &FailoverArgs,

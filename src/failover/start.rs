@@ -1,4 +1,8 @@
 //! Promotes the disks and creates the domU, when a failover has passed all checks.
+//!
+//! Minutes can pass between those checks and the promotion, so the ones that matter are repeated
+//! here. In a `failover ALL` each domU has its own process, and they start in the order of a queue.
+//! Their *silence check* fails if a host that was declared dead has shown a sign of life since.
 
 use super::facts;
 use super::queue::QueuedStart;
@@ -29,8 +33,10 @@ pub(super) struct CheckedFailover<'a> {
     pub plan: &'a FailoverPlan,
 }
 
-/// Starts the domU, unless DRBD has changed since the checks. The state `entry` is saved before the
-/// promotion. `queued` is the place of the domU in a `failover ALL`.
+/// Starts the domU, unless DRBD has changed since the checks.
+///
+/// `entry` is written to the state file before the promotion. `queued` is the place of the domU in
+/// the queue of a `failover ALL`.
 pub(super) fn start(
     context: Context<'_>,
     session: &Session<'_>,
@@ -43,6 +49,8 @@ pub(super) fn start(
     let (wanted, before, plan) = (checked.check.wanted, checked.snapshot, checked.plan);
     let refused =
         |why| FailoverRefusal::NotPermitted(Note::new(why, None)).failure(domu, &args.dead);
+
+    // Wait: for a reboot elsewhere, for the turn in the queue, and for the lock for starts.
     wait_for_possible_reboot(context, before, plan)?;
     if let Some(queued) = &mut queued {
         if queued.wait_until_next_in_line() == SleepEnd::Interrupted {
@@ -51,20 +59,26 @@ pub(super) fn start(
         queued.silence_check.check_probes(system).map_err(refused)?;
     }
     let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
-    // `Starter::begin` may have waited minutes for another start, so the probes are checked again.
+    // `Starter::begin` may have waited minutes for another start, so the silence is checked again.
     if let Some(queued) = &mut queued {
         queued.silence_check.check_probes(system).map_err(refused)?;
     }
+
     // Waiting for the silent hosts has taken long, so this host is inspected and checked again.
     let host_state = checked.check.host_state.to_cache().inspect(system)?;
     signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
     let inquiry = &mut StartInquiry::new(system, &host_state)
         .skipping_absent_hosts(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
-    let now = check.snapshot(system);
+    let current = check.snapshot(system);
     let local = facts::local_facts(system, &check, args);
-    check_unchanged(plan, &DomuOnHost::of(before), &DomuOnHost::of(&now), &local)
-        .map_err(|refusal| refusal.failure(domu, &args.dead))?;
+    check_unchanged(
+        plan,
+        &DomuOnHost::of(before),
+        &DomuOnHost::of(&current),
+        &local,
+    )
+    .map_err(|refusal| refusal.failure(domu, &args.dead))?;
     if let Some(queued) = &queued {
         let drbd = &check.host_state.drbd;
         queued
@@ -72,6 +86,8 @@ pub(super) fn start(
             .check_drbd(system, drbd)
             .map_err(refused)?;
     }
+
+    // All checks still hold. Prepare the state file, promote, and create the domU.
     system.log(&format!("failover {domu}: {}", args.reason));
     unfinished::remove_migration_leftovers(context, &check.host_state, domu)?;
     if let Some(entry) = entry {
@@ -103,9 +119,11 @@ pub(super) fn update_state_entry(
         .map_err(|why| failed(why).with_advice(Advice::recover(&entry.domu)))
 }
 
-/// Waits until a domU that may be rebooting on another host would have shown up. With
-/// `allow-two-primaries` in drbd.conf, DRBD permits a second Primary after the start, so the domU
-/// would run twice.
+/// Waits until a domU that may be rebooting on another host would have shown up.
+///
+/// During a reboot its disks are Secondary for a moment, so it seems to be down. That matters with
+/// `allow-two-primaries` in drbd.conf: DRBD would let the other host promote after the start here,
+/// and the domU would run twice.
 fn wait_for_possible_reboot(
     context: Context<'_>,
     here: &DomuSnapshot,

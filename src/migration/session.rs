@@ -1,6 +1,7 @@
 //! [`Session`] is what every migration and every recovery works with. It holds the domU's lock,
 //! takes snapshots of both hosts, and does steps on either. [`Session::settle`] is the loop that
-//! inspects, decides and acts until nothing is left to do.
+//! inspects, decides and acts until nothing is left to do. Each of its decisions is a
+//! [`Settlement`]: where the domU is, the next steps, and the cleanup that is still pending.
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
@@ -54,6 +55,9 @@ const NAMELESS_DOMAIN_LIMIT: Duration = Duration::from_secs(10);
 
 /// More rounds of steps than any recovery needs. Going on beyond that is a bug.
 const MAX_ROUNDS: u32 = 20;
+
+/// After so many rounds of steps have failed in a row, [`Session::settle`] gives up.
+const MAX_FAILED_ROUNDS: u32 = 3;
 
 /// The result of [`Session::settle`]: its last decision, and the error of a step that failed.
 pub(crate) type SettlementAndError = (Settlement, Option<Message>);
@@ -220,7 +224,8 @@ impl<'a> Session<'a> {
     /// Inspects the domU on both hosts at the same time.
     pub(crate) fn inspect_both(&mut self) -> Result<BothSnapshots, Failure> {
         let (here, there) = self.inspect_here_while(RemoteHost::inspect_while)?;
-        // The peer knows only the resources of its own config of the domU.
+        // The peer was asked before the resources here were known, so it has shown only those of
+        // its own config. If one is missing, it is asked again.
         let lacks_one = |there: &DomuSnapshot| {
             let mut resources = here.resources();
             resources.any(|name| there.replica(name).is_none())
@@ -233,7 +238,8 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Inspects the domU on this host while the peer answers a request.
+    /// Inspects the domU on this host while the peer answers a request. `request` sends it, and
+    /// calls its last argument while it waits for the answer.
     fn inspect_here_while(
         &mut self,
         request: impl FnOnce(
@@ -324,31 +330,32 @@ impl<'a> Session<'a> {
     /// into one request. Prints each step before it is done.
     pub(crate) fn execute(&self, peer: &HostName, steps: &[Step]) -> Result<(), Message> {
         self.may_have_changed.set(true);
-        for steps in steps.chunk_by(|a, b| a.side == Side::There && b.side == Side::There) {
-            for step in steps {
+        // A group is one step here, or consecutive steps on the peer.
+        for group in steps.chunk_by(|a, b| a.side == Side::There && b.side == Side::There) {
+            for step in group {
                 self.context.step(step_line(step, &self.us, peer));
             }
-            if matches!(steps[0].action, Action::Resume { .. }) {
+            if matches!(group[0].action, Action::Resume { .. }) {
                 self.context
                     .warn(msg!("Resuming {}, which can take a minute ...", self.domu));
             }
-            match steps[0].side {
-                Side::Here => self.act_here(&steps[0].action, peer)?,
-                Side::There => self.act_there(steps, peer)?,
+            match group[0].side {
+                Side::Here => self.act_here(&group[0].action, peer)?,
+                Side::There => self.act_there(group, peer)?,
             }
         }
         Ok(())
     }
 
     fn act_here(&self, action: &Action, peer: &HostName) -> Result<(), Message> {
-        let cause = ActionContext {
+        let action_context = ActionContext {
             domu: self.domu.clone(),
             peer: peer.clone(),
             toolstack: self.context.toolstack,
             drbd: self.drbd.clone(),
             replicas: self.replicas.borrow().clone(),
         };
-        actions::perform_action(self.context.system, &cause, action)
+        actions::perform_action(self.context.system, &action_context, action)
             .map_err(|error| msg!("{}: {}", action.message(), error))
     }
 
@@ -381,18 +388,19 @@ impl<'a> Session<'a> {
     }
 
     /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
-    /// or to wait for. `reported`: `xl` has said that the target reported success.
+    /// or to wait for. `success_reported`: `xl` has said that the target reported success.
     pub(crate) fn settle(
         &mut self,
         migration: &Migration,
-        reported: bool,
+        success_reported: bool,
     ) -> Result<SettlementAndError, Failure> {
         let mut is_placement_saved = false;
-        let settled = self.inspect_and_act(migration, reported, &mut is_placement_saved)?;
-        if matches!(settled.0.outcome, Outcome::Arrived(_)) && !is_placement_saved {
+        let (settlement, step_error) =
+            self.inspect_and_act(migration, success_reported, &mut is_placement_saved)?;
+        if matches!(settlement.outcome, Outcome::Arrived(_)) && !is_placement_saved {
             placement::record_unconfirmed_arrival(self, migration);
         }
-        Ok(settled)
+        Ok((settlement, step_error))
     }
 
     /// The loop of [`Session::settle`]. It sets `is_placement_saved` once it is known where the
@@ -400,7 +408,7 @@ impl<'a> Session<'a> {
     fn inspect_and_act(
         &mut self,
         migration: &Migration,
-        reported: bool,
+        success_reported: bool,
         is_placement_saved: &mut bool,
     ) -> Result<SettlementAndError, Failure> {
         let system = self.context.system;
@@ -411,13 +419,14 @@ impl<'a> Session<'a> {
         let stopped_before = self.context.should_stop();
         let mut migration = migration.clone();
         let (mut rounds, mut failures, mut last_error) = (0, 0, None);
-        let mut waiting_for = Message::default();
-        let mut first_snapshots = if reported {
+        let mut announced_wait = Message::default();
+        let mut first_snapshots = if success_reported {
             self.finish_on_target(&migration)?
         } else {
             None
         };
         loop {
+            // Inspect both hosts.
             let (here, there) = match first_snapshots.take() {
                 Some(observed) => observed,
                 None => (self.inspect_here()?, self.inspect_peer()),
@@ -425,17 +434,22 @@ impl<'a> Session<'a> {
             self.last_peer_snapshot = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(start);
             // A domain without a name may be this domU, so nothing is decided while there is one.
-            let is_nameless = matches!(&there, Some(Ok(there)) if there.nameless_domain_count > 0);
-            if waited < NAMELESS_DOMAIN_LIMIT && (is_nameless || here.nameless_domain_count > 0) {
+            let peer_has_nameless =
+                matches!(&there, Some(Ok(there)) if there.nameless_domain_count > 0);
+            if waited < NAMELESS_DOMAIN_LIMIT
+                && (peer_has_nameless || here.nameless_domain_count > 0)
+            {
                 system.sleep_uninterrupted(Duration::from_secs(1));
                 continue;
             }
+
+            // Decide.
             migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
             let migrated_away = here.domain_named(DomainNameKind::MigratedAway);
             migration.was_suspended |=
                 migrated_away.is_some_and(|snapshot| snapshot.domain.state.is_suspended());
             migration.now = Moment::from(system.now());
-            let settlement = decide(&here, there.as_ref(), &migration, reported);
+            let settlement = decide(&here, there.as_ref(), &migration, success_reported);
             if !*is_placement_saved && let Some(Ok(there)) = &there {
                 *is_placement_saved =
                     placement::record_outcome(self, &settlement.outcome, &here, there);
@@ -449,6 +463,7 @@ impl<'a> Session<'a> {
             let silent_peer = is_peer_silent.then_some(&migration.to);
             let wait = reason_to_wait(&settlement, &here, silent_peer, stopped_before);
 
+            // Do the steps, and then inspect again at once unless there is a reason to wait.
             if !settlement.steps.is_empty() {
                 rounds += 1;
                 if rounds > MAX_ROUNDS {
@@ -468,7 +483,7 @@ impl<'a> Session<'a> {
                     Err(why) => {
                         self.context.step(msg!("  {}: failed: {}", self.us, why));
                         (last_error, failures) = (Some(why), failures + 1);
-                        if failures >= 3 {
+                        if failures >= MAX_FAILED_ROUNDS {
                             return Ok((settlement, last_error));
                         }
                         system.sleep_uninterrupted(Duration::from_secs(2));
@@ -478,6 +493,8 @@ impl<'a> Session<'a> {
                     continue;
                 }
             }
+
+            // End if there is nothing to wait for, or the time is up. Otherwise wait a second.
             let Some((what, limit)) = wait.filter(|(_, limit)| waited < *limit) else {
                 // If a step failed and nothing is left to do, it was done, and only its answer was
                 // lost.
@@ -485,11 +502,11 @@ impl<'a> Session<'a> {
                 return Ok((settlement, last_error.filter(|_| !is_over)));
             };
             let is_wait_announced =
-                what == waiting_for || is_peer_silent && self.has_warned_of_lost_peer.get();
+                what == announced_wait || (is_peer_silent && self.has_warned_of_lost_peer.get());
             if waited >= ANNOUNCE_WAIT_AFTER && !is_wait_announced {
                 self.context
                     .warn(msg!("Waiting up to {} s: {}", limit.as_secs(), what));
-                waiting_for = what;
+                announced_wait = what;
             }
             if stopped_before {
                 system.sleep_uninterrupted(Duration::from_secs(1));
@@ -509,7 +526,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Remembers the steps that are tried only once.
+    /// Notes in `migration` the steps that are tried only once, and gives DRBD time to connect.
     fn note_done(&self, steps: &[Step], migration: &mut Migration) {
         let before = migration.reconnected_resources.len();
         for step in steps {
@@ -586,8 +603,8 @@ impl<'a> Session<'a> {
                 });
             }
         }
-        // The target's own `migrate ALL` has ended after our checks, and before it knew of this
-        // domU. So it may be rebooted with the domU on it.
+        // Both hosts were emptied at the same time: the target's own `migrate ALL` ended after our
+        // checks, and before it knew of this domU. So it may be rebooted with the domU on it.
         if migration.empties_source
             && matches!(settlement.outcome, Outcome::Arrived(_))
             && self
@@ -612,12 +629,12 @@ impl<'a> Session<'a> {
             exit = exit.max(Exit::Failed);
             context.err(msg!("Cleanup pending: {}", what));
         }
-        // While two Primaries are allowed the domU could be started on two hosts, so no command
-        // that starts it is printed.
+        // The advice for a domU that runs nowhere would start it. It is left out if the cleanup has
+        // failed: two Primaries may still be allowed, so the domU could be started on two hosts.
         if step_error.is_none() || !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
             settlement.advice.iter().for_each(advise);
         }
-        // After a split brain there is nothing for `recover` to do.
+        // Not all that is pending needs `recover`: after a split brain it has nothing to do.
         if step_error.is_some() || settlement.needs_later_recover {
             advise(&recover_afterwards(domu));
         }
@@ -631,7 +648,7 @@ fn decide(
     here: &DomuSnapshot,
     there: Option<&Result<DomuSnapshot, PeerError>>,
     migration: &Migration,
-    reported: bool,
+    success_reported: bool,
 ) -> Settlement {
     let error = there.and_then(|there| there.as_ref().err());
     let reason = error.map(PeerError::message).unwrap_or_default();
@@ -640,7 +657,7 @@ fn decide(
         Some(Err(_)) => PeerView::Unavailable(&reason),
         None => PeerView::NoMigrationKey,
     };
-    let mut settlement = settle(here, peer, migration, reported);
+    let mut settlement = settle(here, peer, migration, success_reported);
     if let Some(advice) = error.and_then(|error| error.advice.clone())
         && !(settlement.pending.is_empty() && settlement.advice.is_empty())
     {
@@ -715,7 +732,7 @@ pub(crate) fn warn_if_unwatched(context: Context<'_>, here: &DomuSnapshot) {
     }
 }
 
-/// Inspects this host. This also ends the declarations about dead hosts that DRBD has met since.
+/// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this.
 pub(crate) fn host_state(context: Context<'_>) -> Result<HostState, Failure> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);

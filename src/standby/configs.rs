@@ -1,4 +1,8 @@
 //! Sends and takes the config of a single domU: before a migration, and for a peer without lists.
+//!
+//! The receiver stores it as a *copy*, from which it can start the domU. If the operator has put a
+//! config of their own there, the one that is sent becomes an *offer*: it waits for `check
+//! --replace-config`.
 
 use crate::core::asked::IfRequested;
 use crate::core::contact::Ability;
@@ -36,8 +40,8 @@ pub(crate) fn store_from_stdin(
     store_config(context, peer, domu, bytes)
 }
 
-/// Stores the config that an older release has sent, and discards that peer's list. The peer can
-/// only have sent a list before a downgrade, so it is out of date.
+/// Stores the config that an older release has sent, and discards that peer's list. An older
+/// release sends no lists, so any list here is from before a downgrade, and is out of date.
 pub(crate) fn store_from_older_peer(
     context: Context<'_>,
     peer: &HostName,
@@ -147,6 +151,7 @@ pub(crate) fn sync(
         None => {}
     }
 
+    // The newer mark goes to the host that has the older one.
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
         placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
         here.notes.get_or_insert_default().mark = Some(mark.clone());

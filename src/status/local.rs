@@ -21,6 +21,8 @@ use crate::host::store::last_migration;
 use crate::msg;
 use crate::system::{System, To};
 
+/// Inspects this host, collects the problems in `report`, and prints the domUs as a table or as
+/// JSON. It fails only at the end for a name that is no known domU, after showing the others.
 pub(super) fn run(
     context: Context<'_>,
     args: &StatusArgs,
@@ -32,30 +34,35 @@ pub(super) fn run(
     let (host_state, here) = (&status.host_state, &status.fleet.here);
     let domus = status.domus();
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|domu| status.knows(domu));
-    let faults = table_faults(system, host_state, (!named.is_empty()).then_some(&named));
+    let shows_all_domus = named.is_empty();
+    let faults = table_faults(system, host_state, (!shows_all_domus).then_some(&named));
 
+    // Collect the problems. Those of the whole host count only if no domU was named.
     report.add_domus(known.iter().copied());
     report.add_read_errors(&here.host, &here.read_errors);
     for domu in &known {
         report.add_problems(&domu.problems(), &here.host);
     }
     let mut config_problems_here = Vec::new();
-    if named.is_empty() {
+    if shows_all_domus {
         add_unlisted_resources(system, &status, report);
         config_problems_here = status.config_problems(system);
     }
     for problem in &config_problems_here {
         report.add_host_problem(&here.host, problem, &here.host);
     }
+
+    // Print the domUs and the problems.
     if args.json {
         json::print_local(context, &status, &domus, config_problems_here)?;
     } else {
         table::begin_screen(context, args);
-        if named.is_empty() && host_state.table.is_missing {
+        if shows_all_domus && host_state.table.is_missing {
             let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
             console.print_message(To::Err, &text);
         }
-        if !known.is_empty() || unknown.is_empty() {
+        let are_all_unknown = known.is_empty() && !unknown.is_empty();
+        if !are_all_unknown {
             let lines: Vec<_> = known.iter().map(|domu| status_line(system, domu)).collect();
             table::print(context, args, &lines);
             table::print_unmanaged_domains(context, args, &[here], &domus);
@@ -107,10 +114,11 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     line
 }
 
+/// Reports the problems of DRBD resources that belong to no domU in the output.
 fn add_unlisted_resources(system: &dyn System, status: &LocalStatus, report: &mut ProblemReport) {
-    for split in status.stray_replica_problems(system) {
+    for problem in status.stray_replica_problems(system) {
         let advice = OwnCommand::RecoverAll.as_fix();
-        report.add(Subject::Drbd, Note::new(split.what, [advice]));
+        report.add(Subject::Drbd, Note::new(problem.what, [advice]));
     }
     for (host, resources) in status.unconnected_hosts() {
         let what = msg!("not connected to {}: {}", host, join(resources, ", "));

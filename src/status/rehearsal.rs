@@ -1,5 +1,8 @@
 //! Reports which domUs would stay down if a host died now, for `status --fleet` and `check`. A
 //! [`Rehearsal`] finds that out by planning a failover for each host.
+//!
+//! It finds *risks*, each a domU that would not be started, and *shortages*, where the other hosts
+//! lack the memory for the domUs of the dying one.
 
 use super::report::ProblemReport;
 use crate::core::advice::Note;
@@ -22,10 +25,12 @@ pub(super) struct FailoverRiskJson<'a> {
 
 /// Plans the failover of each host. The domUs of Pacemaker are left out, as in `failover ALL`.
 pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
-    let cluster = ExternallyManagedDomus::started_after_fencing(system);
+    let of_pacemaker = ExternallyManagedDomus::started_after_fencing(system);
     Rehearsal::of_fleet(
         fleet,
-        domus.iter().filter(|domu| !cluster.contains(&domu.name)),
+        domus
+            .iter()
+            .filter(|domu| !of_pacemaker.contains(&domu.name)),
     )
 }
 
@@ -36,10 +41,10 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
         .entries
         .iter()
         .filter_map(|entry| entry.subject.domu());
-    let mut troubled: HashSet<DomuName> = subjects.cloned().collect();
+    let mut domus_with_problems: HashSet<DomuName> = subjects.cloned().collect();
     let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
-    troubled.extend(with_silent_host.map(|domu| domu.name.clone()));
-    for risk in rehearsal.risks_not_yet_reported(&troubled, &fleet.others) {
+    domus_with_problems.extend(with_silent_host.map(|domu| domu.name.clone()));
+    for risk in rehearsal.risks_not_yet_reported(&domus_with_problems, &fleet.others) {
         report.add(&risk.domu, risk.note(&fleet.here.host));
     }
     if !rehearsal.accepts_low_memory {

@@ -1,5 +1,9 @@
 //! Foresees which migrations will not end before a deadline, from the speed of earlier ones and the
 //! bandwidth limit. That is only an estimate, so it leads to a warning, and never to a refusal.
+//!
+//! The deadline is the time that this host has to migrate its domUs away, as when it shuts down. A
+//! migration's time has two parts: the copy of the memory, which grows with the domU's size, and
+//! the steps before and after it, which do not.
 
 use crate::core::advice::Advice;
 use crate::core::batch::PlannedMigration;
@@ -62,7 +66,8 @@ impl MigrationSpeeds {
             measured: Vec::new(),
             bwlimit,
         };
-        for record in history.iter().rev().filter(|record| record.exit == 0) {
+        let successful = history.iter().filter(|record| record.exit == 0);
+        for record in successful.rev() {
             if let (Some(to), Some(copy)) = (&record.to, record.memory_copy) {
                 speeds.add(to, copy, record.seconds);
             }
@@ -70,6 +75,7 @@ impl MigrationSpeeds {
         speeds
     }
 
+    /// Adds a migration that took `seconds` in all, unless its target has enough samples already.
     fn add(&mut self, to: &HostName, copy: MemoryCopy, seconds: u64) {
         let sample = EarlierMigration {
             copy,
@@ -89,15 +95,17 @@ impl MigrationSpeeds {
         }
     }
 
-    /// How long a migration of `size` MiB takes by itself. Zero if nothing is known.
+    /// How long a migration of `size` MiB takes by itself: the copy, and the shortest time that the
+    /// other steps have taken. Zero if nothing is known.
     pub(crate) fn estimated_duration(&self, to: &HostName, size: u64) -> Duration {
-        let copy = self.scaled(to, size, |copy| copy.seconds).unwrap_or(0);
-        let copy = Duration::from_secs(copy).max(self.time_at_limit(to, size));
-        let others = self.samples(to).iter().map(|sample| sample.other_seconds);
-        copy.saturating_add(Duration::from_secs(others.min().unwrap_or(0)))
+        let copy_seconds = self.scaled(to, size, |copy| copy.seconds).unwrap_or(0);
+        let copy_time = Duration::from_secs(copy_seconds).max(self.time_at_limit(to, size));
+        let other_seconds = self.samples(to).iter().map(|sample| sample.other_seconds);
+        copy_time.saturating_add(Duration::from_secs(other_seconds.min().unwrap_or(0)))
     }
 
-    /// How long a migration of `size` MiB takes when it has the whole bandwidth limit.
+    /// How long a migration of `size` MiB takes when it has the whole bandwidth limit. Zero
+    /// without a limit. The memory is expected to compress as well as in earlier migrations.
     fn time_at_limit(&self, to: &HostName, size: u64) -> Duration {
         let wire_mib = self.scaled(to, size, |copy| copy.wire_mib.unwrap_or(copy.memory_mib));
         let bytes = wire_mib.unwrap_or(size).saturating_mul(1 << 20);
@@ -106,7 +114,8 @@ impl MigrationSpeeds {
             .map_or(Duration::ZERO, |limit| limit.time_for(bytes))
     }
 
-    /// A figure of the earlier copies to the same host, scaled to `size` MiB.
+    /// Scales a figure of the earlier copies to the same host to `size` MiB. If they took 20 s for
+    /// 2048 MiB in all, 1024 MiB give 10 s. `None` without earlier copies.
     fn scaled(&self, to: &HostName, size: u64, figure: impl Fn(&MemoryCopy) -> u64) -> Option<u64> {
         let (mut sum, mut memory_mib) = (0_u64, 0_u64);
         for EarlierMigration { copy, .. } in self.samples(to) {
@@ -133,10 +142,11 @@ impl MigrationSpeeds {
     ) -> Option<DeadlineOverrun> {
         let mut moves: Vec<&PlannedMigration> = moves.iter().collect();
         moves.sort_by_key(|planned| planned.copied_mib);
+        // For each target, by its index: when the migrations to it so far have ended.
         let mut busy_until: BTreeMap<usize, Duration> = BTreeMap::new();
         // All targets share the bandwidth limit, so no migration ends before all data so far can
         // have passed through it.
-        let mut at_limit = Duration::ZERO;
+        let mut total_time_at_limit = Duration::ZERO;
         let mut overrun = DeadlineOverrun {
             late_domus: Vec::new(),
             deadline,
@@ -144,11 +154,11 @@ impl MigrationSpeeds {
         };
         for planned in moves {
             let (to, size) = (&planned.to, planned.copied_mib);
-            at_limit = at_limit.saturating_add(self.time_at_limit(to, size));
+            total_time_at_limit = total_time_at_limit.saturating_add(self.time_at_limit(to, size));
             let end = busy_until.entry(planned.target_index).or_default();
             *end = end
                 .saturating_add(self.estimated_duration(to, size))
-                .max(at_limit);
+                .max(total_time_at_limit);
             if *end > deadline {
                 overrun.late_domus.push(planned.domu.clone());
             }

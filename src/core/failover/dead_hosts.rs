@@ -1,4 +1,9 @@
 //! Which hosts must be dead for a failover, and whether anything shows that one is not.
+//!
+//! A disk is *forced* if it has to be promoted although DRBD is not connected to all of its hosts.
+//! DRBD then cannot prevent a second Primary, so each *silent* host, one that is neither connected
+//! nor answers over ssh, must be declared dead. [`DeadHosts::check`] looks for signs of life from
+//! this host, and [`DeadHosts::check_witnesses`] in what the other hosts can reach.
 
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::action::Side;
@@ -28,19 +33,21 @@ impl<'a> DeadHosts<'a> {
     ///
     /// A host is only implied if it was contacted and did not react. One for which this host has no
     /// address or no network was not really asked, so `--dead` must name it.
+    ///
+    /// `by_force` names the forced disks.
     pub(super) fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
         let (fleet, here) = (facts.fleet, facts.domu.here());
-        let forced: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
-        let mut silent = Vec::new();
-        for link in forced.iter().flat_map(|disk| &disk.links) {
+        let forced_disks: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
+        let mut silent_hosts = Vec::new();
+        for link in forced_disks.iter().flat_map(|disk| &disk.links) {
             for host in &link.hosts {
                 if !link.is_connected() && !fleet.has_answered(host) {
-                    add_host(&mut silent, host);
+                    add_host(&mut silent_hosts, host);
                 }
             }
         }
         let mut hosts = facts.named_dead.to_vec();
-        match (facts.last_host(), &silent[..]) {
+        match (facts.last_host(), &silent_hosts[..]) {
             (Some(last), _) if was_contacted_in_vain(fleet, last) => add_host(&mut hosts, last),
             (_, [only]) if hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
                 hosts.push(only.clone())
@@ -49,8 +56,8 @@ impl<'a> DeadHosts<'a> {
         }
         DeadHosts {
             facts,
-            forced_disks: forced,
-            silent_hosts: silent,
+            forced_disks,
+            silent_hosts,
             hosts,
         }
     }
@@ -87,27 +94,11 @@ impl<'a> DeadHosts<'a> {
     /// Refuses if a host answers although DRBD is not connected to it. Its data may be newer.
     fn check_none_is_only_cut_off(&self) -> Result<(), FailoverRefusal> {
         for disk in &self.forced_disks {
+            // The first of the hosts is this one.
             let others = &self.facts.domu.hosts[1..];
-            let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) else {
-                continue;
-            };
-            let (host, name) = (there.host.clone(), disk.name().clone());
-            return Err(match there.disk(&name).map(|remote| remote.replica) {
-                Some(remote) if remote.is_up() => FailoverRefusal::UpButDisconnected {
-                    host,
-                    resource: name,
-                    standalone: if disk.replica.is_standalone() {
-                        Some(Side::Here)
-                    } else {
-                        remote.is_standalone().then_some(Side::There)
-                    },
-                },
-                _ => {
-                    let up = Advice::Fix(format!("drbdadm up {name}"));
-                    let up = connect::guard_adjust_advice(up, disk.configured, None);
-                    FailoverRefusal::ResourceDownElsewhere(host, name, Box::new(up))
-                }
-            });
+            if let Some(there) = others.iter().find(|there| is_cut_off(disk, there)) {
+                return Err(cut_off_refusal(disk, there));
+            }
         }
         Ok(())
     }
@@ -131,8 +122,11 @@ impl<'a> DeadHosts<'a> {
     }
 
     /// Refuses if a host that must be dead could not be asked at all, because drbd.conf does not
-    /// name it. If a disk has lost several connections, each must lead to a host with a name. For a
-    /// `floating` resource, at least one of the hosts that are declared dead must exist.
+    /// name it. There are two rules:
+    ///
+    /// * If a disk has lost several connections, each must lead to a host with a name.
+    /// * A `floating` resource has only addresses, so at least one of the hosts that are declared
+    ///   dead must exist. Otherwise a mistyped name would pass for a silent host.
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
         let known = fleet.here.known_hosts();
@@ -186,13 +180,11 @@ impl<'a> DeadHosts<'a> {
         for host in &self.hosts {
             check_no_witness_reaches(self.facts.fleet, host)?;
         }
+        let is_named = |host: &HostName| has_host(self.facts.named_dead, host);
+        let are_all_named = self.hosts.iter().all(is_named);
         let mut warnings = Vec::new();
         for (witness, doubt) in witness_doubts(self.facts.fleet, &self.hosts) {
-            if !self
-                .hosts
-                .iter()
-                .all(|host| has_host(self.facts.named_dead, host))
-            {
+            if !are_all_named {
                 return Err(FailoverRefusal::WitnessUnsure {
                     witness: witness.clone(),
                     doubt,
@@ -207,7 +199,7 @@ impl<'a> DeadHosts<'a> {
     }
 }
 
-/// Whether this host has an address for it and a network to it, and it did not react.
+/// Whether `host` did not react, although there is an address for it and a network to it.
 fn was_contacted_in_vain(fleet: &Fleet, host: &HostName) -> bool {
     let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
     kind == Some(NoAnswerKind::NoReaction)
@@ -261,6 +253,27 @@ fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), Failov
             how: join(how.lines().map(str::trim), "; "),
         }),
         None => Ok(()),
+    }
+}
+
+/// The refusal for a host that answers, but is not connected for this disk. It says why not.
+fn cut_off_refusal(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> FailoverRefusal {
+    let (host, resource) = (there.host.clone(), disk.name().clone());
+    match there.disk(&resource).map(|remote| remote.replica) {
+        Some(remote) if remote.is_up() => FailoverRefusal::UpButDisconnected {
+            host,
+            resource,
+            standalone: if disk.replica.is_standalone() {
+                Some(Side::Here)
+            } else {
+                remote.is_standalone().then_some(Side::There)
+            },
+        },
+        _ => {
+            let bring_up = Advice::Fix(format!("drbdadm up {resource}"));
+            let advice = connect::guard_adjust_advice(bring_up, disk.configured, None);
+            FailoverRefusal::ResourceDownElsewhere(host, resource, Box::new(advice))
+        }
     }
 }
 

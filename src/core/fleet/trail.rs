@@ -1,7 +1,10 @@
 //! Chooses the hosts to ask, one after the other, in the search for a domU that has left this host.
 //!
-//! A migration needs a snapshot that was taken under the domU's lock, so it cannot use the
-//! inventories of a [`Fleet`](super::Fleet).
+//! The caller asks [`Trail::next_host`] for its snapshot. If the domU is not there, the caller
+//! passes that snapshot to [`Trail::follow`], which adds the hosts that it points to.
+//!
+//! The inventories of a [`Fleet`](super::Fleet) cannot replace this search, because a migration
+//! needs a snapshot that was taken under the domU's lock.
 
 use super::links::DrbdLink;
 use crate::core::names::{HostName, add_host};
@@ -33,16 +36,16 @@ pub(crate) struct Trail {
 }
 
 impl Trail {
-    /// A trail that begins with the hosts in `first`.
-    pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], leads: TrailSources) -> Trail {
+    /// A trail that begins with the hosts in `first`, and then those that DRBD here points to.
+    pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], sources: TrailSources) -> Trail {
         let mut hosts = Vec::new();
-        for host in first.iter().chain(&primary_hosts(here, leads)) {
+        for host in first.iter().chain(&primary_hosts(here, sources)) {
             if !host.same_host(&here.host) {
                 add_host(&mut hosts, host);
             }
         }
         Trail {
-            sources: leads,
+            sources,
             this_host: here.host.clone(),
             limit: hosts.len() + MAX_FOLLOWED_HOSTS,
             hosts,
@@ -57,8 +60,8 @@ impl Trail {
         Some(host)
     }
 
-    /// Adds the new hosts to which the answer of a host without the domU leads, and returns them.
-    /// They are asked next.
+    /// Takes the snapshot of a host that does not have the domU, and adds the hosts that it points
+    /// to. Returns those that are new on the trail. They are asked next.
     pub(crate) fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
         let mut new = Vec::new();
         for host in there
@@ -79,10 +82,12 @@ impl Trail {
 
 /// The hosts that DRBD shows as Primary. A resource with only two hosts is left out: the table has
 /// its peer already, perhaps under a name that drbd.conf does not have.
-fn primary_hosts(snapshot: &DomuSnapshot, leads: TrailSources) -> Vec<HostName> {
-    if leads == TrailSources::StateFiles {
+fn primary_hosts(snapshot: &DomuSnapshot, sources: TrailSources) -> Vec<HostName> {
+    if sources == TrailSources::StateFiles {
         return Vec::new();
     }
+    // A shared resource is Primary for other domUs too, so it counts only if there is no better
+    // hint: if the domU writes to no resource of its own.
     let shared = snapshot.shared_replicas.iter();
     snapshot
         .replicas

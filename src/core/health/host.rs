@@ -1,10 +1,15 @@
-//! Checks the key, the connection to each peer and back, versions, clocks, and what starts at boot.
+//! The part of `xen-migrate check` that is about hosts and not about domUs: the migration key, the
+//! table, the connection to each peer and back, versions, clocks, and what starts at boot.
+//!
+//! Each function reads the [`HostFacts`] that were gathered before, and appends [`Finding`]s. A
+//! finding has a level (ok, warning or fault), a subject, the short name of its check, such as
+//! `"key"`, and a text with advice.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
 use crate::core::diagnostic::Subject;
 use crate::core::drbd::DrbdVersion;
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::{HostAnswer, NoAnswer};
 use crate::core::health::{Finding, HostFacts, KeyState, Level, hotplug};
 use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::login;
@@ -18,6 +23,7 @@ use crate::msg;
 /// compare.
 const MAX_CLOCK_SKEW: u64 = 5;
 
+/// Checks that the migration key exists, has no passphrase, and is only for root.
 pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let path = &facts.key.path;
     let (what, command) = match facts.key.state {
@@ -53,6 +59,7 @@ pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     ));
 }
 
+/// Checks that the table has no faults, and that it exists if a domU here needs it.
 pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     for fault in &facts.table_faults {
         let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault.message());
@@ -60,7 +67,8 @@ pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     }
     if !facts.has_table {
         let what = msg!("no {}, no domU has its home here", migrate_tab::PATH);
-        // A host that is only a standby needs none.
+        // A host that is only a standby needs no table. It is missed only if a domU here has no
+        // partner: no host in a table entry, and no home that it is visiting from.
         if facts.domus.iter().any(|domu| domu.partners.is_empty()) {
             let init = OwnCommand::ProposeEntries.as_see();
             findings.push(Finding::warning(
@@ -80,6 +88,8 @@ pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Warns if the duplicate of the state file is outdated. If it is damaged, [`check_host_setup`]
+/// reports that instead.
 pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let mut damaged = facts
         .here
@@ -105,6 +115,7 @@ pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut V
     }
 }
 
+/// Checks the setup of this host. If nothing is wrong, adds an "ok" with its versions.
 pub(crate) fn check_this_host(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let before = findings.len();
     if let Some(health) = facts.here.health.as_deref() {
@@ -125,33 +136,9 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
     let inventory = match &asked.answer {
         Ok(inventory) => inventory,
         Err(no_answer) => {
-            let finding = match facts.key.state {
-                KeyState::Missing => {
-                    let setup = OwnCommand::Setup(host.as_str()).as_fix();
-                    Finding::warning(
-                        host,
-                        "peer",
-                        Note::new(msg!("not checked without the key"), [setup]),
-                    )
-                }
-                _ => {
-                    // `status --fleet` tells what to do if the host is dead.
-                    let see = no_answer
-                        .is_silence()
-                        .then(|| OwnCommand::StatusOfFleet.as_see());
-                    Finding::fault(
-                        host,
-                        "peer",
-                        Note::new(
-                            no_answer.describe(),
-                            no_answer.advice_unless_silent().or(see),
-                        ),
-                    )
-                }
-            };
             return findings.push(Finding {
                 unreachable: true,
-                ..finding
+                ..finding_for_no_answer(facts, host, no_answer)
             });
         }
     };
@@ -174,23 +161,7 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
             Note::new(what, [install_same_version("xen-migrate")]),
         ));
     };
-    if let Some(why) = &health.reverse_ssh_error {
-        let what = msg!(
-            "cannot connect back, domUs sent there cannot return ({})",
-            join(why.lines().map(str::trim), "; ")
-        );
-        let us = &facts.here.host;
-        let advice = if health.reverse_ssh_got_no_answer {
-            Advice::Do(msg!(
-                "Check the network from {} to {}, and the load of both hosts.",
-                host,
-                us
-            ))
-        } else {
-            facts.fix_on(host, OwnCommand::Setup(us.as_str()).to_string())
-        };
-        findings.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
-    }
+    check_way_back(facts, host, health, findings);
     check_clock(facts, inventory, findings);
     check_differences(facts, inventory, health, findings);
     check_host_setup(facts, inventory, health, findings);
@@ -202,6 +173,48 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
     if doubts.count() == release_warnings {
         findings.push(Finding::ok(host, "peer", versions(inventory)));
     }
+}
+
+/// The finding for a peer that has not answered. Without a migration key that is only a warning.
+fn finding_for_no_answer(facts: &HostFacts<'_>, host: &HostName, no_answer: &NoAnswer) -> Finding {
+    if matches!(facts.key.state, KeyState::Missing) {
+        let setup = OwnCommand::Setup(host.as_str()).as_fix();
+        let note = Note::new(msg!("not checked without the key"), [setup]);
+        return Finding::warning(host, "peer", note);
+    }
+    // `status --fleet` tells what to do if the host is dead.
+    let see = no_answer
+        .is_silence()
+        .then(|| OwnCommand::StatusOfFleet.as_see());
+    let advice = no_answer.advice_unless_silent().or(see);
+    Finding::fault(host, "peer", Note::new(no_answer.describe(), advice))
+}
+
+/// Reports a peer that cannot log in to this host.
+fn check_way_back(
+    facts: &HostFacts<'_>,
+    host: &HostName,
+    health: &Health,
+    findings: &mut Vec<Finding>,
+) {
+    let Some(why) = &health.reverse_ssh_error else {
+        return;
+    };
+    let what = msg!(
+        "cannot connect back, domUs sent there cannot return ({})",
+        join(why.lines().map(str::trim), "; ")
+    );
+    let us = &facts.here.host;
+    let advice = if health.reverse_ssh_got_no_answer {
+        Advice::Do(msg!(
+            "Check the network from {} to {}, and the load of both hosts.",
+            host,
+            us
+        ))
+    } else {
+        facts.fix_on(host, OwnCommand::Setup(us.as_str()).to_string())
+    };
+    findings.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
 }
 
 fn versions(inventory: &Inventory) -> Message {
@@ -220,8 +233,8 @@ fn versions(inventory: &Inventory) -> Message {
     )
 }
 
-/// Warns if a peer's clock differs. It was read between `asked` and `answered`, so only a time
-/// outside of them counts.
+/// Warns if a peer's clock differs. The peer read it at some moment between our request and its
+/// answer, so only the distance from that interval counts.
 fn check_clock(facts: &HostFacts<'_>, inventory: &Inventory, findings: &mut Vec<Finding>) {
     let (asked, answered) = facts.asked_between;
     let ahead = inventory.now.0.saturating_sub(answered);
@@ -256,69 +269,61 @@ fn check_differences(
     let Some(own) = here.health.as_deref() else {
         return;
     };
-    // Adds the finding only if its first argument is true.
-    let mut add = |differs, level, what, advice| {
-        if differs {
-            findings.push(Finding::new(
-                level,
-                host,
-                "versions",
-                Note::new(what, [advice]),
-            ));
-        }
+    let mut add = |level, what, advice| {
+        findings.push(Finding::new(
+            level,
+            host,
+            "versions",
+            Note::new(what, [advice]),
+        ));
     };
-    let (on_peer, on_this_host) = (&inventory.version, &here.version);
-    let what = msg!("xen-migrate {}, here {}", on_peer, on_this_host);
-    add(
-        on_peer != on_this_host,
-        Level::Warning,
-        what,
-        install_same_version("xen-migrate"),
-    );
-    let (on_peer, on_this_host) = (inventory.toolstack, here.toolstack);
-    let what = msg!(
-        "{} and {} cannot migrate to each other",
-        on_peer,
-        on_this_host
-    );
-    let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
-    add(on_peer != on_this_host, Level::Fault, what, advice);
-    let (on_peer, on_this_host) = (&health.xen, &own.xen);
-    let what = msg!(
-        "Xen {}, here {}: no migration to the older one",
-        on_peer,
-        on_this_host
-    );
-    add(
-        on_peer != on_this_host,
-        Level::Warning,
-        what,
-        install_same_version("Xen"),
-    );
-    let what = msg!(
-        "DRBD {}, here {}",
-        major_version(health),
-        major_version(own)
-    );
-    let differs = health.major_version != own.major_version;
-    add(differs, Level::Warning, what, install_same_version("DRBD"));
+    if inventory.version != here.version {
+        let what = msg!("xen-migrate {}, here {}", inventory.version, here.version);
+        add(Level::Warning, what, install_same_version("xen-migrate"));
+    }
+    if inventory.toolstack != here.toolstack {
+        let what = msg!(
+            "{} and {} cannot migrate to each other",
+            inventory.toolstack,
+            here.toolstack
+        );
+        let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
+        add(Level::Fault, what, advice);
+    }
+    if health.xen != own.xen {
+        let what = msg!(
+            "Xen {}, here {}: no migration to the older one",
+            health.xen,
+            own.xen
+        );
+        add(Level::Warning, what, install_same_version("Xen"));
+    }
+    if health.major_version != own.major_version {
+        let what = msg!("DRBD {}, here {}", drbd_version(health), drbd_version(own));
+        add(Level::Warning, what, install_same_version("DRBD"));
+    }
     // A peer that sends its bridges has them checked for each domU. The rest is for older releases.
     if !inventory.bridges.is_empty() {
         return;
     }
-    let used = |bridge: &&String| {
+    let is_used_and_works_here = |bridge: &&String| {
         let mut snapshots = own.snapshots.iter();
         snapshots.any(|snapshot| snapshot.bridges_used.iter().any(|used| used == *bridge))
             && !own.bridges_without_uplink.contains(bridge)
     };
-    for bridge in health.bridges_without_uplink.iter().filter(used) {
+    for bridge in health
+        .bridges_without_uplink
+        .iter()
+        .filter(is_used_and_works_here)
+    {
         let what = msg!("bridge {} is down or has no network card", bridge);
         let show = facts.see_on(host, format!("ip link show master {bridge}"));
         findings.push(Finding::warning(host, "bridges", Note::new(what, [show])));
     }
 }
 
-fn major_version(health: &Health) -> &str {
+/// The version of DRBD's module, or else its major version.
+fn drbd_version(health: &Health) -> &str {
     match (health.drbd_module_version.as_deref(), health.major_version) {
         (Some(version), _) => version,
         (None, Some(DrbdVersion::V83)) => "8.3",
@@ -337,66 +342,57 @@ fn check_host_setup(
 ) {
     let host = &inventory.host;
     let fix = |command: &str| facts.fix_on(host, command.to_string());
-    // Adds the finding only if its first argument is true.
-    let mut add = |is_wrong, level, check, what, advice| {
-        if is_wrong {
-            findings.push(Finding::new(level, host, check, Note::new(what, [advice])));
-        }
+    let mut add = |level, check, what, advice| {
+        findings.push(Finding::new(level, host, check, Note::new(what, [advice])));
     };
     if let Some(mark) = &inventory.maintenance {
-        let snapshot = OwnCommand::EndMaintenance.to_string();
-        let advice = Advice::If(msg!("it is over"), snapshot).on(host);
-        let what = Message::plain(mark);
-        add(
-            true,
-            Level::Warning,
-            "maintenance",
-            what,
-            advice.as_seen_from(&facts.here.host),
-        );
+        let command = OwnCommand::EndMaintenance.to_string();
+        let end_it = Advice::If(msg!("it is over"), command).on(host);
+        let advice = end_it.as_seen_from(&facts.here.host);
+        add(Level::Warning, "maintenance", Message::plain(mark), advice);
     }
-    let what = msg!("at boot, DRBD waits without limit for its peer");
-    let advice = Advice::Do(msg!(
-        "Add wfc-timeout 60; to the startup section of drbd.conf."
-    ));
-    add(health.waits_at_boot, Level::Warning, "boot", what, advice);
-    let what = msg!("DRBD is not started at boot, so no domU on it is");
-    let advice = fix("systemctl enable drbd");
-    add(health.drbd_disabled, Level::Warning, "boot", what, advice);
-    let what = msg!("a lost link can block disks (disable_sendpage)");
-    let now = "echo 1 > /sys/module/drbd/parameters/disable_sendpage";
-    let boot = "echo 'options drbd disable_sendpage=1' >> /etc/modprobe.d/drbd.conf";
-    let is_wrong = health.disable_sendpage == Some(false);
-    let advice = fix(&format!("{boot}; {now}"));
-    add(is_wrong, Level::Warning, "sendpage", what, advice);
-    let what = msg!("xen-drbd-auto has crashed, a domU is still waiting");
-    let advice = fix(&OwnCommand::Autostart("start").to_string());
-    add(health.daemon_died, Level::Warning, "daemon", what, advice);
-    let what = msg!("/etc is read-only, so no migration can be recorded");
-    let advice = fix("mount -o remount,rw /");
-    add(
-        health.is_etc_xen_read_only,
-        Level::Fault,
-        "read-only",
-        what,
-        advice,
-    );
-    let what = msg!("/etc has no space left, so no migration can be recorded");
-    let advice = facts.see_on(host, "df -h /etc/xen".to_string());
-    add(health.is_etc_xen_full, Level::Fault, "full", what, advice);
+    if health.waits_at_boot {
+        let what = msg!("at boot, DRBD waits without limit for its peer");
+        let advice = Advice::Do(msg!(
+            "Add wfc-timeout 60; to the startup section of drbd.conf."
+        ));
+        add(Level::Warning, "boot", what, advice);
+    }
+    if health.drbd_disabled {
+        let what = msg!("DRBD is not started at boot, so no domU on it is");
+        add(Level::Warning, "boot", what, fix("systemctl enable drbd"));
+    }
+    if health.disable_sendpage == Some(false) {
+        let what = msg!("a lost link can block disks (disable_sendpage)");
+        let now = "echo 1 > /sys/module/drbd/parameters/disable_sendpage";
+        let boot = "echo 'options drbd disable_sendpage=1' >> /etc/modprobe.d/drbd.conf";
+        let advice = fix(&format!("{boot}; {now}"));
+        add(Level::Warning, "sendpage", what, advice);
+    }
+    if health.daemon_died {
+        let what = msg!("xen-drbd-auto has crashed, a domU is still waiting");
+        let advice = fix(&OwnCommand::Autostart("start").to_string());
+        add(Level::Warning, "daemon", what, advice);
+    }
+    if health.is_etc_xen_read_only {
+        let what = msg!("/etc is read-only, so no migration can be recorded");
+        let advice = fix("mount -o remount,rw /");
+        add(Level::Fault, "read-only", what, advice);
+    }
+    if health.is_etc_xen_full {
+        let what = msg!("/etc has no space left, so no migration can be recorded");
+        let advice = facts.see_on(host, "df -h /etc/xen".to_string());
+        add(Level::Fault, "full", what, advice);
+    }
     let names = health.other_hosts_in_drbd_conf.join(", ");
-    let what = msg!("drbd.conf does not have this host, only {}", names);
-    let advice = msg!(
-        "Replace its old name by {} everywhere in drbd.conf, on all hosts.",
-        host
-    );
-    add(
-        !names.is_empty(),
-        Level::Fault,
-        "renamed",
-        what,
-        Advice::Do(advice),
-    );
+    if !names.is_empty() {
+        let what = msg!("drbd.conf does not have this host, only {}", names);
+        let advice = Advice::Do(msg!(
+            "Replace its old name by {} everywhere in drbd.conf, on all hosts.",
+            host
+        ));
+        add(Level::Fault, "renamed", what, advice);
+    }
     for damaged in &health.damaged_files {
         findings.push(warning_of(facts, host, "damaged", &damaged.problem));
     }

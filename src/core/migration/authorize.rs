@@ -1,5 +1,10 @@
 //! Which steps a peer may request on this host during a migration. Each is checked against what is
 //! here, and not against what the peer says.
+//!
+//! A migration begins with `ExpectIncoming`, which writes an entry to the state file here that
+//! names the peer. Most other steps are permitted only while there is an entry with that peer, and
+//! only for the disks and domains of that domU. The exceptions repair DRBD connections, or end the
+//! entry of a domU that has left.
 
 use crate::core::action::Action;
 use crate::core::drbd::Role;
@@ -14,6 +19,7 @@ use crate::msg;
 
 /// Checks that the peer may ask for this action. The error says what is here instead.
 pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
+    // `may_begin_migration` has its own rule for the lock.
     if !matches!(action, Action::ExpectIncoming { .. }) {
         refuse_if_locked(here)?;
     }
@@ -22,19 +28,20 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         .state_entry
         .as_ref()
         .filter(|entry| entry.host.same_host(peer));
+    let has_entry = entry.is_some();
     let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
     // Whether the resource belongs to that migration: the domU has it, or the entry names it.
     let is_migrated_disk = |name: &ResourceName| {
         let mut disks = here.disks.iter();
-        let is_its_own = disks.any(|disk| disk.resource.as_ref() == Some(name));
-        entry.is_some_and(|entry| is_its_own || entry.resources_to_restore.contains(name))
+        let is_disk_of_domu = disks.any(|disk| disk.resource.as_ref() == Some(name));
+        entry.is_some_and(|entry| is_disk_of_domu || entry.resources_to_restore.contains(name))
     };
-    let incoming = here.domain_named(DomainNameKind::Incoming);
+    let incoming_domain = here.domain_named(DomainNameKind::Incoming);
     let is_permitted = match action {
         Action::ExpectIncoming {
-            dual_primary_resources: resources,
+            dual_primary_resources,
             ..
-        } => may_begin_migration(here, resources, peer),
+        } => may_begin_migration(here, dual_primary_resources, peer),
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
             is_incoming && is_migrated_disk(name)
         }
@@ -44,6 +51,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             }
             _ => false,
         },
+        // No domain here may still use the disk.
         Action::Demote(name) => {
             is_migrated_disk(name) && here.domains.iter().all(|domain| domain.domain.state.dying)
         }
@@ -52,6 +60,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         {
             true
         }
+        // Dual-primary mode cannot end while both hosts are Primary.
         Action::RestoreOptions(name) => {
             let has_two_primaries = |resource: &ResourceSnapshot| {
                 is_primary(resource) && resource.replica.peer_is_primary()
@@ -61,7 +70,8 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
                     .replica(name)
                     .is_some_and(|resource| !has_two_primaries(resource))
         }
-        Action::Connect(name) => entry.is_some() && here.replica(name).is_some(),
+        Action::Connect(name) => has_entry && here.replica(name).is_some(),
+        // These three repair a resource that the peer has too, and need no entry.
         Action::ConnectTo(name, host) => {
             resource_with_peer(here, name, peer).is_some_and(|resource| {
                 reconnect::can_be_sync_source(resource)
@@ -72,30 +82,26 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
         Action::Resync(name, _) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| resource.configured.has_three_disks()),
-        Action::StopReceiver => entry.is_some(),
+        Action::StopReceiver => has_entry,
         // If there is no incoming domain, it has been destroyed already, which is fine.
         Action::Destroy {
             name_kind: DomainNameKind::Incoming,
             id,
         } => {
-            entry.is_some()
-                && (incoming.is_none()
+            has_entry
+                && (incoming_domain.is_none()
                     || is_paused_after_receive(here, DomainNameKind::Incoming, *id))
         }
         Action::AdoptIncoming { id } => {
             let is_alone = here.domain_named(DomainNameKind::Plain).is_none();
-            entry.is_some()
-                && is_alone
-                && is_paused_after_receive(here, DomainNameKind::Incoming, *id)
+            has_entry && is_alone && is_paused_after_receive(here, DomainNameKind::Incoming, *id)
         }
         Action::Unpause { id } => {
-            entry.is_some() && is_paused_after_receive(here, DomainNameKind::Plain, *id)
+            has_entry && is_paused_after_receive(here, DomainNameKind::Plain, *id)
         }
-        Action::RecordArrival => {
-            entry.is_some() && here.domain_named(DomainNameKind::Plain).is_some()
-        }
-        // The peer may end the entry of a domU that is not here. Its home has started it again
-        // while this host was down, or after it was forwarded.
+        Action::RecordArrival => has_entry && here.domain_named(DomainNameKind::Plain).is_some(),
+        // The peer may end the entry of a finished visit, if the domU is not here. That happens
+        // when its home has started it again, while this host was down or after it was forwarded.
         Action::CancelIncoming
             if here
                 .state_entry
@@ -105,8 +111,9 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             here.domains.is_empty()
         }
         Action::CancelIncoming => {
-            entry.is_some() && incoming.is_none_or(|domain| domain.domain.state.dying)
+            has_entry && incoming_domain.is_none_or(|domain| domain.domain.state.dying)
         }
+        // A host does these only for itself.
         Action::WriteStateEntry(_)
         | Action::RemoveStateEntry
         | Action::SendDomu(_)
@@ -188,6 +195,7 @@ fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &H
             || !here.replica(name).is_some_and(is_primary)
     };
     let state_allows_it = match entry {
+        // The domU is being sent from here, or is in a migration with another host.
         Some(entry) if entry.state == MigrationState::Leaving => false,
         Some(entry) if entry.state.is_in_flight() && !entry.host.same_host(peer) => false,
         _ if is_on_other_host(here, peer) => false,
@@ -198,10 +206,13 @@ fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &H
     here.domains.is_empty() && resources.iter().all(is_free) && state_allows_it
 }
 
-/// Whether the state file has the domU on another host than `peer`, and DRBD does not show that
-/// `peer` is Primary. A domU that was forwarded may come from a third host. Then there are at least
-/// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. If the entry has an address
-/// instead of a name, or the domU has no resource here, this cannot be checked.
+/// Whether the domU seems to be on another host than `peer`, which offers to send it: the state
+/// file names another host, and DRBD does not show that `peer` is Primary.
+///
+/// DRBD can overrule the state file, because the domU may have been forwarded to `peer`. That takes
+/// three replicas, which only DRBD 9 has, and DRBD 9 names the Primary. The result is false if this
+/// cannot be checked: if the entry has an address instead of a name, or the domU has no resource
+/// here.
 fn is_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
     let is_other = |host: &HostName| !host.same_host(peer) && !host.is_address();
     let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
@@ -227,7 +238,7 @@ pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
 /// Whether the domU came from that host or has its home there, and no migration is unfinished.
 fn is_guest_of(entry: &StateEntry, host: &HostName) -> bool {
     let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
-    entry.is_visiting_from(host) || entry.state == MigrationState::Passed && is_home
+    entry.is_visiting_from(host) || (entry.state == MigrationState::Passed && is_home)
 }
 
 #[cfg(test)]

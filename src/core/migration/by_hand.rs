@@ -1,5 +1,8 @@
 //! Builds the advice for a migration whose outcome a person has to decide: there are two domains,
 //! or none that runs, or a disk may lack its last writes.
+//!
+//! An `end` is the snapshot of either host of the migration. The *plain name* of a domain is that
+//! of the domU, without a suffix such as `--incoming`.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -35,7 +38,8 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
         let command = format!("{} uptime {}", end.toolstack, end.domu);
         Advice::See(command).on(&end.host)
     };
-    // By its name: on the wrong host, the number could be that of another domU.
+    // The command names the domU and not its domain id. If it is typed on the wrong host, that id
+    // could belong to another domU.
     let destroy = |wrong: &DomuSnapshot| {
         let (tool, domu) = (wrong.toolstack, &wrong.domu);
         let destroy = format!("{tool} destroy {domu}; {}", OwnCommand::Recover(domu));
@@ -60,6 +64,13 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
 /// The advice for a domU that has gone on with a disk that may lack its last writes. The disk on
 /// the source is offered first, because the domU's memory knows of writes that the target's disk
 /// lacks.
+///
+/// `here` is the source and `there` the target, where the domU runs. The advice pauses it, and then
+/// gives two choices, each with one command for either host:
+///
+/// * Keep the disk here: the target destroys the domain and discards its changes, and the source
+///   connects and starts the domU anew.
+/// * Keep the disk there: the source discards its changes, and the target connects and unpauses.
 pub(super) fn advice_to_choose_disk(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
@@ -68,6 +79,7 @@ pub(super) fn advice_to_choose_disk(
     let (domu, tool, id) = (&here.domu, there.toolstack, domain_id_or_placeholder(there));
     let recover = OwnCommand::Recover(domu).to_string();
     let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
+    // Both choices must be safe to connect. Otherwise the advice is to remove the obstacle first.
     for name in suspect_resources {
         let source = LinkEnd::of(here, name, &there.host);
         let target = LinkEnd::of(there, name, &here.host);
@@ -81,7 +93,7 @@ pub(super) fn advice_to_choose_disk(
             }
         }
     }
-    // The commands that connect the disks of `end`, and those that discard its changes.
+    // The commands that connect the disks of `end` to the other host.
     let connect = |end: &DomuSnapshot, to: &DomuSnapshot| {
         let replicas = suspect_resources
             .iter()
@@ -91,6 +103,7 @@ pub(super) fn advice_to_choose_disk(
             "; ",
         )
     };
+    // The commands with which `end` discards its changes, and takes the data of `keeper`.
     let discard = |end: &DomuSnapshot, keeper: &DomuSnapshot| {
         let replicas = suspect_resources
             .iter()
@@ -104,29 +117,21 @@ pub(super) fn advice_to_choose_disk(
         )
     };
     let create = here.create_command();
-    let unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
-    // Each choice takes two commands, one on each host. `end` has the disk that is kept, and `on`
-    // is where the command is typed.
-    let keep = |end: &DomuSnapshot, on: &DomuSnapshot, command: String| {
-        Advice::If(msg!("{} has the disk to keep", end.host), command).on(&on.host)
+    let destroy_and_discard = format!("{tool} destroy {id}; {}", discard(there, here));
+    let connect_and_create = format!("{}; {create}; {recover}", connect(here, there));
+    let connect_and_unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
+    let to_keep_disk_of = |keeper: &DomuSnapshot, command: String| {
+        Advice::If(msg!("{} has the disk to keep", keeper.host), command)
     };
     vec![
         pause,
         Advice::Do(msg!(
             "Then decide which disk to keep; what only the other one has is lost."
         )),
-        keep(
-            here,
-            there,
-            format!("{tool} destroy {id}; {}", discard(there, here)),
-        ),
-        keep(
-            here,
-            here,
-            format!("{}; {create}; {recover}", connect(here, there)),
-        ),
-        keep(there, here, discard(here, there)),
-        keep(there, there, unpause),
+        to_keep_disk_of(here, destroy_and_discard).on(&there.host),
+        to_keep_disk_of(here, connect_and_create).on(&here.host),
+        to_keep_disk_of(there, discard(here, there)).on(&here.host),
+        to_keep_disk_of(there, connect_and_unpause).on(&there.host),
     ]
 }
 
@@ -154,7 +159,8 @@ pub(super) fn domain_id_or_placeholder(end: &DomuSnapshot) -> String {
         .map_or("ID".to_string(), |c| c.domain.id.to_string())
 }
 
-/// The command that lets a suspended domain go on under the domU's name.
+/// The command that lets a suspended domain go on under the domU's name. `save -c` saves a domain
+/// and then lets it continue, and only that second effect is wanted.
 pub(super) fn resume_command(here: &DomuSnapshot, domain: &DomainSnapshot) -> String {
     let (domu, tool, id) = (&here.domu, here.toolstack, domain.domain.id);
     let rename = match domain.name_kind {
@@ -186,7 +192,7 @@ pub(super) fn advice_to_resume_or_restart(
 /// The advice to start the domU from its disk, and then to clean up after the migration. That disk
 /// is only known to be the newest if all replicas are connected.
 pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
-    let is_whole = |resource: &ResourceSnapshot| {
+    let is_idle_and_up_to_date = |resource: &ResourceSnapshot| {
         let replica = &resource.replica;
         resource.is_secondary_everywhere()
             && replica.is_up_to_date()
@@ -196,7 +202,7 @@ pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
         // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.
         return vec![recover_afterwards(&here.domu)];
     }
-    let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_whole) {
+    let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_idle_and_up_to_date) {
         Advice::Fix(here.create_command()).on(&here.host)
     } else {
         Advice::Do(msg!("Restore the DRBD connection between its hosts."))

@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedVolume {
     pub path: String,
-    /// See [`crate::core::storage::DiskStack::identity`].
+    /// What tells the volume apart whatever its path is. See
+    /// [`crate::core::storage::DiskStack::identity`].
     pub identity: String,
 }
 
+/// Those of the disks that are writable and on a shared resource.
 pub(crate) fn written_shared_volumes(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
     let mut volumes = Vec::new();
     for disk in disks.iter().filter(|disk| disk.is_writable_disk()) {
@@ -40,8 +42,10 @@ pub(crate) fn first_not_in<'a>(
     })
 }
 
-/// A volume on which the domU last ran elsewhere, and which a config with these volumes lacks.
-/// A list that agrees with the config may be the newer one, so it clears the doubt.
+/// Compares the volumes of the config here, `configured`, with those that the lists of other hosts
+/// say the domU has used. Returns a used volume that the config lacks, which suggests that the
+/// config is out of date. `None` as soon as one list agrees with the config, because that list may
+/// be the newest.
 pub(crate) fn volume_missing_from_config<'a>(
     lists: &'a ReceivedLists,
     domu: &DomuName,

@@ -1,11 +1,13 @@
 //! Lets a domU start although a peer's disk has failed, if that disk provably has nothing newer
 //! than the disk here.
 //!
-//! DRBD compares nothing with a disk that is not attached, so its data may be newer. But if a guest
-//! has run here while that peer was connected and had lost its disk already, the data here is the
-//! one in service. That is noted when the guest ends, with the bitmap UUIDs for the peer, which a
-//! resync replaces. The note does not outlast a boot: the peer may have taken over while this host
-//! was down.
+//! DRBD cannot compare its data with a disk that is not attached, so a failed disk could have the
+//! newer data. It does not if the guest has *outlived* it: the guest ran here while the peer was
+//! connected and had already lost its disk.
+//!
+//! When such a guest ends, this host saves an [`OutlivedDisk`]. That record has DRBD's bitmap UUIDs
+//! for the peer, which a resync replaces, so it holds only for this one failure. It does not
+//! outlast a boot, because the peer may have taken over while this host was down.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
@@ -23,8 +25,9 @@ pub struct OutlivedDisk {
     pub bitmap_uuids: BitmapUuids,
 }
 
-/// The only peer, if it is a connected Secondary without its disks, and those here are UpToDate.
-/// Through a third host, a disk could catch up unseen.
+/// The peer, if it is a connected Secondary that has lost its disks, and the disks here are
+/// UpToDate. `None` if there are several peers: the failed disk could then get newer data from a
+/// third host, without this host seeing it.
 pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
     let [peer] = &replica.peers[..] else {
         return None;
@@ -39,12 +42,15 @@ pub(crate) fn peer_without_disk(replica: &Replica) -> Option<&Peer> {
     (has_lost_its_disks && replica.is_up_to_date()).then_some(peer)
 }
 
-/// Whether the peer's failed disk is known to be older. Behind a cut link it may have worked again
-/// for a time, so the peer has to answer that no failover has gone on from it.
+/// Whether the peer's failed disk is known to be older than the disk here.
+///
+/// The record alone does not prove that. While the link was cut, the disk may have worked again and
+/// been used for a failover. The peer would then have noted the data here as abandoned, so it has
+/// to answer, and must have no such note.
 pub(super) fn is_peer_disk_older(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> bool {
     let name = &replica.resource;
     let noted = facts
@@ -54,11 +60,12 @@ pub(super) fn is_peer_disk_older(
     let (Some(noted), Some(peer)) = (noted, peer_without_disk(replica)) else {
         return false;
     };
-    // The first decision only finds out whether it is worth asking the peer.
+    // The gate decides twice. The first time, without answers, it only finds out whether it is
+    // worth asking the peer.
     if !facts.answers.were_asked {
         return true;
     }
-    let there = absent::answer_of(facts, &DrbdLink::of(peer, Some(file)));
+    let there = absent::answer_of(facts, &DrbdLink::of(peer, Some(configured)));
     let Some(notes) = there.and_then(|snapshot| snapshot.notes.as_ref()) else {
         return false;
     };

@@ -3,6 +3,9 @@
 //! and our commands refuse a domU that Pacemaker or libvirt runs.
 //!
 //! They are found by their files, so that a host without them runs no program for it.
+//!
+//! [`ConflictingServices`] makes the warnings, and [`ExternallyManagedDomus`] the refusals. The CIB
+//! is the file with Pacemaker's configuration, and a "resource" here is one of Pacemaker.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::exit::{Exit, Failure};
@@ -27,7 +30,7 @@ const LIBVIRT_RUNNING: &str = "/run/libvirt/libxl";
 #[derive(Debug, Default)]
 pub(crate) struct ConflictingServices {
     xendomains: Xendomains,
-    /// The text of each config that xendomains starts.
+    /// The text of each config that xendomains starts, in the order of `xendomains.configs`.
     xendomains_config_texts: Vec<Vec<u8>>,
     /// The domUs that Pacemaker runs, with any agent.
     resources: Vec<PacemakerResource>,
@@ -36,7 +39,8 @@ pub(crate) struct ConflictingServices {
 }
 
 impl ConflictingServices {
-    /// Finds the other services on this host that start or stop domUs.
+    /// Finds the other services on this host that start or stop domUs. It also notes what keeps all
+    /// domUs from starting at boot: DRBD is not enabled, or still waits for a peer.
     pub(crate) fn inspect(system: &dyn System) -> ConflictingServices {
         let mut services = ConflictingServices {
             xendomains: Xendomains::inspect(system),
@@ -76,7 +80,8 @@ impl ConflictingServices {
         services
     }
 
-    /// The notes for one domU. `file`: the name of its config.
+    /// The notes on the services that also start one domU. `file` is the name of its config in the
+    /// folder of `xen-drbd-auto`, and `domu` its name, if that is known.
     pub(crate) fn notes_for_domu(
         &self,
         system: &dyn System,
@@ -84,7 +89,9 @@ impl ConflictingServices {
         domu: Option<&str>,
     ) -> Vec<Note> {
         let path = format!("{}/{file}", autostart_files::FOLDER);
-        let bytes = system.read(Path::new(&path)).ok();
+        let own_text = system.read(Path::new(&path)).ok();
+        // Another service may know the domU by its name or by that of its config, with or without
+        // an extension.
         let refers_to_domu = |word: &str| {
             word == file
                 || stem(word) == stem(file)
@@ -92,39 +99,41 @@ impl ConflictingServices {
                 || Some(word) == domu
         };
         let mut notes = Vec::new();
-        for (xendomains_config, auto_text) in self
+        for (xendomains_config, xendomains_text) in self
             .xendomains
             .configs
             .iter()
             .zip(&self.xendomains_config_texts)
         {
-            if refers_to_domu(file_name(xendomains_config))
-                || bytes.as_ref().is_some_and(|bytes| bytes == auto_text)
-            {
+            let is_same_text = own_text.as_ref() == Some(xendomains_text);
+            if refers_to_domu(file_name(xendomains_config)) || is_same_text {
                 let what = msg!("xendomains starts it as well, without checking DRBD");
-                let boot = bytes.is_some().then_some(path.as_str());
+                let own_config = own_text.is_some().then_some(path.as_str());
                 let advice = self
                     .xendomains
-                    .how_to_stop_autostart(system, xendomains_config, boot)
+                    .how_to_stop_autostart(system, xendomains_config, own_config)
                     .advice();
                 notes.push(Note::new(what, Some(advice)));
             }
         }
         let saved = self.xendomains.images.iter();
-        for path in saved.filter(|path| Some(file_name(path)) == domu) {
-            let what = msg!("xendomains restores it from {}, older than its disks", path);
+        for image in saved.filter(|image| Some(file_name(image)) == domu) {
+            let what = msg!(
+                "xendomains restores it from {}, older than its disks",
+                image
+            );
             notes.push(note_with_fix(
                 what,
-                &format!("mv -i {} /root/", quoted(path)),
+                &format!("mv -i {} /root/", quoted(image)),
             ));
         }
         for PacemakerResource {
             id,
             agent,
-            domu_identifiers: words,
+            domu_identifiers,
         } in &self.resources
         {
-            if words.iter().any(|word| refers_to_domu(word)) {
+            if domu_identifiers.iter().any(|word| refers_to_domu(word)) {
                 let what = msg!(
                     "Pacemaker starts and stops it as well, as {} ({})",
                     id,
@@ -177,8 +186,8 @@ impl ExternallyManagedDomus {
         domus
     }
 
-    /// The domUs that Pacemaker starts when their host was fenced. While it is down, there are
-    /// none: then only the operator can start them.
+    /// The domUs that Pacemaker starts when their host was fenced. While Pacemaker does not run,
+    /// there are none: then only the operator can start them.
     pub(crate) fn started_after_fencing(system: &dyn System) -> ExternallyManagedDomus {
         let domus = ExternallyManagedDomus::of_pacemaker(system);
         let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();
@@ -255,12 +264,12 @@ pub(crate) fn refuse_if_externally_managed(
     system: &dyn System,
     domu: &DomuName,
 ) -> Result<(), Failure> {
-    let cluster = ExternallyManagedDomus::read(system);
-    let Some((why, to_move)) = cluster.refusal(domu) else {
+    let managed = ExternallyManagedDomus::read(system);
+    let Some((why, to_move)) = managed.refusal(domu) else {
         return Ok(());
     };
     let mut failure = Failure::new(Exit::Refused, why);
-    if let Some(id) = cluster.pacemaker_resource_id(domu) {
+    if let Some(id) = managed.pacemaker_resource_id(domu) {
         let start = format!("crm_resource -r {id} --meta -p target-role -v Started");
         failure = failure.with_advice(Advice::Do(msg!("To start it: {}", start)));
     }
@@ -283,17 +292,19 @@ pub(crate) fn evacuates_at_shutdown(system: &dyn System) -> bool {
     starts_at_boot(system, &[SERVICE]) == Some(true) || links.iter().any(starts_script)
 }
 
-/// The process with which `drbd.service` waits for the peers (`scripts/drbd` of drbd-utils). That
-/// can last for ever.
+/// The pid of the process with which `drbd.service` waits for the peers (`scripts/drbd` of
+/// drbd-utils). That can last for ever.
 fn waiting_drbdadm(system: &dyn System) -> Option<String> {
     let pids = system.list(Path::new("/proc")).unwrap_or_default();
     let mut pids = pids
         .into_iter()
         .filter(|name| name.bytes().all(|b| b.is_ascii_digit()));
-    let says = |pid: &str, file: &str, word: &str| {
-        text(system, &format!("/proc/{pid}/{file}")).is_some_and(|text| text.contains(word))
+    let proc_file_has = |pid: &str, file: &str, word: &str| {
+        read_text(system, &format!("/proc/{pid}/{file}")).is_some_and(|text| text.contains(word))
     };
-    pids.find(|pid| says(pid, "comm", "drbdadm") && says(pid, "cmdline", "wait-con-int"))
+    pids.find(|pid| {
+        proc_file_has(pid, "comm", "drbdadm") && proc_file_has(pid, "cmdline", "wait-con-int")
+    })
 }
 
 fn note_with_fix(what: Message, command: &str) -> Note {
@@ -303,7 +314,7 @@ fn note_with_fix(what: Message, command: &str) -> Note {
 /// The services that bring up DRBD resources at boot, by the beginning of their names.
 pub(crate) const DRBD_BOOT_SERVICES: [&str; 3] = ["drbd", "pacemaker", "linstor"];
 
-fn text(system: &dyn System, path: &str) -> Option<String> {
+fn read_text(system: &dyn System, path: &str) -> Option<String> {
     let bytes = system.read(Path::new(path)).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned() + "\n")
 }

@@ -1,5 +1,8 @@
 //! Reads the files of this host that say where a domU belongs: the table, the state file, the
 //! domU's notes, and the lists of domUs. [`Placement::resolve`] draws the conclusion from them.
+//!
+//! The domU's *notes* are its file `domus/DOMU.json`, with its mark and its takeover. A takeover
+//! counts only as long as the domU has not moved on, so this module also asks DRBD about that.
 
 use crate::core::drbd::Role;
 use crate::core::lifecycle::notes::Takeover;
@@ -25,7 +28,7 @@ impl HostState {
         config_path: Option<&str>,
     ) -> Placement {
         let notes = domu_notes::read(system, domu);
-        let damage = notes.as_ref().err().map(|why| why.english());
+        let notes_read_error = notes.as_ref().err().map(|why| why.english());
         let notes = notes.unwrap_or_default();
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
@@ -33,7 +36,8 @@ impl HostState {
         let not_removed = in_received_lists
             .iter()
             .filter(|in_list| !in_list.is_removed);
-        // The options of an entry hold only for the hosts that it names.
+        // A home sends the domU's table entry with its list. The options of that entry hold only
+        // for the hosts that it names.
         let mut sent_entries = not_removed
             .filter_map(|in_list| in_list.entry.as_ref())
             .filter(|entry| has_host(&entry.hosts, &self.host));
@@ -47,7 +51,7 @@ impl HostState {
             ignores_disks: self.entry_ignores_disks(domu)
                 || sent_entries.any(|entry| self.ignores_disks(&entry.options)),
             stop_mark: notes.mark.as_ref(),
-            notes_read_error: damage.as_deref(),
+            notes_read_error: notes_read_error.as_deref(),
             in_own_list: self.own_list(system).current_record(domu),
             in_received_lists: &in_received_lists,
         }])
@@ -70,7 +74,7 @@ impl HostState {
             .get_or_init(|| domu_lists::read_own(system).list)
     }
 
-    /// Whether the list of another host has an entry for the domU.
+    /// Whether the list of another host says that the domU is in that host's table.
     pub(crate) fn has_other_home(&self, system: &dyn System, domu: &DomuName) -> bool {
         InOtherLists::of(self.received_lists(system), domu) == InOtherLists::AtOtherHome
     }
@@ -80,14 +84,19 @@ impl HostState {
     pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
         self.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
-            let files = &self.drbd.conf.resources;
-            lists.retain(|host, _| files.iter().any(|file| file.may_have_host(host)));
+            let resources = &self.drbd.conf.resources;
+            lists.retain(|host, _| {
+                resources
+                    .iter()
+                    .any(|resource| resource.may_have_host(host))
+            });
             lists
         })
     }
 
-    /// The domUs that this host keeps in place of their homes, without those that seem to have
-    /// left. They count again if that was only a start that failed.
+    /// The domUs that this host keeps in place of their homes. One whose disks are in use on
+    /// another host is left out, but its takeover is not deleted here: it counts again if that was
+    /// only a start that failed.
     pub(crate) fn taken_over(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
         self.taken_over.get_or_init(|| {
             let mut found = domu_notes::takeovers(system);

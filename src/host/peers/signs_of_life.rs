@@ -16,8 +16,8 @@ pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
     }
 }
 
-/// Removes the declarations about the hosts that DRBD has met since. Returns the declarations that
-/// still hold.
+/// Ends the declaration about each host that DRBD has had contact with since it was declared dead.
+/// Returns the declarations that still hold.
 pub(crate) fn end_declarations_by_drbd(system: &dyn System, drbd: &DrbdState) -> Vec<DeadHost> {
     let mut silent = Vec::new();
     for dead in dead_hosts::read(system) {
@@ -29,8 +29,8 @@ pub(crate) fn end_declarations_by_drbd(system: &dyn System, drbd: &DrbdState) ->
     silent
 }
 
-/// Tells `declaring_host`, on which `alive` is declared dead, that `alive` has responded. Starts
-/// here rely on that declaration too. Returns whether `declaring_host` has ended it.
+/// Tells `declaring_host`, on which `alive` is declared dead, that `alive` has responded. Starts on
+/// this host rely on a peer's declaration too, so it has to end there. Returns whether it has.
 pub(crate) fn report_to_peer(
     system: &dyn System,
     us: &HostName,

@@ -1,5 +1,9 @@
 //! Reads `xm list --long` and `xm create -n`, which print S-expressions (`PrettyPrint.py`,
 //! `sxp.py`).
+//!
+//! `read` turns the text into JSON values, which serve only as a tree: `(domain (name web))`
+//! becomes `["domain", ["name", "web"]]`. The *head* of a list is its first word, and its
+//! *children* are the lists in it. A device looks like `(device (vbd (uname drbd:web) …))`.
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::settings::Settings;
@@ -13,37 +17,41 @@ use serde_json::Value;
 
 /// Reads `xm list --long`.
 pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
-    let domain = |sexp: &Value| domain(sexp).ok_or_else(|| quote_unparsed(&sexp.to_string()));
-    read(text)
-        .ok_or_else(|| quote_unparsed(text))?
-        .iter()
-        .map(domain)
-        .collect()
+    let mut domains = Vec::new();
+    for sexp in read(text).ok_or_else(|| quote_unparsed(text))? {
+        domains.push(domain(&sexp).ok_or_else(|| quote_unparsed(&sexp.to_string()))?);
+    }
+    Ok(domains)
 }
 
 /// Reads `xm create -n` (`create.py`, `make_config`).
 pub fn config(text: &str) -> Result<DomuConfig, UnparsedOutput> {
-    let config = || {
-        let all = read(text)?;
-        // The config file is a program, which may print other text.
-        let mut found = all.iter().filter(|sexp| head(sexp) == Some("vm"));
-        let vm = found.next().filter(|_| found.next().is_none())?;
-        Some(DomuConfig {
-            // The settings are read from the file's text instead, which does not have to be run for
-            // that.
-            settings: Settings::default(),
-            bridges: Vec::new(),
-            needs: Default::default(),
-            name: value(vm, "name")?.to_string(),
-            disks: devices(vm).filter_map(disk).collect::<Option<_>>()?,
-        })
+    config_of_only_vm(text).ok_or_else(|| quote_unparsed(text))
+}
+
+/// Reads the `(vm …)` in the text. `None` unless there is exactly one, and it is understood.
+fn config_of_only_vm(text: &str) -> Option<DomuConfig> {
+    let all = read(text)?;
+    // The config file is a program, which may print other text.
+    let mut vms = all.iter().filter(|sexp| head(sexp) == Some("vm"));
+    let (Some(vm), None) = (vms.next(), vms.next()) else {
+        return None;
     };
-    config().ok_or_else(|| quote_unparsed(text))
+    Some(DomuConfig {
+        // The settings are read from the file's text instead, which does not have to be run for
+        // that.
+        settings: Settings::default(),
+        bridges: Vec::new(),
+        needs: Default::default(),
+        name: value(vm, "name")?.to_string(),
+        disks: all_disks(vm)?,
+    })
 }
 
 /// Reads the S-expression of one domain.
 fn domain(sexp: &Value) -> Option<StoredDomainConfig> {
-    if head(sexp) != Some("domain") || devices(sexp).count() != children(sexp, "device").count() {
+    let has_empty_device = devices(sexp).count() != children(sexp, "device").count();
+    if head(sexp) != Some("domain") || has_empty_device {
         return None;
     }
     let id = match value(sexp, "domid") {
@@ -56,12 +64,13 @@ fn domain(sexp: &Value) -> Option<StoredDomainConfig> {
             ["bridge", "script", "backend"].map(|key| value(card, key).unwrap_or_default());
         add_bridge(&mut bridges, bridge, script, backend);
     }
+    // The kind is the head of what is in `(image …)`. xend calls a PV domain `linux`.
     let image = children(sexp, "image").next();
     let kind = match image.and_then(|image| head(image.get(1)?)) {
         Some("linux") => Some("pv"),
         kind => kind,
     };
-    let disks: Vec<DomainDisk> = devices(sexp).filter_map(disk).collect::<Option<_>>()?;
+    let disks = all_disks(sexp)?;
     Some(StoredDomainConfig {
         name: value(sexp, "name")?.to_string(),
         id,
@@ -108,18 +117,30 @@ fn pci_address(device: &Value) -> String {
     format!("{bus}:{slot}.{function}")
 }
 
-/// Reads a disk like `(vbd (uname drbd:web) (dev xvda:disk) (mode w) …)`. `None`: it is no disk.
-/// `Some(None)`: it is not understood.
-fn disk(device: &Value) -> Option<Option<DomainDisk>> {
-    let is_disk = matches!(head(device), Some("vbd" | "tap" | "tap2"));
-    let uname = value(device, "uname").filter(|uname| *uname != "None");
-    let uname = uname.unwrap_or_default();
-    let (mode, backend) = (value(device, "mode"), value(device, "backend"));
-    let read = |dev| disk_of(uname, dev, mode.unwrap_or("r"), backend);
-    is_disk.then(|| value(device, "dev").and_then(read))
+/// Reads the disks among the devices. `None` if one of them is not understood.
+fn all_disks(sexp: &Value) -> Option<Vec<DomainDisk>> {
+    devices(sexp)
+        .filter(|device| matches!(head(device), Some("vbd" | "tap" | "tap2")))
+        .map(disk)
+        .collect()
 }
 
-/// Reads a disk as it is written in a config of xend.
+/// Reads a disk like `(vbd (uname drbd:web) (dev xvda:disk) (mode w) …)`.
+fn disk(device: &Value) -> Option<DomainDisk> {
+    // A drive without a medium has no `uname`, or Python's `None`.
+    let uname = value(device, "uname").filter(|uname| *uname != "None");
+    let dev = value(device, "dev")?;
+    let mode = value(device, "mode").unwrap_or("r");
+    disk_of(
+        uname.unwrap_or_default(),
+        dev,
+        mode,
+        value(device, "backend"),
+    )
+}
+
+/// Reads a disk as it is written in a config of xend: `uname` is the storage, such as `drbd:web`,
+/// and `dev` the device in the guest, such as `xvda` or `hdc:cdrom`.
 ///
 /// `phy:drbd5` means `/dev/drbd5`, a file name follows `tap:aio:` and `tap2:tapdisk:aio:`
 /// (`blkif.py`, `parse_uname`), and with any other `WORD:` the script `block-WORD` gets the rest.
@@ -130,7 +151,7 @@ pub(crate) fn disk_of(
     backend: Option<&str>,
 ) -> Option<DomainDisk> {
     let dev = dev.strip_prefix("ioemu:").unwrap_or(dev);
-    let (vdev, what) = dev.split_once(':').unwrap_or((dev, "disk"));
+    let (vdev, device_type) = dev.split_once(':').unwrap_or((dev, "disk"));
     let (target, script) = match uname.split_once(':') {
         None if uname.is_empty() => (String::new(), None),
         // xend refuses a disk without such a word.
@@ -140,6 +161,7 @@ pub(crate) fn disk_of(
         }
         Some(("phy" | "file", path)) => (path.to_string(), None),
         Some(("tap" | "tap2", rest)) => {
+            // The file name begins at the first slash, or else after the last colon.
             let at = rest
                 .find('/')
                 .or_else(|| rest.rfind(':').map(|at| at + 1))
@@ -152,7 +174,7 @@ pub(crate) fn disk_of(
         vdev: vdev.to_string(),
         target,
         script,
-        cdrom: what == "cdrom",
+        cdrom: device_type == "cdrom",
         writable: mode.starts_with('w'),
         backend_domain: backend.map(String::from),
     })
@@ -180,6 +202,7 @@ fn value<'a>(sexp: &'a Value, name: &str) -> Option<&'a str> {
 /// Reads all S-expressions of a text: a list becomes an array, and a word a string. Lists may be
 /// nested 60 deep; those of xend are 6 deep.
 fn read(text: &str) -> Option<Vec<Value>> {
+    // The lists that have not been closed yet. The first collects the top-level expressions.
     let mut open_lists: Vec<Vec<Value>> = vec![Vec::new()];
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
@@ -203,7 +226,9 @@ fn read(text: &str) -> Option<Vec<Value>> {
         };
         open_lists.last_mut()?.push(sexp);
     }
-    open_lists.pop().filter(|_| open_lists.is_empty())
+    let top_level = open_lists.pop()?;
+    let is_balanced = open_lists.is_empty();
+    is_balanced.then_some(top_level)
 }
 
 /// Reads a string as Python's `repr` prints it, from after the opening quote. Bytes beyond ASCII

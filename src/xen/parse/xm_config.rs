@@ -20,15 +20,18 @@ pub fn config(text: &str) -> Option<DomuConfig> {
             .and_then(|rest| rest.trim_start().strip_prefix('='))
         {
             // The last assignment counts. One with an expression makes the name unknown.
-            name = strings
-                .first()
-                .copied()
-                .filter(|_| value.trim_start().starts_with(['"', '\'']));
+            let is_literal = value.trim_start().starts_with(['"', '\'']);
+            name = if is_literal {
+                strings.first().copied()
+            } else {
+                None
+            };
         }
         for string in strings {
             let fields: Vec<&str> = string.split(',').collect();
             if let [uname, dev, mode, rest @ ..] = fields.as_slice() {
-                disks.extend(disk_of(uname, dev, mode, rest.first().copied()));
+                let backend = rest.first().copied();
+                disks.extend(disk_of(uname, dev, mode, backend));
             }
         }
     }
@@ -47,7 +50,10 @@ fn strings(line: &str) -> Vec<&str> {
     let mut rest = line;
     while let Some(at) = rest.find(['"', '\'', '#']) {
         let (quote, after) = rest[at..].split_at(1);
-        let Some((string, next)) = after.split_once(quote).filter(|_| quote != "#") else {
+        if quote == "#" {
+            break;
+        }
+        let Some((string, next)) = after.split_once(quote) else {
             break;
         };
         found.push(string);
