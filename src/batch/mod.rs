@@ -3,6 +3,16 @@
 //!
 //! Each migration is a process of its own, which runs the `xen-migrate migrate DOMU` or
 //! `xen-migrate reverse DOMU` that a person could type.
+//!
+//! A run goes through these modules:
+//!
+//! 1. `request` and `selection` turn the command line into a list of domUs.
+//! 2. `candidates` finds the hosts that each may migrate to, with `outgoing` for `migrate` and
+//!    `returning` for `reverse`. The plan itself is made in `core::batch`.
+//! 3. `workers` runs the plan, `progress` follows it, and `report` prints the plan and the summary.
+//!
+//! `retry` repeats a run for `--wait`, and `evacuation` for `--shutdown`. `rebalance` is the
+//! command that migrates every domU to its home.
 
 mod candidates;
 mod command;

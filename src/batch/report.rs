@@ -1,4 +1,9 @@
-//! What is printed of a plan, of a refusal, and at the end of a run.
+//! Prints what a `migrate` or `reverse` of several domUs has to say: the plan before it begins, the
+//! refusal if it cannot, and the summary at the end.
+//!
+//! The plan has a *move* for each domU that will migrate. A domU that was selected but cannot
+//! migrate is *blocked*, by *objections* against each of its hosts. If `context.events` is set, a
+//! program reads the output: it gets the plan as an [`Event`], and no summary.
 
 use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
@@ -45,10 +50,16 @@ impl BatchRun<'_> {
             To::Step
         };
         let print = |line: Message| context.console.print_message(detail, &line);
-        for m in &plan.moves {
-            print(msg!("  {}: {} -> {}", m.domu, m.from, m.to));
-            let passed_over = m.rejected_hosts.iter();
-            passed_over.for_each(|(_, why)| print(msg!("    {}", why)));
+        for planned in &plan.moves {
+            print(msg!(
+                "  {}: {} -> {}",
+                planned.domu,
+                planned.from,
+                planned.to
+            ));
+            for (_, why) in &planned.rejected_hosts {
+                print(msg!("    {}", why));
+            }
         }
         for (domu, why) in &candidates.nothing_to_do {
             context.console.say(detail, &format!("{domu} {why}."));
@@ -70,11 +81,15 @@ impl BatchRun<'_> {
 
     /// Prints the steps of each migration, with `--dry-run --verbose`.
     fn print_steps(&self, plan: &BatchPlan) {
-        for m in plan.moves.iter().filter(|_| self.request.is_dry_run()) {
-            self.context.step(msg!("{}:", m.domu));
-            let lines = m.steps.iter();
-            let lines = lines.map(|step| session::step_line(step, &m.from, &m.to));
-            lines.for_each(|line| self.context.step(line));
+        if !self.request.is_dry_run() {
+            return;
+        }
+        for planned in &plan.moves {
+            self.context.step(msg!("{}:", planned.domu));
+            for step in &planned.steps {
+                self.context
+                    .step(session::step_line(step, &planned.from, &planned.to));
+            }
         }
     }
 
@@ -105,7 +120,7 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Warns of the unreachable hosts, without those that a refusal of a domU names.
+    /// Warns once of each unreachable host, unless the objections to a blocked domU name it.
     fn warn_of_unreachable_hosts(&self, candidates: &Candidates, plan: &BatchPlan) {
         let refused = plan
             .blocked_domus
@@ -114,12 +129,13 @@ impl BatchRun<'_> {
         let mut reported: Vec<&HostName> = refused.map(|(host, _)| host).collect();
         let requests = &candidates.planner.requests;
         for choice in requests.iter().flat_map(|request| &request.target_options) {
-            if let Some(o) = choice.objections.iter().find(|o| o.unreachable)
+            if let Some(objection) = choice.objections.iter().find(|o| o.unreachable)
                 && !reported.contains(&&choice.host)
             {
                 reported.push(&choice.host);
-                let advice = self.context.advice(&o.advice, &self.here.host);
-                self.context.warn(msg!("Warning: {}\n  {}", o.what, advice));
+                let advice = self.context.advice(&objection.advice, &self.here.host);
+                self.context
+                    .warn(msg!("Warning: {}\n  {}", objection.what, advice));
             }
         }
     }
@@ -157,14 +173,21 @@ impl BatchRun<'_> {
             BatchRequest::Migrate(_) => msg!("{} migrated from {} in {}.", count, us, time),
             BatchRequest::Reverse(_) => msg!("{} migrated to {} in {}.", count, us, time),
         });
-        let failed = progress.failure_lines.iter();
-        failed.for_each(|(_, line)| context.console.say(To::Err, line));
+        for (_, line) in &progress.failure_lines {
+            context.console.say(To::Err, line);
+        }
         if !result.not_begun.is_empty() {
             let names = join(&result.not_begun, ", ");
             context.err(msg!("Not started: {}", names));
         }
         self.print_if_out_of_time(result, still_here);
         self.print_not_migrated(&result.blocked_domus);
+        self.warn_of_remaining(progress, still_here);
+    }
+
+    /// Warns of the domains that are on this host at the end, or on their way to it.
+    fn warn_of_remaining(&self, progress: &BatchProgress<'_>, still_here: &[RemainingDomain]) {
+        let (context, us, result) = (self.context, &self.here.host, &progress.result);
         let (arriving, staying): (Vec<&RemainingDomain>, Vec<&RemainingDomain>) =
             still_here.iter().partition(|here| here.is_arriving);
         let names = |list: &[&RemainingDomain]| join(list.iter().map(|here| here.describe()), ", ");
@@ -186,7 +209,8 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Names the domUs that are left when `--deadline` is over. A shutdown is not repeated.
+    /// Names the domUs that are left when `--deadline` is over, and advises a longer one. That is
+    /// left out at a shutdown, where nobody can repeat the command.
     fn print_if_out_of_time(&self, result: &BatchResult, still_here: &[RemainingDomain]) {
         let context = self.context;
         let is_over = context
@@ -219,15 +243,16 @@ impl BatchRun<'_> {
     }
 
     /// Prints the domUs that were selected and are not in the plan.
-    pub(crate) fn print_not_migrated(&self, not_tried: &[BlockedDomu]) {
-        let text = self.describe_objections(not_tried);
+    pub(crate) fn print_not_migrated(&self, blocked: &[BlockedDomu]) {
+        let text = self.describe_objections(blocked);
         if !text.is_empty() && self.context.events.is_none() {
             self.context.err(msg!("Not migrated:{}", text));
         }
     }
 
-    /// Why nothing migrates: all objections to each domU that cannot. `recovered`: interrupted
-    /// migrations were recovered before.
+    /// The failure of a run that is refused, with all objections to each blocked domU. `recovered`
+    /// says that this run has already recovered interrupted migrations, and so has changed
+    /// something.
     pub(super) fn refusal(&self, plan: &BatchPlan, recovered: bool) -> Failure {
         let so_far = if recovered {
             msg!("no changes after the recovery above")
@@ -246,11 +271,13 @@ impl BatchRun<'_> {
         if others > 0 {
             text += msg!("\nTo migrate the others, add: --partial");
         }
-        let mut ends = plan.blocked_domus.iter().map(exit_of_refusal);
-        let exit = match ends.all(|exit| exit == Exit::Unreachable) {
-            _ if recovered => Exit::Failed,
-            true => Exit::Unreachable,
-            false => Exit::Refused,
+        let mut exits = plan.blocked_domus.iter().map(exit_of_refusal);
+        let exit = if recovered {
+            Exit::Failed
+        } else if exits.all(|exit| exit == Exit::Unreachable) {
+            Exit::Unreachable
+        } else {
+            Exit::Refused
         };
         Failure::new(exit, text)
     }
@@ -260,32 +287,41 @@ impl BatchRun<'_> {
     }
 }
 
+/// The plan as an event for programs, with its reasons in English.
 pub(super) fn plan_event(candidates: &Candidates, plan: &BatchPlan, jobs: usize) -> Event {
-    let moves = plan.moves.iter().map(|m| {
-        let passed_over = m.rejected_hosts.iter();
-        let passed_over = passed_over.map(|(host, why)| format!("{host}: {}", why.english()));
-        PlannedMove {
-            domu: m.domu.clone(),
-            from: m.from.clone(),
-            to: m.to.clone(),
-            memory_mib: m.needed_mib,
-            passed_over: passed_over.collect(),
+    let moves = plan.moves.iter().map(|planned| PlannedMove {
+        domu: planned.domu.clone(),
+        from: planned.from.clone(),
+        to: planned.to.clone(),
+        memory_mib: planned.needed_mib,
+        passed_over: planned
+            .rejected_hosts
+            .iter()
+            .map(|(host, why)| format!("{host}: {}", why.english()))
+            .collect(),
+    });
+    let refused = plan
+        .blocked_domus
+        .iter()
+        .map(|blocked| describe_refused(&blocked.domu, &blocked.objections));
+    // A domU is skipped if it needs no migration, was moved by hand, or is run by Pacemaker.
+    let mut skipped = Vec::new();
+    for (domu, why) in candidates.nothing_to_do.iter().cloned() {
+        skipped.push(SkippedDomu { domu, why });
+    }
+    for left_alone in &candidates.skipped {
+        for objection in left_alone.objections.iter().flat_map(|(_, list)| list) {
+            skipped.push(SkippedDomu {
+                domu: left_alone.domu.clone(),
+                why: objection.what.english(),
+            });
         }
-    });
-    let blocked = plan.blocked_domus.iter();
-    let blocked = blocked.map(|blocked| describe_refused(&blocked.domu, &blocked.objections));
-    let by_hand = candidates.skipped.iter().flat_map(|blocked| {
-        let objections = blocked.objections.iter().flat_map(|(_, list)| list);
-        objections.map(|o| (blocked.domu.clone(), o.what.english()))
-    });
-    let skipped = candidates.nothing_to_do.iter().cloned().chain(by_hand);
+    }
     let stays = candidates.unselected_domains.iter().cloned();
     Event::Plan {
         moves: moves.collect(),
-        refused: blocked.collect(),
-        skipped: skipped
-            .map(|(domu, why)| SkippedDomu { domu, why })
-            .collect(),
+        refused: refused.collect(),
+        skipped,
         staying_domains: stays
             .map(|(name, why)| StayingDomain { name, why })
             .collect(),

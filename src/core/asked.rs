@@ -1,10 +1,17 @@
 //! Wraps the parts of a snapshot that a short request leaves out, so that "not inspected" cannot be
 //! mistaken for "there is none".
+//!
+//! A host can be asked for a short snapshot of a domU, without parts such as its config or its
+//! disks. Between hosts such a part is sent as an empty value. It is read back as known and empty,
+//! until the host that has asked calls [`IfRequested::treat_empty_as_not_requested`].
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A value that a request may not have asked for. Searching it finds nothing if it was not asked
-/// for. To conclude that there is nothing, a decision has to go through [`IfRequested::known`].
+/// A value that a request may not have asked for.
+///
+/// `iter` and `found` give nothing in that case, just as for an empty value, so they only show that
+/// something is there. To conclude that there is nothing, a decision has to use
+/// [`IfRequested::known`] or [`IfRequested::is_known_absent`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IfRequested<T> {
     NotRequested,
@@ -57,6 +64,7 @@ impl<'a, T> IntoIterator for &'a IfRequested<Vec<T>> {
 }
 
 impl<T> IfRequested<Option<T>> {
+    /// The value, if it was asked for and there is one.
     pub(crate) fn found(&self) -> Option<&T> {
         self.known()?.as_ref()
     }

@@ -1,4 +1,7 @@
 //! The files that xen-drbd keeps for itself, and what it means if one cannot be read.
+//!
+//! `status` reports such a file as a [`DamagedFile`]: what is wrong, what is lost meanwhile, and
+//! how to mend it. `docs/architecture.md` lists the files under "Stored files".
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -12,14 +15,17 @@ use serde::{Deserialize, Serialize};
 /// A file on which a decision depends. Caches are not among them: they are written anew.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum OwnFile {
+    /// The domU's own cap, saved while a migration slows it.
     Cap(DomuName),
     DeadHosts,
     BootState,
     History,
     Maintenance,
+    /// The domU's mark and takeover.
     DomuNotes(DomuName),
     OwnList,
     ReceivedList(HostName),
+    /// The bitmap UUIDs for absent hosts, as they were before a resync has rewritten them.
     RewrittenUuids,
     SentAtShutdown,
     StateFileCopy,
@@ -34,8 +40,9 @@ pub struct DamagedFile {
 }
 
 impl DamagedFile {
-    /// Whether the file has the notes of a domU that can start here. Only `start` or `stop` may
-    /// replace those, and `status` reports that with the domU.
+    /// Whether `status` reports the damage with a domU instead of with the host. That is so for the
+    /// notes of a domU that has a config here. They are the only file that gets no advice, because
+    /// only `start` or `stop` may replace them.
     pub(crate) fn is_problem_of_domu(&self) -> bool {
         self.problem.fix.is_none()
     }

@@ -1,6 +1,14 @@
 //! The answer to DRBD when it has lost a peer and runs its handler `fence-peer` (drbd.conf(5)).
 //!
 //! The answer decides whose data is used from then on, so what is unknown permits nothing.
+//!
+//! The handler asks the peer for the state of its data, which the peer judges with [`data_state`],
+//! and asks Pacemaker whether the peer is down. From these facts, a [`LostPeer`], [`next_step`]
+//! decides whether to answer DRBD or to wait and look again.
+//!
+//! Before a Primary in a cluster goes on without a peer whose data may still look good, it writes a
+//! *note* in the cluster that this data is outdated. The handler of a Secondary does not permit a
+//! promotion if it finds such a note about its own host.
 
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::fleet::links;
@@ -12,8 +20,8 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub(crate) enum FenceExit {
-    /// A Primary with suspended writes waits until the peer is connected again, and a Secondary is
-    /// not promoted.
+    /// Nothing is permitted. A Primary with suspended writes waits until the peer is connected
+    /// again, and a Secondary is not promoted.
     Unknown = 1,
     PeerInconsistent = 3,
     PeerOutdated = 4,
@@ -24,7 +32,7 @@ pub(crate) enum FenceExit {
     PeerFenced = 7,
 }
 
-/// The data of a host that has lost its peer, by its own DRBD.
+/// The state of a host's data, as its own DRBD shows it. The handler on its peer asks for this.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DataState {
@@ -37,7 +45,8 @@ pub enum DataState {
     Good,
 }
 
-/// Judges the data of the host that is asked, from its `replica` and `file`.
+/// Judges the data of the host that is asked, from its `replica` and the resource in its
+/// drbd.conf, `file`. `asker` is the host whose handler runs.
 pub(crate) fn data_state(
     replica: &Replica,
     file: Option<&ResourceConfig>,
@@ -138,8 +147,8 @@ const NOTE_DEADLINE: Duration = Duration::from_secs(360);
 
 /// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
-    use FenceExit::{OutdatedHere, PeerDown, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
-    use FenceStep::{Answer, NotePeerOutdated, Wait};
+    use FenceExit::{OutdatedHere, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
+    use FenceStep::Answer;
     let peer_continues = matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
     if !lost.is_primary && peer_continues {
         return Answer(OutdatedHere);
@@ -164,18 +173,30 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
             Unknown
         });
     }
-    // From here on, this host is a Primary with UpToDate disks.
-    let has_waited_too_long = lost.waited >= LONGEST_WAIT;
-    match lost.cluster {
+    if peer_continues {
         // Two Primaries are in a migration. It ends on one of them, so wait for that.
-        _ if peer_continues && !has_waited_too_long => Wait,
-        _ if peer_continues => Answer(Unknown),
+        return if lost.waited < LONGEST_WAIT {
+            FenceStep::Wait
+        } else {
+            Answer(Unknown)
+        };
+    }
+    next_step_by_cluster(lost)
+}
+
+/// The next step of a Primary with UpToDate disks, whose peer is silent or has data that is as
+/// good. The peer's data decides nothing then, so the cluster does.
+fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
+    use FenceExit::{PeerDown, PeerFenced, Unknown};
+    use FenceStep::{Answer, NotePeerOutdated, Wait};
+    let has_waited_too_long = lost.waited >= LONGEST_WAIT;
+    let is_note_due = lost.outdated_note_age.is_none() && lost.waited < NOTE_DEADLINE;
+    match lost.cluster {
         // A peer that is down for the cluster may only have left it, and then its DRBD still shows
         // UpToDate. So the note is written before DRBD gets its answer.
-        _ if is_peer_down && lost.outdated_note_age.is_none() && lost.waited < NOTE_DEADLINE => {
-            NotePeerOutdated
-        }
+        ClusterView::Quorum(PeerInCluster::Down) if is_note_due => NotePeerOutdated,
         ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
+        // Without a cluster there is nothing to wait for, and suspended writes are resumed.
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
         ClusterView::NoCluster => Answer(Unknown),
         ClusterView::Unknown if has_waited_too_long => Answer(Unknown),
@@ -185,7 +206,7 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
             // The peer may be up. This host goes on without it only when the others have had time
             // to notice the lost link, and after that time to get the note.
             let may_outdate_peer = has_waited_too_long
-                || peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE;
+                || (peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE);
             match lost.outdated_note_age {
                 None if may_outdate_peer => NotePeerOutdated,
                 Some(age) if may_outdate_peer && age >= TIME_TO_SPREAD => Answer(PeerDown),

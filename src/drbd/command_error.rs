@@ -16,7 +16,7 @@ pub struct DrbdCommandError {
     pub(super) text: String,
 }
 
-/// The reasons that decide what is done next.
+/// The reasons that decide what is done next. The numbers are the kernel's error numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DrbdFailureKind {
     /// Another change of state is under way (-18, -19, -23), or DRBD has not told the peer of the
@@ -27,7 +27,8 @@ pub enum DrbdFailureKind {
     /// The data may be old: no UpToDate disk (-2, exit 17), no quorum (-25), or with `fencing` a
     /// peer that cannot be asked (-7).
     DataMayBeOld,
-    /// 102: on 8.4 also when the resource is connected or connecting already.
+    /// The network address is in use (102). 8.4 also says so if the resource is connected or
+    /// connecting already.
     AddressInUse,
     Other,
 }

@@ -1,5 +1,8 @@
 //! Builds the error and the advice for a command line that names an unknown domU or host, or a domU
 //! that is on another host.
+//!
+//! The best advice needs to know where the domU is, so some of these functions ask the other hosts.
+//! They do that only if a person has typed the command (`context.typed_command`).
 
 use super::ask_all;
 use super::local::known_domus;
@@ -53,7 +56,9 @@ pub(crate) fn check_except_option(
     Ok(())
 }
 
-/// The failure of a command for a domU that this host does not know, or that is not here.
+/// The failure of a command for a domU that this host does not know, or that is not here. It gives
+/// the first explanation that fits: the name is that of a host, the command belongs on another
+/// host, the domU was renamed, it runs elsewhere, it is down, or the name is unknown.
 pub(crate) fn domu_not_found(
     context: Context<'_>,
     host_state: &HostState,
@@ -86,14 +91,16 @@ pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> O
         .typed_command
         .filter(|typed| typed.domus.contains(domu))?;
     let fleet = ask_all(context, &typed.domus).ok()?;
-    let own = domu_lists::read_own(context.system).list;
+    let own_list = domu_lists::read_own(context.system).list;
+    // The domU may be unknown only because its home has lost its entry in the table.
     if typed.intent != CommandIntent::Failover
-        && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu, Some(&own))
+        && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu, Some(&own_list))
     {
         return Some(note);
     }
     let named = fleet.domus_including(&typed.domus);
-    typed.redirection(named.iter().find(|other| other.name == *domu)?, &named)
+    let this_domu = named.iter().find(|other| other.name == *domu)?;
+    typed.redirection(this_domu, &named)
 }
 
 /// The advice to type `command` at the home of a visiting domU, to bring it there. If a person has
@@ -110,8 +117,8 @@ pub(crate) fn advice_at_home(
     advice.unwrap_or_else(|| command.on(home))
 }
 
-/// The advice to take a visitor to a third host by way of its home. For a person, the home is asked
-/// whether it would send the domU there.
+/// The advice to take a visitor to a third host by way of its home. If a person has typed the
+/// present command, the home is first asked whether it would send the domU there.
 pub(crate) fn advice_through_home(
     context: Context<'_>,
     home: &HostName,
@@ -129,13 +136,15 @@ fn ask_home(
     home: &HostName,
     advise: impl FnOnce(&DomuOnHost<'_>) -> Advice,
 ) -> Option<Advice> {
+    // Nobody is asked unless a person has typed the command.
     context.typed_command?;
     let fleet = ask_all(context, std::slice::from_ref(domu)).ok()?;
     let domu = fleet.domu(domu);
     domu.on(home).map(advise)
 }
 
-/// The new name of a domU, by the list of its home.
+/// Tells the new name of an unknown domU, if its home's list shows that its disks now belong to
+/// another one.
 fn note_if_renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Option<Note> {
     if host_state.knows_domu(context.system, domu) {
         return None;
@@ -168,13 +177,14 @@ fn as_host(host_state: &HostState, name: &DomuName) -> Option<HostName> {
 
 fn host_instead_of_domu(context: Context<'_>, host: &HostName) -> Failure {
     let failure = Failure::new(Exit::Usage, msg!("{} is a host, not a domU.", host));
-    if context
+    let is_failover = context
         .typed_command
-        .is_none_or(|typed| typed.intent != CommandIntent::Failover)
-    {
-        return failure;
+        .is_some_and(|typed| typed.intent == CommandIntent::Failover);
+    if is_failover {
+        failure.with_advice(Advice::failover_all_if_dead(host))
+    } else {
+        failure
     }
-    failure.with_advice(Advice::failover_all_if_dead(host))
 }
 
 fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
@@ -202,6 +212,7 @@ pub(crate) fn other_host_of_domu(
         .snapshot(system, domu, resource.as_slice(), SnapshotPurpose::General)
         .ok()?;
     let domu = Domu::of(&snapshot);
+    // The first host that `status` would show for it.
     let host = *domu.host_column().first()?;
     (*host != host_state.host).then(|| host.clone())
 }

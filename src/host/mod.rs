@@ -1,4 +1,11 @@
 //! This Dom0: what it shows, what is done to it, and the files that it keeps.
+//!
+//! * `observe` reads its domains, DRBD and configs, `act` changes it, and `store` keeps its files
+//!   and locks.
+//! * `placement` saves where a domU belongs, and `peers` asks the other hosts.
+//! * `context` is what every command is given: the system, the console and the common options.
+//! * `start_facts` collects what the gate needs to know before a start. `disk_doubts`,
+//!   `local_disks` and `outlived_disks` look at the disks of a domU that is to be started.
 
 pub(crate) mod act;
 pub mod context;

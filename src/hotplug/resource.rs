@@ -18,6 +18,7 @@ use crate::system::{LockGuard, System};
 use crate::xen::store::BackendWithState;
 use std::time::Duration;
 
+/// How long to wait for another call of the script to release the lock.
 const LOCK_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long qemu or udev may keep a device open.
@@ -35,7 +36,7 @@ pub(super) struct LockedResource<'a> {
 
 impl<'a> LockedResource<'a> {
     /// Locks a resource and reads its state. `arriving` is the domU that needs it after a
-    /// migration.
+    /// migration. For such a domU `migrate2` may have saved drbd.conf, which spares reading it now.
     pub(super) fn lock(
         system: &'a dyn System,
         name: &ResourceName,
@@ -43,10 +44,10 @@ impl<'a> LockedResource<'a> {
     ) -> Result<Self, Message> {
         let lock = brief_lock(system, &format!("disk-{name}"), "block-drbd", LOCK_LIMIT)
             .map_err(|why| msg!("the lock of {}: {}", name, why))?;
-        let prepared = arriving.and_then(|domu| arrival::read(system, domu));
-        let drbd = match prepared {
-            Some(prepared) if prepared.resources.iter().any(|file| file.resource == *name) => {
-                DrbdState::from_cached_conf(system, prepared)
+        let cached = arriving.and_then(|domu| arrival::read(system, domu));
+        let drbd = match cached {
+            Some(cached) if cached.resources.iter().any(|file| file.resource == *name) => {
+                DrbdState::from_cached_conf(system, cached)
             }
             _ => inspect::drbd_state(system, &hostname::host(system)?),
         };
@@ -57,7 +58,7 @@ impl<'a> LockedResource<'a> {
             let used = DrbdUse::Resource(name.clone());
             return Err(
                 match domu_config::find_unusable_resource(&used, &drbd.conf.unusable_resources) {
-                    Some(left_out) => Message::plain(left_out.to_string()),
+                    Some(unusable) => Message::plain(unusable.to_string()),
                     None => msg!("DRBD {} is not in drbd.conf", name),
                 },
             );
@@ -78,12 +79,18 @@ impl<'a> LockedResource<'a> {
         target: &str,
         arriving: Option<&DomuName>,
     ) -> Result<(Self, u32), Message> {
-        let (name, volume) =
+        let (name, number) =
             domu_config::disks::parse_script_target(target).map_err(Message::plain)?;
         let resource = LockedResource::lock(system, &name, arriving)?;
-        let volumes = resource.configured.volumes.iter();
-        let matching = volumes.filter(|v| volume.is_none_or(|number| v.number == number));
-        match matching.map(|volume| volume.minor).collect::<Vec<_>>()[..] {
+        // A target without a number matches all volumes, so the resource must have only one.
+        let minors: Vec<u32> = resource
+            .configured
+            .volumes
+            .iter()
+            .filter(|volume| number.is_none_or(|number| volume.number == number))
+            .map(|volume| volume.minor)
+            .collect();
+        match minors[..] {
             [minor] => Ok((resource, minor)),
             _ => Err(msg!("{} does not name one volume of DRBD {}", target, name)),
         }
@@ -97,6 +104,7 @@ impl<'a> LockedResource<'a> {
         self.replica.role == Role::Primary
     }
 
+    /// Whether this backend, the Dom0 side of a domU's disk, is online on one of the volumes.
     pub(crate) fn is_used_by(&self, backend: &BackendWithState) -> bool {
         let mut volumes = self.configured.volumes.iter();
         backend.is_online && volumes.any(|volume| Some(volume.minor) == backend.minor)
@@ -121,6 +129,7 @@ impl<'a> LockedResource<'a> {
         self.refresh()
     }
 
+    /// Reads the state of this resource again.
     pub(super) fn refresh(&mut self) -> Result<(), Message> {
         let mut replicas = self.drbd.query_replicas(self.system)?.into_iter();
         let replica = replicas.find(|replica| replica.resource == *self.name());
@@ -128,7 +137,7 @@ impl<'a> LockedResource<'a> {
         Ok(())
     }
 
-    /// Like `refresh`, for a new decision, which also takes the other resources into account.
+    /// Reads the state of all resources again, for a decision that also looks at the others.
     pub(super) fn refresh_all(&mut self) -> Result<(), Message> {
         self.drbd.replicas = self.drbd.query_replicas(self.system)?;
         if let Some(replica) = self.drbd.kernel_replica(self.name()) {

@@ -1,4 +1,10 @@
-//! `xen-migrate migrate DOMU`: to a host of its route, live or cold.
+//! `xen-migrate migrate DOMU`: finds the target for one domU, and hands over to `send`, which
+//! migrates it, live or cold.
+//!
+//! The domU's *route* is the list of hosts that it may go to, in order of preference. It comes from
+//! its entry in the table, and for a visitor or a domU that was taken over it has the way home. A
+//! host that could take the domU may still have *drawbacks*, such as that it is about to go down.
+//! The second half of this file explains why a domU has no route.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::advice::{Advice, Note};
@@ -44,20 +50,72 @@ pub(crate) fn run(
     let table = crate::host::store::migrate_tab::read(system)?;
     print_faults(context, &table, domu);
     let us = hostname::host(system)?;
-    let status_file = status_file::read(system, &us)?;
+    let route = find_route(context, &table, &us, domu, to, flags)?;
+
+    // If the route has no host but this one, `start_session_to` refuses that.
+    let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
+    let first = others.next().unwrap_or(&route.hosts[0]);
+    let mut session = send::start_session_to(context, &us, domu, first)?;
+    let snapshots = send::inspect(&mut session, flags.transfer())?;
+    let (here, there) = &snapshots;
+    let options = route.options(here.toolstack, flags.transfer());
+    let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
+    // The target is chosen only if there are several, the domU is ready to leave, and there is a
+    // migration key. Otherwise the first one is tried, and any refusal names that.
+    let is_ready = here.running_domain().is_some()
+        && !here
+            .state_entry
+            .as_ref()
+            .is_some_and(StateEntry::is_unfinished);
+    let has_migration_key = there.is_some();
+    if route.hosts.len() > 1 && is_ready && has_migration_key {
+        let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options, flags)?;
+        for (host, why) in &planned.rejected_hosts {
+            context.warn(msg!("Warning: not to {}: {}", host, why));
+        }
+        warn_if_emptied(context, &snapshots);
+        return send::send_inspected(session, snapshots, &planned.to, &options, flags);
+    }
+    // A command for several domUs names the target, and has warned already.
+    let has_warned = to.is_some() && context.typed_command.is_none();
+    if is_ready && !has_warned {
+        warn_if_emptied(context, &snapshots);
+    }
+    send::send_inspected(session, snapshots, first, &options, flags).map_err(|failure| {
+        let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
+        match others.next() {
+            Some(next) if refused => failure.with_advice(Advice::Do(msg!(
+                "Another host in its entry: {}",
+                OwnCommand::Migrate { domu, to: next }
+            ))),
+            _ => failure,
+        }
+    })
+}
+
+/// The route of the domU, cut down to `to` if a target is named.
+fn find_route<'a>(
+    context: Context<'_>,
+    table: &'a Table,
+    us: &HostName,
+    domu: &DomuName,
+    to: Option<&HostName>,
+    flags: &MigrateFlags,
+) -> CommandResult<Route<'a>> {
+    let status_file = status_file::read(context.system, us)?;
     let fallback_hosts = placement::fallback_hosts(context, domu)?;
     // A visitor has a route too, but a plain `migrate` does not use it: typed on both hosts, the
     // same command would send the domU there and back. So a domU without an entry moves only if a
     // target is named, the move is cold, it was taken over, or its disk has failed here.
-    let may_use_route =
+    let is_move_meant =
         table.entry(domu).is_some() || to.is_some() || flags.cold || !fallback_hosts.is_empty();
     let route = Route::of(
-        &us,
+        us,
         table.entry(domu),
         status_file.state_entry(domu),
         &fallback_hosts,
     );
-    let Some(mut route) = route.filter(|_| may_use_route || has_failed_disk(context, domu)) else {
+    let Some(mut route) = route.filter(|_| is_move_meant || has_failed_disk(context, domu)) else {
         return Err(no_route_failure(
             context,
             &session::host_state(context)?,
@@ -74,45 +132,10 @@ pub(crate) fn run(
         };
         route = only;
     }
-
-    let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
-    let first = others.next().unwrap_or(&route.hosts[0]);
-    let mut session = send::start_session_to(context, &us, domu, first)?;
-    let snapshots = send::inspect(&mut session, flags.transfer())?;
-    let options = route.options(snapshots.0.toolstack, flags.transfer());
-    let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
-    // The target is chosen only if there are several, the domU is ready to leave, and there is a
-    // migration key. Otherwise the first one is tried, and any refusal names that.
-    let (here, there) = &snapshots;
-    let is_ready = here.running_domain().is_some()
-        && !here
-            .state_entry
-            .as_ref()
-            .is_some_and(StateEntry::is_unfinished);
-    if route.hosts.len() > 1 && is_ready && there.is_some() {
-        let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options, flags)?;
-        for (host, why) in &planned.rejected_hosts {
-            context.warn(msg!("Warning: not to {}: {}", host, why));
-        }
-        warn_if_emptied(context, &snapshots);
-        return send::send_inspected(session, snapshots, &planned.to, &options, flags);
-    }
-    // A command for several domUs names the target, and has warned already.
-    if is_ready && (to.is_none() || context.typed_command.is_some()) {
-        warn_if_emptied(context, &snapshots);
-    }
-    send::send_inspected(session, snapshots, first, &options, flags).map_err(|failure| {
-        let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
-        match others.next() {
-            Some(next) if refused => failure.with_advice(Advice::Do(msg!(
-                "Another host in its entry: {}",
-                OwnCommand::Migrate { domu, to: next }
-            ))),
-            _ => failure,
-        }
-    })
+    Ok(route)
 }
 
+/// Warns if `migrate ALL` has emptied the target, which may therefore be about to go down.
 fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     if let Some(Ok(there)) = there
         && there.may_go_down
@@ -125,11 +148,11 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
 
 /// Chooses the target, and returns the move with the snapshots of this host and that target. The
 /// hosts of the route are inspected in turn, until one has no drawbacks. If none is found, the best
-/// is taken. `first` has the snapshots for the first host.
+/// is taken. `first_snapshots` are those for the first host, which is inspected already.
 fn choose_target(
     session: &mut Session<'_>,
     route: &Route<'_>,
-    first: BothSnapshots,
+    first_snapshots: BothSnapshots,
     options: &CheckedOptions,
     flags: &MigrateFlags,
 ) -> CommandResult<(PlannedMigration, BothSnapshots)> {
@@ -138,8 +161,9 @@ fn choose_target(
         ignored_checks: [&flags.ignore[..], &options.ignored_checks].concat(),
         ..PlanRules::default()
     });
-    let source = first.0.clone();
-    let mut first = Some(first);
+    let (source, _) = &first_snapshots;
+    let source = source.clone();
+    let mut unused_snapshots = Some(first_snapshots);
     let mut choices = Vec::new();
     for to in &route.hosts {
         if to.same_host(&session.us) {
@@ -147,8 +171,8 @@ fn choose_target(
             continue;
         }
         session.connect_peer(to);
-        let (here, there) = match first.take() {
-            Some(observed) => observed,
+        let (here, there) = match unused_snapshots.take() {
+            Some(snapshots) => snapshots,
             None => send::inspect(session, flags.transfer())?,
         };
         choices.push(match &there {
@@ -160,16 +184,19 @@ fn choose_target(
             None => planner.ruled_out_target(&here, to, precheck::no_key_objection(to)),
         });
         let planned = planner.plan_for_one(&source, &choices).moves.pop();
-        if let Some(planned) = planned.filter(|start| start.drawbacks == Drawbacks::default()) {
+        if let Some(planned) = planned.filter(|planned| planned.drawbacks == Drawbacks::default()) {
             return Ok((planned, (here, there)));
         }
     }
+    // No host is without drawbacks. Take the best one, if there is any, and inspect it again.
     let BatchPlan {
         mut moves,
-        blocked_domus: refused,
+        blocked_domus,
         ..
     } = planner.plan_for_one(&source, &choices);
-    let planned = moves.pop().ok_or_else(|| refusal(session, &refused[0]))?;
+    let planned = moves
+        .pop()
+        .ok_or_else(|| refusal(session, &blocked_domus[0]))?;
     session.connect_peer(&planned.to);
     Ok((planned, send::inspect(session, flags.transfer())?))
 }
@@ -188,6 +215,8 @@ fn refusal(session: &Session<'_>, refused: &BlockedDomu) -> Failure {
     Failure::new(checks::exit_of_refusal(refused), text)
 }
 
+/// The failure for an option that cannot be used. It points at that word in the domU's entry, if
+/// there is one.
 fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
     let Some(entry) = route.entry else {
         return Failure::new(Exit::Usage, &bad.text);
@@ -219,7 +248,7 @@ pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
             count,
             OwnCommand::Check
         );
-        context.warn(text.clone());
+        context.warn(text);
     }
 }
 
@@ -255,13 +284,13 @@ fn no_route_failure(
         ));
     }
     let entry = host_state.status_file.state_entry(domu);
-    if let Some(entry) = entry.filter(|r| r.state == MigrationState::Visiting) {
+    if let Some(entry) = entry.filter(|entry| entry.state == MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
         let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
         return usage(msg!("{} is visiting; its home is {}.", domu, home)).with_advice(advice);
     }
     // While the domU is on its way home, no second one may be started from a new entry.
-    if let Some(entry) = entry.filter(|r| r.state.is_in_flight()) {
+    if let Some(entry) = entry.filter(|entry| entry.state.is_in_flight()) {
         return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
             Some(holder) => session::locked_failure(domu, &holder),
             None => session::unfinished_migration_failure(entry),

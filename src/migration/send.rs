@@ -1,4 +1,10 @@
 //! The steps of every migration on its source: lock, inspect, check, transfer, inspect again.
+//!
+//! [`start_session_to`] takes the domU's lock, and [`inspect`] the snapshots of both hosts.
+//! [`send_inspected`] makes the checks, and goes on with a cold move or with [`send_live`]. That
+//! runs the transfer, settles the migration whatever the transfer has said, and reports the result.
+//!
+//! The snapshot of the target, `there`, is `None` if there is no migration key to ask it with.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -31,6 +37,9 @@ use crate::standby;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
+/// A time after which DRBD has noticed a cut link, which takes it up to ten seconds.
+const TIME_TO_NOTICE_CUT_LINK: Duration = Duration::from_secs(11);
+
 /// Migrates the domU from this host. `known` is what an earlier inspection has found out about it.
 pub(crate) fn send(
     context: Context<'_>,
@@ -57,14 +66,15 @@ pub(crate) fn send_on_request(
 ) -> Result<CommandResult, BadOption> {
     let inspected = start_session_to(context, us, domu, peer)
         .and_then(|mut session| Ok((inspect(&mut session, Transfer::Live)?, session)));
-    let (observed, session) = match inspected {
+    let (snapshots, session) = match inspected {
         Ok(inspected) => inspected,
         Err(failure) => return Ok(Err(failure)),
     };
-    let options = migrate_options::check_from_peer(observed.0.toolstack, words)?;
+    let (here, _) = &snapshots;
+    let options = migrate_options::check_from_peer(here.toolstack, words)?;
     Ok(send_inspected(
         session,
-        observed,
+        snapshots,
         peer,
         &options,
         &MigrateFlags::default(),
@@ -94,14 +104,16 @@ pub(super) fn inspect(
     transfer: Transfer,
 ) -> CommandResult<BothSnapshots> {
     let (mut here, mut there) = session.inspect_both()?;
-    let of_config = here.resources_with_those_of_config();
+    let config_resources = here.resources_with_those_of_config();
     // A cold move starts the domU from its config, so the target has to show the resources of that
     // too, even those that the guest does not use at the moment.
     if transfer == Transfer::Cold
         && let Some(Ok(target)) = &there
-        && of_config.iter().any(|name| target.replica(name).is_none())
+        && config_resources
+            .iter()
+            .any(|name| target.replica(name).is_none())
     {
-        session.include_resources(&of_config);
+        session.include_resources(&config_resources);
         there = session.inspect_peer();
     }
     if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
@@ -124,6 +136,7 @@ pub(super) fn send_inspected(
     let mut there = there
         .transpose()
         .map_err(|error| target_unreachable(&session, &here, to, error))?;
+    // The domU may have left already, and run on the target or have ended there.
     if let Some(there) = &there {
         let is_there = there.running_domain().is_some() && !there.has_unfinished_migration();
         if is_there && here.domains.is_empty() && !here.has_unfinished_migration() {
@@ -150,8 +163,8 @@ pub(super) fn send_inspected(
         return moved;
     }
     events::emit_begin(context, &here, to);
-    // The config is sent to the target, which an older version does not accept. That only stops the
-    // migration if the target has no config of its own, and that check is not ignored.
+    // Send the config to the target. An older version does not accept it. Such a failure stops the
+    // migration only if the target has no config of its own, and the check for one is not ignored.
     if let Some(there) = &mut there
         && standby::configs::send(context.system, &here, there).is_err()
         && let (None, Some(config_here)) = (there.config.found(), here.config.found())
@@ -186,6 +199,7 @@ fn send_live(
     fail_if_move_cancelled(context, domu)?;
     pause::lift_leftover_cap(context, domu)?;
 
+    // Transfer the domU.
     shutdown_list::unlist_before_migration(context, domu);
     context.step(msg!("{}: {} -> {}", domu, us, to));
     let began = context.system.clock();
@@ -193,25 +207,27 @@ fn send_live(
         .with_source(us)
         .with_target(to);
     let mut progress = Progress::new(context, domu);
-    let order = LiveTransfer {
+    let live_transfer = LiveTransfer {
         migration,
         plan: &plan,
         target_abilities: there.and_then(|there| there.wire_abilities),
-        // A host that asks for the domU has sent its own options.
+        // A target that has asked for the domU has sent its options, so its entry is not read.
         max_pause_there: there
             .filter(|_| context.asked_by.is_none())
             .and_then(|there| pause::max_pause_in_entry(context, there)),
         options,
         flags,
     };
-    let sent = transfer::run(session, here, &order, &mut progress);
-    // The transport has lifted its cap, unless it was killed.
+    let sent = transfer::run(session, here, &live_transfer, &mut progress);
+    // The transport may slow the guest with a cap. It lifts that itself, unless it is killed.
     let cap_lifted = pause::lift_leftover_cap(context, domu);
     if let Err(failure) = &cap_lifted {
         context.err(failure.text());
     }
+
+    // Note the figures for the history.
     recording.note_pause(progress.pause);
-    // A limit that was typed for this once says nothing about later migrations.
+    // The speed under a `--bwlimit` of this one command says nothing about later migrations.
     if sent.is_ok() && context.wire.bwlimit.is_none() {
         recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
     }
@@ -219,8 +235,11 @@ fn send_live(
     if is_deliberate {
         recording.note_cancelled();
     }
+
+    // Find out where the domU is, and clean up.
     let settled = settle(session, migration, &sent);
-    // A guest that reboots takes the cap along, and may have had no domain a moment ago.
+    // Lift the cap once more after a failure. A guest that reboots keeps its cap, and may have had
+    // no domain at the first attempt.
     if sent.is_err()
         && cap_lifted.is_ok()
         && let Err(failure) = pause::lift_leftover_cap(context, domu)
@@ -231,6 +250,8 @@ fn send_live(
         Ok(outcome) => outcome,
         Err(failure) => return recording.end_with(Err(failure)),
     };
+
+    // Report the result. A guest that has arrived may still have crashed on the target.
     let timing = progress.timing_summary();
     if let (Some(before), Some(after)) = (there, &session.last_peer_snapshot) {
         let inspect = || session.inspect_peer()?.ok();
@@ -240,21 +261,8 @@ fn send_live(
     }
     let (settlement, _) = &outcome;
     let arrived = matches!(settlement.outcome, Outcome::Arrived(_));
-    match &sent {
-        // The domU has arrived, and only the end of the connection was lost.
-        Err(failure) if arrived => context.step(failure.why.clone()),
-        Err(failure) if failure.cancelled => {
-            let is_deliberate = is_deliberate || context.should_stop();
-            let to = if is_deliberate {
-                To::Cancelled
-            } else {
-                To::Err
-            };
-            let text = msg!("Migration cancelled: {}", failure.why);
-            context.console.print_message(to, &text);
-        }
-        Err(failure) => context.err(msg!("Migration failed: {}", failure.why)),
-        Ok(_) => {}
+    if let Err(failure) = &sent {
+        print_transfer_failure(context, failure, arrived);
     }
     let location_text = if arrived {
         msg!("{} is now running on {} ({}).", domu, to, timing)
@@ -264,14 +272,14 @@ fn send_live(
     let exit = session.report(migration, &outcome, Some(location_text));
     if arrived {
         last_migration::save(context.system, domu, to, began, progress.pause);
-        // Whatever cap it has there is its own.
+        // The saved cap is no longer needed: whatever cap the domU has on the target is its own.
         let _ = caps::remove(context.system, domu);
         replicas::renew_absence_proofs(context.system, here);
     } else if let Err(failure) = &sent {
         if failure.has_log {
             context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
         }
-        // Also a cancelled migration may have suspended the guest.
+        // `xl` may have suspended the guest, even if the migration was cancelled.
         if failure.has_log || failure.cancelled {
             session::warn_if_unwatched(context, &session.inspect_here()?);
         }
@@ -280,6 +288,25 @@ fn send_live(
         Outcome::Stayed(_) => exit.max(Exit::Failed),
         _ => exit,
     }))
+}
+
+/// Prints why the transfer has failed or was cancelled. `arrived`: the domU is on the target all
+/// the same.
+fn print_transfer_failure(context: Context<'_>, failure: &TransferFailure, arrived: bool) {
+    if arrived {
+        // Only the end of the connection was lost.
+        context.step(failure.why.clone());
+    } else if failure.cancelled {
+        let channel = if failure.is_deliberate || context.should_stop() {
+            To::Cancelled
+        } else {
+            To::Err
+        };
+        let text = msg!("Migration cancelled: {}", failure.why);
+        context.console.print_message(channel, &text);
+    } else {
+        context.err(msg!("Migration failed: {}", failure.why));
+    }
 }
 
 /// Reports a crash on the target, and what `on_crash` has made of the domU.
@@ -293,7 +320,8 @@ fn report_crash_on_target(
     crash::announce(context, target);
     crash::report(context, target, source);
     context.system.sleep_uninterrupted(crash::RESTART_TIME);
-    let outcome = session.settle(migration, false)?;
+    let success_reported = false;
+    let outcome = session.settle(migration, success_reported)?;
     let location_text = msg!("{} has booted again on {}.", source.domu, migration.to);
     let exit = session.report(migration, &outcome, Some(location_text));
     Ok(exit.max(Exit::Failed))
@@ -315,33 +343,37 @@ fn target_unreachable(
         return Failure::with_subject(Failure::from(error).exit, &here.host, why.diagnostic.note);
     }
     // The table may have a typing error in the host's name.
-    let meant = here.suggest_similar_disk_host(to);
-    meant.into_iter().fold(error.into(), Failure::with_advice)
+    let suggestions = here.suggest_similar_disk_host(to);
+    suggestions
+        .into_iter()
+        .fold(error.into(), Failure::with_advice)
 }
 
-/// Finds out where the domU is, and cleans up.
+/// Finds out where the domU is, and cleans up. `sent` is `Ok(true)` if the toolstack has printed
+/// that the migration succeeded.
 fn settle(
     session: &mut Session<'_>,
     migration: &Migration,
     sent: &Result<bool, TransferFailure>,
 ) -> CommandResult<SettlementAndError> {
-    let outcome = session.settle(migration, matches!(sent, Ok(true)))?;
+    let success_reported = matches!(sent, Ok(true));
+    let outcome = session.settle(migration, success_reported)?;
     let (settlement, _) = &outcome;
     let is_rolled_back = matches!(settlement.outcome, Outcome::Stayed(_)) && settlement.is_over();
-    // The transfer may have failed because the link was cut, which DRBD notices only within ten
-    // seconds. So after that time DRBD is checked again, and if it is disconnected, the migration
-    // is settled once more.
+    // The transfer may have failed because the link was cut. So DRBD is checked again when it has
+    // had time to notice that, and if it is disconnected, the migration is settled once more.
     if is_rolled_back
         && sent.as_ref().is_err_and(|failure| !failure.cancelled)
-        && session.context.sleep(Duration::from_secs(11)) == SleepEnd::Elapsed
+        && session.context.sleep(TIME_TO_NOTICE_CUT_LINK) == SleepEnd::Elapsed
         && !session.is_replicating()
     {
-        return session.settle(migration, false);
+        return session.settle(migration, success_reported);
     }
     Ok(outcome)
 }
 
-/// The migration from `here`, as the target's state file shows it too.
+/// Describes the migration from `here` to `to`. The target's snapshot helps to tell whether it is
+/// a `reverse`, and which host is the domU's home.
 pub(crate) fn planned_migration(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -349,6 +381,7 @@ pub(crate) fn planned_migration(
     to: &HostName,
     flags: &MigrateFlags,
 ) -> Migration {
+    // The domU is fetched if the target has asked for it, with `reverse`.
     let is_fetched = match there {
         Some(there) => there.state_entry.as_ref().is_some_and(|entry| {
             entry.state == MigrationState::Returning && entry.host.same_host(&here.host)

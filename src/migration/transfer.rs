@@ -1,5 +1,9 @@
 //! Runs `xl migrate` or `xm migrate`, shows its progress, and cancels it if DRBD loses its
 //! connection or the user wants it, as long as that is safe.
+//!
+//! [`run`] does the preparing steps of the plan, builds the command with [`migrate_call`], and runs
+//! it under a [`TransferMonitor`]. That gets each line of output, each count of bytes and a tick
+//! every second, and answers whether the migration goes on. After the handover it always does.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
@@ -64,12 +68,11 @@ pub(crate) struct LiveTransfer<'o> {
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
-    order: &LiveTransfer<'_>,
+    transfer: &LiveTransfer<'_>,
     progress: &mut Progress<'a>,
 ) -> Result<bool, TransferFailure> {
-    let (context, domu, to) = (session.context, &here.domu, &order.migration.to);
-    let (options, flags) = (order.options, order.flags);
-    let [before @ .., last] = order.plan else {
+    let (context, domu, to) = (session.context, &here.domu, &transfer.migration.to);
+    let [before @ .., last] = transfer.plan else {
         return Ok(false);
     };
     let Action::SendDomu(checks) = &last.action else {
@@ -84,28 +87,13 @@ pub(crate) fn run<'a>(
     }
     context.step(session::step_line(last, &here.host, to));
 
+    // Build the command. Our own transport needs `xl` and a migration key, and is not used if the
+    // options name another.
+    let (options, flags) = (transfer.options, transfer.flags);
     let is_xl = here.toolstack == Toolstack::Xl;
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = context.wire.or(settings.wire);
-    let domain = here.running_domain().map(|running| &running.domain);
-    // The first limit that is set holds: that of the command line, of the options, of the entry
-    // here, of the entry on the target, and of the settings. At a `reverse`, the options are those
-    // of the host that has asked.
-    let max_pause_here = pause::max_pause_in_entry(context, here);
-    let of_entry = options
-        .max_pause
-        .or(max_pause_here)
-        .or(order.max_pause_there);
-    let max_pause = flags.max_pause.or(of_entry).or(settings.max_pause);
-    let max_pause = max_pause.filter(|limit| limit.limit().is_some());
-    let pause_limit = max_pause
-        .zip(domain)
-        .map(|(max_pause, domain)| TransportPauseLimit {
-            max_pause,
-            never_cancel: flags.never_cancel,
-            domid: domain.id,
-            vcpus: domain.vcpus.unwrap_or(1),
-        });
+    let pause_limit = pause_limit(context, here, transfer, settings.max_pause);
     let transport = if session.peer.is_some() && is_xl && !options.own_transport {
         let transport = XlTransport {
             from: &here.host,
@@ -113,35 +101,16 @@ pub(crate) fn run<'a>(
             domu,
             checks,
             shared: &here.shared_resources(),
-            abilities: order.target_abilities,
+            abilities: transfer.target_abilities,
         };
         Some(transport.command_with_pause_limit(context, wire_options, pause_limit))
     } else {
         wire::warn_if_bypassed(context, wire_options, pause_limit.is_some());
         None
     };
-    let mut call = xen::argv::migrate(
-        here.toolstack,
-        &options.words,
-        transport.as_deref(),
-        domu,
-        to,
-    );
-    call.silence_limit = Some(STALL_LIMIT);
-    call.queue_limit = transport.is_some().then_some(QUEUE_LIMIT);
-    call.silence_limit_after = Some(early_demotion::silence_limit_while_freeing(
-        here,
-        STALL_LIMIT,
-    ));
-    call.inherited_lock = Some(domu_lock::lock_name(domu));
-    call.log_file = Some(format!("/run/xen-migrate/{domu}.log"));
-    let watch_for_suspend = domain
-        .map(|domain| domain.id)
-        .filter(|_| is_xl)
-        .map(xen::argv::watch_for_suspend);
-    call.companion = watch_for_suspend.map(Box::new);
-    call.grace_after_companion = SUSPEND_LIMIT;
+    let call = migrate_call(here, transfer, transport.as_deref());
 
+    // Run it.
     hotplug_tasks::spawn_demote_after_migration(context, here);
     let mut monitor = TransferMonitor::new(context, here, to, progress);
     monitor.timeout = flags.live_timeout();
@@ -154,43 +123,64 @@ pub(crate) fn run<'a>(
     let output = output.map_err(Message::from)?;
     let successful = xen::is_success(&output.stderr);
     if successful || output.status == ExitStatus::Exit(0) {
-        if let Some(totals) = monitor.totals {
-            monitor.progress.wire_mib = Some(totals.wire.div_ceil(1 << 20));
-            wire::print_totals(context, &here.host, domu, totals);
-        }
-        if let Some(time) = monitor
-            .pause_watch
-            .measured_pause
-            .filter(|_| !options.leave_paused)
-        {
-            monitor.progress.pause = Some(time);
-            pause::report(context, here, time);
-        }
-        return Ok(successful);
+        monitor.report_figures(options);
+        Ok(successful)
+    } else {
+        Err(monitor.into_failure(&output))
     }
-    let is_stopped_there =
-        |line: &str| line.contains(REFUSAL_PREFIX) && line.ends_with(STOPPED_AS_ASKED);
-    let was_stopped_there = output.stderr.lines().any(is_stopped_there);
-    if was_stopped_there {
-        monitor
-            .cancel_reason
-            .get_or_insert(msg!("stopped on request"));
-    }
-    let is_deliberate =
-        monitor.pause_watch.cancel_reason.is_some() || monitor.has_timed_out || was_stopped_there;
-    // After a cancellation xl only reports that its ssh has ended, which is not the reason.
-    let cancel_reason = monitor.cancel_reason.or(monitor.pause_watch.cancel_reason);
-    let cancelled = cancel_reason.is_some();
-    let why = cancel_reason.unwrap_or_else(|| {
-        let why = xen::migration_failure_reason(&output.stderr).map(Message::plain);
-        why.unwrap_or_else(|| msg!("{} migrate: {}", here.toolstack, output.status))
-    });
-    Err(TransferFailure {
-        why,
-        cancelled,
-        is_deliberate,
-        has_log: !cancelled,
+}
+
+/// The limit on the guest's pause. `None` if there is none, or the domU has no running domain.
+///
+/// The first limit that is set holds: that of the command line, of the options, of the entry here,
+/// of the entry on the target, and of the settings. At a `reverse`, the options are those of the
+/// host that has asked.
+fn pause_limit(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    transfer: &LiveTransfer<'_>,
+    max_pause_of_settings: Option<MaxPause>,
+) -> Option<TransportPauseLimit> {
+    let max_pause_here = pause::max_pause_in_entry(context, here);
+    let max_pause = transfer
+        .flags
+        .max_pause
+        .or(transfer.options.max_pause)
+        .or(max_pause_here)
+        .or(transfer.max_pause_there)
+        .or(max_pause_of_settings)
+        // `--max-pause 0` overrides the others, and means no limit.
+        .filter(|max_pause| max_pause.limit().is_some())?;
+    let domain = &here.running_domain()?.domain;
+    Some(TransportPauseLimit {
+        max_pause,
+        never_cancel: transfer.flags.never_cancel,
+        domid: domain.id,
+        vcpus: domain.vcpus.unwrap_or(1),
     })
+}
+
+/// The call of `xl migrate` or `xm migrate`, with its time limits and its log. `transport` is our
+/// own command for `xl migrate -s`, if that is used.
+fn migrate_call(here: &DomuSnapshot, transfer: &LiveTransfer<'_>, transport: Option<&str>) -> Call {
+    let (domu, to) = (&here.domu, &transfer.migration.to);
+    let mut call = xen::argv::migrate(here.toolstack, &transfer.options.words, transport, domu, to);
+    call.silence_limit = Some(STALL_LIMIT);
+    call.queue_limit = transport.is_some().then_some(QUEUE_LIMIT);
+    call.silence_limit_after = Some(early_demotion::silence_limit_while_freeing(
+        here,
+        STALL_LIMIT,
+    ));
+    call.inherited_lock = Some(domu_lock::lock_name(domu));
+    call.log_file = Some(format!("/run/xen-migrate/{domu}.log"));
+    // A companion program runs beside `xl`, and tells when the guest is asked to suspend.
+    if here.toolstack == Toolstack::Xl
+        && let Some(running) = here.running_domain()
+    {
+        call.companion = Some(Box::new(xen::argv::watch_for_suspend(running.domain.id)));
+    }
+    call.grace_after_companion = SUSPEND_LIMIT;
+    call
 }
 
 /// Why this command has to stop: a signal, or its deadline.
@@ -267,7 +257,7 @@ struct TransferMonitor<'a, 'p> {
     memory: u64,
     /// Tenths of the memory that were printed.
     printed_tenths: u64,
-    /// All memory was sent once, and much of it again.
+    /// It was printed that changed memory is being sent again.
     has_announced_resending: bool,
     /// The domU is being handed over. From then on cancelling is less safe than going on.
     handed_over: bool,
@@ -279,8 +269,10 @@ struct TransferMonitor<'a, 'p> {
     cancel_reason: Option<Message>,
     timeout: Option<Duration>,
     has_timed_out: bool,
+    /// Follows the guest's pause, and has the reason if `--max-pause` has ended the migration.
     pause_watch: PauseWatch<'a, 'p>,
     resources: Vec<ResourceConfig>,
+    /// Gets the events from the handover on, to demote the disks before `xl` has ended.
     demotion: EarlyDemotion,
     progress: &'p mut Progress<'a>,
 }
@@ -367,6 +359,48 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         match self.cancel_reason {
             Some(_) => Flow::Stop,
             None => Flow::Continue,
+        }
+    }
+
+    /// Notes and reports the figures of a transfer that has succeeded: the bytes sent, and the
+    /// guest's pause. The pause is left out if the options leave the guest paused.
+    fn report_figures(&mut self, options: &CheckedOptions) {
+        let (context, here) = (self.context, self.here);
+        if let Some(totals) = self.totals {
+            self.progress.wire_mib = Some(totals.wire.div_ceil(1 << 20));
+            wire::print_totals(context, &here.host, &here.domu, totals);
+        }
+        if let Some(time) = self.pause_watch.measured_pause
+            && !options.leave_paused
+        {
+            self.progress.pause = Some(time);
+            pause::report(context, here, time);
+        }
+    }
+
+    /// Why the transfer has failed, from what the monitor has seen and the command has printed.
+    fn into_failure(mut self, output: &Output) -> TransferFailure {
+        let here = self.here;
+        let is_stopped_there =
+            |line: &str| line.contains(REFUSAL_PREFIX) && line.ends_with(STOPPED_AS_ASKED);
+        let was_stopped_there = output.stderr.lines().any(is_stopped_there);
+        if was_stopped_there {
+            self.cancel_reason.get_or_insert(msg!("stopped on request"));
+        }
+        let is_deliberate =
+            self.pause_watch.cancel_reason.is_some() || self.has_timed_out || was_stopped_there;
+        // After a cancellation xl only reports that its ssh has ended, which is not the reason.
+        let cancel_reason = self.cancel_reason.or(self.pause_watch.cancel_reason);
+        let cancelled = cancel_reason.is_some();
+        let why = cancel_reason.unwrap_or_else(|| {
+            let why = xen::migration_failure_reason(&output.stderr).map(Message::plain);
+            why.unwrap_or_else(|| msg!("{} migrate: {}", here.toolstack, output.status))
+        });
+        TransferFailure {
+            why,
+            cancelled,
+            is_deliberate,
+            has_log: !cancelled,
         }
     }
 

@@ -1,6 +1,9 @@
-//! Makes a copy of a config when the operator's file is missing, and hides the copy when such a
-//! file replaces it. The operator may add or remove files at any time, not only when a list
-//! arrives.
+//! Keeps the copies of configs on a standby in step with the operator's own files.
+//!
+//! Other hosts send their configs with their lists. For a domU that has no config file here, the
+//! received text is saved as a *copy*, from which it can start. When this host becomes its home and
+//! has a file of its own, the copy is *hidden*, so that it is no longer used. The operator may add
+//! or remove files at any time, not only when a list arrives.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -10,8 +13,8 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::{config_copies, domu_lists};
 use crate::system::System;
 
-/// Copies each listed config that this host has no file for. Returns whether a copy was made,
-/// which `host_state` may not know of.
+/// Copies each listed config that this host has no file for. Returns whether a copy was made.
+/// If so, `host_state` may be out of date.
 pub(crate) fn make_missing(system: &dyn System, host_state: &HostState) -> bool {
     let mut has_copied = false;
     for list in host_state.received_lists(system).values() {
@@ -35,14 +38,18 @@ pub(crate) fn make_if_missing(
         let config = list
             .current_record(domu)
             .and_then(|listed| listed.config.as_ref());
-        sources.extend(config.map(|config| (list.has_entry(domu), host, &config.digest)));
+        if let Some(config) = config {
+            let is_from_home = list.has_entry(domu);
+            sources.push((is_from_home, host, &config.digest));
+        }
     }
-    // If several lists have the config, prefer one with the domU's entry, which is its home's.
+    // If several lists have the config, prefer that of the domU's home: `true` is the greater.
     let Some((_, host, digest)) = sources.into_iter().max() else {
         return false;
     };
+    let (config, _) = host_state.find_config(system, domu);
     // The home makes no copy, because there the operator removes the config to remove the domU.
-    if host_state.find_config(system, domu).0.is_some() || is_home(host_state, domu) {
+    if config.is_some() || is_home(host_state, domu) {
         return false;
     }
     let texts = domu_lists::received_configs(system, host);
@@ -67,15 +74,18 @@ pub(super) fn hide_replaced(
         if listed.entry.is_some()
             && config_copies::has_copy(system, domu)
             && !host_state.has_other_home(system, domu)
-            && host_state
-                .find_config(system, domu)
-                .0
-                .is_some_and(|config| !config.is_copy())
+            && has_operators_file(system, host_state, domu)
         {
             config_copies::hide(system, domu)?;
         }
     }
     Ok(())
+}
+
+/// Whether the domU's config on this host is a file of the operator, and not a copy.
+fn has_operators_file(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
+    let (config, _) = host_state.find_config(system, domu);
+    config.is_some_and(|config| !config.is_copy())
 }
 
 fn is_home(host_state: &HostState, domu: &DomuName) -> bool {

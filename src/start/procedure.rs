@@ -2,6 +2,14 @@
 //!
 //! A start by name, a failover and a cold move go through a [`Starter`]. A round of the daemon
 //! holds the lock and the boot state for all its domUs, and uses [`check`] and the same claim.
+//!
+//! The *lock for starts* is one for the whole host, and guards the boot state. The caller takes the
+//! domU's own lock. A [`Starter`] is used in this order:
+//!
+//! 1. `begin` takes the lock for starts, and reads the boot state.
+//! 2. `check` asks the gate.
+//! 3. `claim` promotes the disks.
+//! 4. `finish` creates the domU, or `give_up` demotes the disks again. Both save the boot state.
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::exit::Failure;
@@ -38,7 +46,8 @@ impl StartCheck<'_> {
 }
 
 /// Asks the other hosts, looks at this one again, and has the gate decide. The caller holds the
-/// domU's lock. `before` may be older than that lock, except in a failover.
+/// domU's lock. `before` is an earlier inspection of this host. It may be older than that lock,
+/// except in a failover, which may rely on it without looking again.
 pub(crate) fn check<'a>(
     system: &dyn System,
     before: &HostState,
@@ -60,7 +69,8 @@ pub(crate) fn check<'a>(
     // A domU that is being received must not be started. That does not stop a cold move, which
     // holds that lock itself, nor a failover, which ends the receiver.
     let receiving = system.lock_holder(&domu_lock::receive_lock_name(&planned.domu));
-    let receiver = receiving.filter(|_| !cause.is_cold_move() && !cause.is_failover());
+    let is_exempt = cause.is_cold_move() || cause.is_failover();
+    let receiver = if is_exempt { None } else { receiving };
     Ok(StartCheck {
         wanted,
         permit: wanted.request_permit(system, &host_state, boot_state, receiver, &answers),
@@ -117,7 +127,8 @@ impl<'a> Starter<'a> {
         )
     }
 
-    /// Promotes the disks, if the gate has permitted it. An error is the result of the start.
+    /// Promotes the disks, if the gate has permitted it. An error is the outcome of a start that
+    /// ends here, and is passed on to `finish` or `give_up` like a claim.
     pub(crate) fn claim<'p>(&mut self, check: StartCheck<'p>) -> Result<Claim<'p>, StartOutcome>
     where
         'a: 'p,
@@ -152,21 +163,21 @@ impl<'a> Starter<'a> {
         } else {
             Some(self.lock)
         };
-        let result = match claim {
+        let outcome = match claim {
             Ok(claim) => claim.finish(&mut boot_state, turn),
             Err(outcome) => outcome,
         };
-        let to_restore = boot_state.resources_to_restore_for(domu);
+        let resources_to_restore = boot_state.resources_to_restore_for(domu);
         let saved = if lock.is_some() {
-            note_and_save(context, wanted, &result, boot_state)
+            note_and_save(context, wanted, &outcome, boot_state)
         } else {
-            let mut released = wanted.own_resources();
-            released.retain(|name| !to_restore.contains(name));
-            relock_and_save(context, &self.purpose, wanted, &result, &released)
+            let mut restored = wanted.own_resources();
+            restored.retain(|name| !resources_to_restore.contains(name));
+            relock_and_save(context, &self.purpose, wanted, &outcome, &restored)
         };
         StartResult {
-            outcome: result,
-            resources_to_restore: to_restore,
+            outcome,
+            resources_to_restore,
             save_error: saved.err(),
         }
     }
@@ -182,38 +193,40 @@ impl<'a> Starter<'a> {
     }
 }
 
-/// Takes the lock again, and adds the result to what other starts have saved meanwhile.
+/// Takes the lock again, and adds the outcome to what other starts have saved meanwhile.
+/// `restored` has the resources whose options no longer need to be restored.
 fn relock_and_save(
     context: Context<'_>,
     purpose: &str,
     wanted: WantedStart<'_>,
-    result: &StartOutcome,
-    released: &[ResourceName],
+    outcome: &StartOutcome,
+    restored: &[ResourceName],
 ) -> Result<(), Message> {
     let _lock = lock_starts(context, purpose).map_err(|failure| failure.text())?;
     let mut boot_state = autostart_files::boot_state(context.system, context.console);
-    for name in released {
+    for name in restored {
         boot_state.record_options_restored(name);
     }
-    note_and_save(context, wanted, result, boot_state)
+    note_and_save(context, wanted, outcome, boot_state)
 }
 
-/// Adds the result to the boot state, and saves that. The daemon may be waiting to start the domU,
-/// and must see that it runs. Only the configs in its folder are recorded.
+/// Saves the boot state, with an entry for the domU if it was started: the daemon may be waiting to
+/// start it, and must see that it runs. A cold move gets no entry, nor does a config outside the
+/// daemon's folder.
 fn note_and_save(
     context: Context<'_>,
     wanted: WantedStart<'_>,
-    result: &StartOutcome,
+    outcome: &StartOutcome,
     mut boot_state: BootState,
 ) -> Result<(), Message> {
-    if let (StartOutcome::Started(_), Some(file)) = (result, wanted.planned.boot_file_name())
+    if let (StartOutcome::Started(_), Some(file)) = (outcome, wanted.planned.boot_file_name())
         && !wanted.cause.is_cold_move()
     {
         let entry = match wanted.cause {
             StartCause::Failover | StartCause::FailoverOfHost | StartCause::Fenced => {
                 StartOutcome::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
             }
-            _ => result.clone(),
+            _ => outcome.clone(),
         };
         let now = Moment::from(context.system.now());
         boot_state.record_outcome(file, Some(wanted.planned.domu.as_str()), now, entry);

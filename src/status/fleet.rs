@@ -16,26 +16,15 @@ use crate::msg;
 use crate::system::To;
 use std::collections::HashSet;
 
+/// Asks all hosts, and prints their domUs and problems as a table or as JSON. The problems are also
+/// left in `report` for the caller.
 pub(super) fn run(
     context: Context<'_>,
     args: &StatusArgs,
     report: &mut ProblemReport,
 ) -> CommandResult {
     let named = super::named_domus(&args.domus)?;
-    let mut fleet = ask_all(context, &named)?;
-    if needs_confirming(&fleet, &named) {
-        // The second answers replace the first only if no host has fallen silent in between.
-        // Otherwise what that host has shown would be lost.
-        let has_lost_none = |again: &Fleet| {
-            let mut answered = fleet.inventories().into_iter();
-            answered.all(|first| again.has_answered(&first.host))
-        };
-        if let Ok(again) = ask_all(context, &named)
-            && has_lost_none(&again)
-        {
-            fleet = again;
-        }
-    }
+    let fleet = ask_and_confirm(context, &named)?;
     let domus = fleet.domus_including(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
@@ -57,23 +46,40 @@ pub(super) fn run(
         report.print(context);
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
+    let is_known = |name: &DomuName| domus.iter().any(|domu| domu.name == *name);
     Ok(if domus.iter().any(runs_twice) {
         Exit::Undecided
     } else if !fleet.have_all_answered() {
         Exit::Unreachable
-    } else if !named
-        .iter()
-        .all(|name| domus.iter().any(|domu| domu.name == *name))
-    {
+    } else if !named.iter().all(is_known) {
         Exit::Usage
     } else {
         report.exit_code(args)
     })
 }
 
-/// Whether the hosts have to be asked again before an alarm is raised. The hosts are not seen in
-/// the same moment. A domU that migrates meanwhile seems to run on both, or on neither. Only a domU
-/// that runs twice is worth waiting for a silent host again.
+/// Asks all hosts, and asks them a second time if the answers look alarming.
+fn ask_and_confirm(context: Context<'_>, named: &[DomuName]) -> CommandResult<Fleet> {
+    let first = ask_all(context, named)?;
+    // The second answers replace the first only if no host has fallen silent in between. Otherwise
+    // what that host has shown would be lost.
+    if needs_confirming(&first, named)
+        && let Ok(second) = ask_all(context, named)
+        && first
+            .inventories()
+            .into_iter()
+            .all(|inventory| second.has_answered(&inventory.host))
+    {
+        return Ok(second);
+    }
+    Ok(first)
+}
+
+/// Whether the hosts have to be asked again before an alarm is raised. They are not seen in the
+/// same moment, so a domU that migrates meanwhile seems to run on both, or on neither.
+///
+/// If a host is silent, asking again means waiting for it again. That is done only for a domU that
+/// seems to run twice.
 fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
     fleet.domus_including(named).iter().any(|domu| {
         let is_critical =
@@ -83,6 +89,8 @@ fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
     })
 }
 
+/// Names the hosts that only other hosts know and that gave no answer. They need not accept this
+/// host's key, so that is no problem to report.
 pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
     for stranger in &fleet.unrelated_hosts {
         if let Err(no_answer) = &stranger.answer {
@@ -114,8 +122,8 @@ pub(super) fn problems<'a>(
     for inventory in fleet.inventories() {
         let host = &inventory.host;
         report.add_read_errors(host, &inventory.read_errors);
-        let lost = fleet.lost_entries_problem(inventory, None);
-        for problem in inventory.problems.iter().chain(&lost) {
+        let lost_entries = fleet.lost_entries_problem(inventory, None);
+        for problem in inventory.problems.iter().chain(&lost_entries) {
             // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {

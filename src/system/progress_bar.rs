@@ -43,6 +43,7 @@ pub(crate) fn total_bar() -> ProgressBar {
     hidden_bar(1000, "{prefix:12!} [{bar:16}] {percent:>3}%  ETA {eta}")
 }
 
+/// A bar that is not drawn yet. Its template may use two keys of our own, `{mib}` and `{rest}`.
 fn hidden_bar(length: u64, template: &str) -> ProgressBar {
     let style =
         ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -91,7 +92,8 @@ struct Frame {
 }
 
 impl Frame {
-    /// Erases the last frame and draws the new one. The cursor stays in the line below.
+    /// The text that erases the last frame and draws the new one, on a terminal that is `columns`
+    /// wide. The cursor stays in the line below.
     fn text(&mut self, columns: usize) -> String {
         let rows = self
             .drawn_lengths
@@ -99,6 +101,7 @@ impl Frame {
             .map(|length| length.div_ceil(columns).max(1));
         let mut text = match rows.sum() {
             0usize => String::new(),
+            // Move up by so many rows, and erase from there to the end of the screen.
             rows => format!("\r\x1b[{rows}A\x1b[J"),
         };
         let lines = std::mem::take(&mut self.lines);
@@ -113,12 +116,14 @@ impl Frame {
 
 impl TermLike for Terminal {
     fn width(&self) -> u16 {
-        size().0.saturating_sub(1).clamp(1, MAX_WIDTH)
+        let (columns, _) = size();
+        columns.saturating_sub(1).clamp(1, MAX_WIDTH)
     }
 
     /// The lines that bars may use. The cursor needs one, too.
     fn height(&self) -> u16 {
-        size().1.saturating_sub(1).max(1)
+        let (_, rows) = size();
+        rows.saturating_sub(1).max(1)
     }
 
     /// Takes a line from indicatif, and ignores the spaces with which it fills that up.
@@ -137,7 +142,8 @@ impl TermLike for Terminal {
 
     fn flush(&self) -> io::Result<()> {
         let mut frame = self.frame.lock().unwrap_or_else(PoisonError::into_inner);
-        io::stderr().write_all(frame.text(size().0.max(1).into()).as_bytes())
+        let (columns, _) = size();
+        io::stderr().write_all(frame.text(columns.max(1).into()).as_bytes())
     }
 
     fn move_cursor_up(&self, _: usize) -> io::Result<()> {

@@ -1,11 +1,13 @@
-//! Finds the block devices of a domain whose state shows whether its disks work.
+//! Lists the block devices from which one can tell whether the disks of a domain work.
+//!
+//! A device that is closed usually means that the guest has lost that disk. But the state is that
+//! of the guest's side, and a healthy guest may leave a CD drive closed.
 
 use crate::core::xen::{BlockDevice, Toolstack};
 use crate::system::System;
 use crate::xen::{XenError, block_devices, stored_config};
 
-/// The block devices of a domain, without closed ones that are not DRBD disks. The state is that of
-/// the guest's side, and a healthy guest may leave a CD drive closed.
+/// The block devices of a domain, without the closed ones that are CD drives or not on DRBD.
 pub(crate) fn vital_block_devices(
     system: &dyn System,
     toolstack: Toolstack,
@@ -25,6 +27,9 @@ pub(crate) fn vital_block_devices(
 }
 
 /// The number by which `block-list` shows `xvda1`, `hdc` or `sdb`: xen-vbd-interface(7).
+///
+/// Such a name has a bus, a `d`, the letters of the disk and perhaps a partition: `xvda1` is
+/// partition 1 of disk 0 on the bus `xv`. A name that is a number already stays that number.
 fn device_number(vdev: &str) -> Option<u32> {
     let Some((bus, rest)) = vdev.split_once('d') else {
         return vdev.parse().ok();
@@ -41,6 +46,8 @@ fn device_number(vdev: &str) -> Option<u32> {
         }
         _ => return None,
     };
+    // The upper bits are Linux's major number: 202 for Xen, 8 for SCSI, 3 and 22 for IDE. A Xen
+    // disk that does not fit into that scheme has bit 28 set instead.
     let whole_disk = match (bus, disk, partition) {
         ("xv", 0..16, 0..16) => (202 << 8) | (disk << 4),
         ("xv", _, _) => (1 << 28) | (disk << 8),

@@ -1,5 +1,19 @@
 //! The boot state: what `xen-drbd-auto` has decided about each domU since the boot. `status` and
 //! `explain` show it, and the next round continues from it.
+//!
+//! Each round checks every config, and gets a [`StartOutcome`]: the domU was started, or the gate's
+//! [`Decision`] says why not. The *evidence* of an outcome is the message with its reason. The
+//! outcomes of a config are kept as a list of [`DecisionEntry`], and the daemon goes on checking it
+//! until the last entry is *final*.
+//!
+//! The decisions are:
+//!
+//! * `Claim`: the domU may start. `Wait`: that is not certain yet. `Fault`: its config is unusable.
+//! * `Exists`: it is on this host. `Migrated`: the state file says that it is on another.
+//! * `Ignored`: it is left alone, because a disk is Primary on another host or it was stopped on
+//!   purpose.
+//!
+//! The last three are *healthy* if the domU runs, as far as this host knows, and needs no repair.
 
 use super::stored_entry::StoredEntry;
 use crate::core::advice::Note;
@@ -26,7 +40,8 @@ pub struct BootState {
     /// The version of the file format; 0 if nothing has run since boot.
     #[serde(default)]
     pub version: u32,
-    /// The domUs of the config folder, by file name.
+    /// The domUs of the config folder, by file name. A domU that was taken over has the full path
+    /// of its config as its key.
     #[serde(default)]
     pub domus: BTreeMap<String, DomuDecisions>,
     /// Resources whose options a claim has changed, and which it may have promoted, with their
@@ -89,6 +104,7 @@ impl DomuDecisions {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredEntry", into = "StoredEntry")]
 pub struct DecisionEntry {
+    /// When the decision was made first.
     pub since: Moment,
     /// When the same decision was made last.
     pub until: Moment,
@@ -96,7 +112,7 @@ pub struct DecisionEntry {
     pub times: u32,
     /// How many seconds the decision has stayed the same. A pause between two checks counts for at
     /// most [`MAX_CHECK_INTERVAL_SECONDS`], because the clock may have been set forward.
-    pub stood: u64,
+    pub unchanged_seconds: u64,
     pub outcome: StartOutcome,
 }
 
@@ -140,11 +156,8 @@ pub(crate) const MAX_CHECK_INTERVAL_SECONDS: u64 = 360;
 impl DecisionEntry {
     /// The value of `unchanged_seconds` if the same decision is made again now.
     fn unchanged_seconds_at(&self, now: Moment) -> u64 {
-        self.stood
-            + now
-                .0
-                .saturating_sub(self.until.0)
-                .min(MAX_CHECK_INTERVAL_SECONDS)
+        let since_last_check = now.0.saturating_sub(self.until.0);
+        self.unchanged_seconds + since_last_check.min(MAX_CHECK_INTERVAL_SECONDS)
     }
 
     /// Whether the daemon can stop checking this domU. Only an admin or the next boot changes such
@@ -153,13 +166,11 @@ impl DecisionEntry {
         match &self.outcome {
             StartOutcome::Decided(Decision::Wait(_) | Decision::Claim(_))
             | StartOutcome::RolledBack(_) => false,
-            StartOutcome::Decided(Decision::Ignored(evidence))
-                if evidence.is_stopped_on_purpose =>
-            {
+            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_stopped_on_purpose => {
                 true
             }
-            StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.is_healthy => {
-                self.stood >= PEER_PRIMARY_SETTLE_SECONDS
+            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
+                self.unchanged_seconds >= PEER_PRIMARY_SETTLE_SECONDS
             }
             // The domU is left to another host, and is not known to run well there. Keep checking
             // for a while: that host may have just booted after a power failure, and may start it
@@ -169,7 +180,7 @@ impl DecisionEntry {
                 | Decision::Migrated(NoStartReason {
                     is_healthy: false, ..
                 }),
-            ) => self.stood >= WATCH_UNCLEAR_DOMU_SECONDS,
+            ) => self.unchanged_seconds >= WATCH_UNCLEAR_DOMU_SECONDS,
             StartOutcome::Decided(_) | StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
         }
     }
@@ -213,7 +224,8 @@ impl StartOutcome {
 
     /// Whether the domU runs on this host, so that `status` needs to show no reason.
     pub(crate) fn runs_here(&self) -> bool {
-        let exists = matches!(self, StartOutcome::Decided(Decision::Exists(evidence)) if evidence.is_healthy);
+        let exists =
+            matches!(self, StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy);
         exists || matches!(self, StartOutcome::Started(_))
     }
 
@@ -253,7 +265,7 @@ impl StartOutcome {
             _ if !self.is_healthy() => msg!("not running"),
             Decision::Exists(_) => msg!("running"),
             Decision::Migrated(_) => msg!("away"),
-            Decision::Ignored(evidence) if evidence.is_stopped_on_purpose => msg!("off"),
+            Decision::Ignored(reason) if reason.is_stopped_on_purpose => msg!("off"),
             Decision::Ignored(_) => msg!("running on peer"),
         }
     }
@@ -263,13 +275,13 @@ impl StartOutcome {
         let (state, evidence) = (self.state_cell().text, self.evidence());
         match self {
             StartOutcome::Started(_) => msg!("started"),
-            StartOutcome::Decided(Decision::Exists(left_alone)) if left_alone.is_healthy => {
+            StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy => {
                 msg!("already running")
             }
-            StartOutcome::Decided(Decision::Ignored(left_alone)) if left_alone.is_healthy => {
+            StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
                 msg!("not started: {}", evidence)
             }
-            StartOutcome::Decided(Decision::Migrated(left_alone)) if left_alone.is_healthy => {
+            StartOutcome::Decided(Decision::Migrated(reason)) if reason.is_healthy => {
                 msg!("{} {}", state, evidence)
             }
             _ => msg!("{}: {}", state, evidence),
@@ -296,7 +308,7 @@ impl BootState {
             .filter(|last| last.outcome == outcome && !is_start)
         {
             Some(last) => {
-                last.stood = last.unchanged_seconds_at(now);
+                last.unchanged_seconds = last.unchanged_seconds_at(now);
                 last.until = now;
                 last.times = last.times.saturating_add(1);
             }
@@ -304,7 +316,7 @@ impl BootState {
                 since: now,
                 until: now,
                 times: 1,
-                stood: 0,
+                unchanged_seconds: 0,
                 outcome,
             }),
         }
@@ -331,11 +343,9 @@ impl BootState {
             .collect()
     }
 
-    /// Delays a claim for [`REBOOT_GRACE_SECONDS`] if the domU may be rebooting on another host.
-    /// That is so if its disks were Primary there at the last check. If drbd.conf always allows two
-    /// Primaries (`two_primaries`), DRBD would not stop a second domain, so the first claim is
-    /// delayed as well: the check may have fallen into a reboot. Returns the decision to act on,
-    /// and notes in `maybe_rebooting` whether it was delayed.
+    /// Turns a claim into a wait while the domU may be rebooting on another host, and notes that in
+    /// `maybe_rebooting`. Returns the decision to act on. `two_primaries` says whether drbd.conf
+    /// always allows two Primaries.
     pub fn delay_claim(
         &mut self,
         file: &str,
@@ -344,19 +354,7 @@ impl BootState {
         two_primaries: bool,
     ) -> Decision {
         let is_claim = matches!(decision, Decision::Claim(_));
-        let is_delayed = self.maybe_rebooting.contains(file);
-        let last = self.last_entry(file);
-        let may_be_rebooting = last.map_or(two_primaries, |last| match &last.outcome {
-            StartOutcome::Decided(Decision::Ignored(evidence))
-                if !evidence.is_stopped_on_purpose =>
-            {
-                true
-            }
-            StartOutcome::Decided(Decision::Wait(_)) if is_delayed => {
-                last.unchanged_seconds_at(now) < REBOOT_GRACE_SECONDS
-            }
-            _ => two_primaries,
-        });
+        let may_be_rebooting = self.may_be_rebooting(file, now, two_primaries);
         if !(is_claim && may_be_rebooting) {
             self.maybe_rebooting.remove(file);
             return decision;
@@ -367,6 +365,29 @@ impl BootState {
         } else {
             msg!("may be rebooting on its peer")
         })
+    }
+
+    /// Whether a domU whose disks are free now may only be rebooting on another host.
+    fn may_be_rebooting(&self, file: &str, now: Moment, two_primaries: bool) -> bool {
+        let is_delayed = self.maybe_rebooting.contains(file);
+        if let Some(last) = self.last_entry(file) {
+            match &last.outcome {
+                // Its disks were Primary there at the last check.
+                StartOutcome::Decided(Decision::Ignored(reason))
+                    if !reason.is_stopped_on_purpose =>
+                {
+                    return true;
+                }
+                // The delay has begun, and lasts for the time that a reboot may take.
+                StartOutcome::Decided(Decision::Wait(_)) if is_delayed => {
+                    return last.unchanged_seconds_at(now) < REBOOT_GRACE_SECONDS;
+                }
+                _ => {}
+            }
+        }
+        // With two Primaries DRBD would not stop a second domain, so even the first claim is
+        // delayed: this check may have fallen into a reboot.
+        two_primaries
     }
 
     /// Whether a domU waits for the end of [`REBOOT_GRACE_SECONDS`]. DRBD sends no event for that.
@@ -385,8 +406,9 @@ impl BootState {
         let mut waiting = self
             .waiting_domus()
             .filter_map(|(_, domu)| domu.entries.last());
-        waiting.any(|last| {
-            matches!(&last.outcome, StartOutcome::Decided(Decision::Ignored(evidence)) if evidence.is_healthy)
+        waiting.any(|last| match &last.outcome {
+            StartOutcome::Decided(Decision::Ignored(reason)) => reason.is_healthy,
+            _ => false,
         })
     }
 
@@ -396,8 +418,8 @@ impl BootState {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, StartOutcome::Forced(_)))
     }
 
-    /// Whether the domU has run here since the boot, or its start has failed. A config with an
-    /// error is only known by its `file`.
+    /// Whether the last decision found the domU running here or started it, or its start has
+    /// failed. A config with an error is only known by its `file`.
     pub(crate) fn should_run_here(&self, domu: &DomuName, file: &str) -> bool {
         let has_failed = |last: &DecisionEntry| {
             matches!(
@@ -455,9 +477,9 @@ impl BootState {
         keeps_waiting: bool,
     ) -> Vec<String> {
         self.domus
-            .retain(|file, domu| files.contains(file) || keeps_waiting && domu.is_waiting());
-        let files = self.domus.keys().filter(|file| !files.contains(file));
-        files.cloned().collect()
+            .retain(|file, domu| files.contains(file) || (keeps_waiting && domu.is_waiting()));
+        let without_config = self.domus.keys().filter(|file| !files.contains(file));
+        without_config.cloned().collect()
     }
 
     /// Whether the daemon has work: a domU waits, DRBD options must still be restored, or a resync

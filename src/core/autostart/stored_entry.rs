@@ -1,18 +1,23 @@
 //! The file format of one entry of the boot state, and the conversions to and from it.
+//!
+//! An entry has an outcome, such as "wait", and its *evidence*: the message that gives the reason,
+//! with advice. The file has the evidence twice: as English text, which every release reads, and
+//! split into its parts, from which it can be translated.
 
 use super::boot_state::{DecisionEntry, StartOutcome};
 use crate::core::status_file::Moment;
 use crate::core::stored_note::StoredNote;
 use serde::{Deserialize, Serialize};
 
+/// A [`DecisionEntry`] as it is stored. The first four fields are the same as there.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StoredEntry {
     since: Moment,
     until: Moment,
     times: u32,
-    #[serde(default)]
-    stood: u64,
-    /// With its evidence as English text.
+    #[serde(default, rename = "stood")]
+    unchanged_seconds: u64,
+    /// The outcome, with its evidence as English text.
     outcome: StartOutcome,
     /// The parts of that evidence. Releases before 0.4.0 drop them when they write the file.
     #[serde(default)]
@@ -25,7 +30,7 @@ impl From<DecisionEntry> for StoredEntry {
             since: entry.since,
             until: entry.until,
             times: entry.times,
-            stood: entry.stood,
+            unchanged_seconds: entry.unchanged_seconds,
             note: Some(StoredNote::of(&entry.outcome.evidence())),
             outcome: entry.outcome,
         }
@@ -42,7 +47,7 @@ impl From<StoredEntry> for DecisionEntry {
             since: stored.since,
             until: stored.until,
             times: stored.times,
-            stood: stored.stood,
+            unchanged_seconds: stored.unchanged_seconds,
             outcome,
         }
     }
@@ -64,7 +69,7 @@ mod tests {
             since: Moment(1),
             until: Moment(2),
             times: 3,
-            stood: 4,
+            unchanged_seconds: 4,
             outcome: StartOutcome::Decided(Decision::Wait(note.clone())),
         };
         let mut json = serde_json::to_value(&entry).unwrap();

@@ -1,7 +1,9 @@
-//! The options in force: how they differ from drbd.conf, and how they have to change.
+//! Works out how to change the two DRBD options that a migration or a claim sets at run time:
+//! `allow-two-primaries` and `fencing`. The options *in force* are those that the kernel has now.
+//! They are changed for a migration, and afterwards restored to those of drbd.conf.
 //!
-//! DRBD 9 has them for each connection. With more than two hosts each connection is changed by
-//! itself, so that it keeps its own `fencing`.
+//! DRBD 9 has these options for each connection. With more than two hosts each connection is
+//! changed by itself, so that it keeps its own `fencing`.
 
 use crate::core::drbd::{Connection, Fencing, Options, Peer, Role};
 use crate::core::names::HostName;
@@ -35,9 +37,9 @@ impl ResourceSnapshot {
     /// The changes that restore the options of drbd.conf. A connection that drbd.conf does not have
     /// is left alone. `None`: the options in force could not be read.
     pub(crate) fn changes_to_restore(&self) -> Option<Vec<OptionChange>> {
-        self.option_changes(|connection, now| match connection {
+        self.option_changes(|connection, current| match connection {
             None => self.configured.options.clone(),
-            Some(name) => self.configured.options_of(name).unwrap_or(now).clone(),
+            Some(name) => self.configured.options_of(name).unwrap_or(current).clone(),
         })
     }
 
@@ -53,16 +55,16 @@ impl ResourceSnapshot {
     /// Secondary turns it off for that connection.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
         let partner = self.configured.peer_on(partner);
-        self.option_changes(|connection, now| {
+        self.option_changes(|connection, current| {
             let is_third = connection.is_some()
                 && partner.is_some_and(|partner| partner.name.as_deref() != connection);
-            let mut wanted = now.clone();
+            let mut wanted = current.clone();
             if !is_third {
                 wanted.two_primaries = true;
-                if !now.fencing.prevents_lone_promotion() {
+                if !current.fencing.prevents_lone_promotion() {
                     wanted.fencing = Fencing::ResourceOnly;
                 }
-            } else if now.fencing == Fencing::ResourceOnly
+            } else if current.fencing == Fencing::ResourceOnly
                 && self.replica.role == Role::Secondary
                 && self.is_disconnected(connection)
             {
@@ -87,15 +89,15 @@ impl ResourceSnapshot {
         wanted: impl Fn(Option<&str>, &Options) -> Options,
     ) -> Option<Vec<OptionChange>> {
         let of_resource = self.options.as_ref()?;
-        let change = |connection: Option<&String>, now: &Options| OptionChange {
+        let change = |connection: Option<&String>, current: &Options| OptionChange {
             connection: connection.cloned(),
-            current: now.clone(),
-            wanted: wanted(connection.map(String::as_str), now),
+            current: current.clone(),
+            wanted: wanted(connection.map(String::as_str), current),
         };
         let mut changes: Vec<OptionChange> = self
             .connections
             .iter()
-            .map(|(name, now)| change(Some(name), now))
+            .map(|(name, current)| change(Some(name), current))
             .collect();
         if changes.is_empty() {
             changes.push(change(None, of_resource));

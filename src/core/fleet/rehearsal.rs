@@ -4,6 +4,15 @@
 //! survivor. The operator may type it on any of them, so a domU is at risk if it would fail on one
 //! that tries to start it. Only memory is pooled: what has no room on one survivor is left to the
 //! next. A domU on a survivor is at risk, too, if it would lose its quorum or its only disk.
+//!
+//! A *guest* is a domU on the host that dies, a *survivor* is any other host, and an *obstacle* is
+//! the reason why a domU would stay down. For each host that has guests:
+//!
+//! 1. [`RehearsedHosts::fleet_without`] makes the fleet as it would be after the death.
+//! 2. [`RehearsedGuest::starting_hosts`] finds the survivors that would start each guest, or else
+//!    its obstacle, which becomes a [`FailoverRisk`].
+//! 3. [`memory_shortage`] checks that the survivors have room for those that would start.
+//! 4. [`Rehearsal::add_needed_hosts`] finds the other hosts without which a guest would hang.
 
 use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
 use super::hosts::{AnswerStatus, Fleet, HostAnswer, NoAnswer, NoAnswerKind};
@@ -62,12 +71,13 @@ impl Rehearsal {
         let mut guests = GuestsByHost::new();
         for domu in domus {
             let here = domu.here();
+            // A domU that is seen nowhere is not taken to be on a peer if this is its home and it
+            // was not sent away.
             let is_unseen = matches!(domu.location, Location::Unknown(_));
+            let may_be_down_at_home = is_unseen && here.is_home() && here.sent_to().is_none();
             if let Some(host) = domu.location.likely_host()
                 && here.domains.is_empty()
-                // Skip a domU that is not seen anywhere if this is its home and it was not sent
-                // away.
-                && !(is_unseen && here.is_home() && here.sent_to().is_none())
+                && !may_be_down_at_home
                 && !domu.is_kept_off()
             {
                 guests.entry(host).or_default().push(domu);
@@ -87,7 +97,7 @@ impl Rehearsal {
             ..Rehearsal::default()
         };
         for (host, mut guests) in guests {
-            guests.retain(|domu| !hosts.is_left_out(domu, host));
+            guests.retain(|domu| !hosts.stays_on_its_host(domu, host));
             rehearsal.add_death(&hosts, host, &guests);
             for domu in guests {
                 rehearsal.add_needed_hosts(domu, host);
@@ -99,6 +109,7 @@ impl Rehearsal {
     /// Rehearses the death of `dead`, which runs `guests`, and adds the risks and the shortage.
     fn add_death(&mut self, hosts: &RehearsedHosts<'_>, dead: &HostName, guests: &[&Domu<'_>]) {
         let survivors = hosts.fleet_without(dead, guests);
+        // The guests as the survivors would see them, in the same order.
         let orphans = survivors.as_ref().map(|fleet| {
             let names = guests.iter().map(|domu| &domu.name);
             fleet.domus_named(names)
@@ -107,8 +118,12 @@ impl Rehearsal {
         for (position, domu) in guests.iter().enumerate() {
             self.guests.push((domu.name.clone(), dead.clone()));
             let guest = RehearsedGuest { hosts, domu, dead };
-            match guest.starting_hosts(orphans.as_ref().map(|domus| &domus[position])) {
-                Ok(starting_hosts) => starts.push((guest, starting_hosts)),
+            let orphan = orphans.as_ref().map(|orphans| &orphans[position]);
+            match guest.starting_hosts(orphan) {
+                Ok(starting_hosts) => starts.push(RehearsedStart {
+                    guest,
+                    starting_hosts,
+                }),
                 Err(obstacle) => self.risks.push(FailoverRisk {
                     domu: domu.name.clone(),
                     dying_host: dead.clone(),
@@ -125,7 +140,7 @@ impl Rehearsal {
         }
     }
 
-    /// Adds each other host whose death would make the domU hang on its own `host`.
+    /// Adds a risk for each other host whose death would make the domU hang on its own `host`.
     fn add_needed_hosts(&mut self, domu: &Domu<'_>, host: &HostName) {
         let Some(on_current_host) = domu.on(host) else {
             return;
@@ -232,6 +247,7 @@ impl<'a> RehearsedHosts<'a> {
                 survivors.push(cut_off_from(inventory, dead));
             }
         }
+        // A fleet is seen from one host. Any survivor will do, and the dead host gives no answer.
         let mut survivors = survivors.into_iter();
         let here = survivors.next()?;
         let mut answers = vec![HostAnswer {
@@ -252,15 +268,16 @@ impl<'a> RehearsedHosts<'a> {
     }
 
     /// Whether the domU is meant to stay on its host, as one without DRBD is.
-    fn is_left_out(&self, domu: &Domu<'_>, host: &HostName) -> bool {
-        let outlook = self
+    fn stays_on_its_host(&self, domu: &Domu<'_>, host: &HostName) -> bool {
+        let needs = self
             .capacity(host)
             .and_then(|capacity| capacity.configs.get(&domu.name));
         let has_primary =
             |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
-        domu.disks().next().is_none()
-            || outlook.is_some_and(|outlook| outlook.stays_on_its_host)
-                && !domu.on(host).is_some_and(has_primary)
+        let has_no_drbd_disk = domu.disks().next().is_none();
+        // What the config says does not count while the domU uses a resource of its own.
+        let stays_by_config = needs.is_some_and(|needs| needs.stays_on_its_host);
+        has_no_drbd_disk || (stays_by_config && !domu.on(host).is_some_and(has_primary))
     }
 
     fn inventory(&self, host: &HostName) -> Option<&Inventory> {
@@ -387,7 +404,7 @@ impl RehearsedGuest<'_, '_> {
     }
 
     /// Plans `failover ALL` on one of the orphan's hosts, and returns that host if it starts the
-    /// domU.
+    /// domU. `Ok(None)`: it leaves the domU alone. An error is the reason why it fails to start it.
     fn host_if_it_starts(
         &self,
         orphan: &Domu<'_>,
@@ -419,7 +436,8 @@ impl RehearsedGuest<'_, '_> {
             return Ok(Some(host.clone()));
         }
         for (skipped, reason) in plan.skipped {
-            if skipped.start_on.as_ref().is_none_or(|other| other == host) && here.has_config {
+            let is_for_this_host = skipped.start_on.as_ref().is_none_or(|other| other == host);
+            if is_for_this_host && here.has_config {
                 let skip = FailoverObstacle::Skipped(host.clone(), reason);
                 return Err(self.config_obstacle(host).unwrap_or(skip));
             }
@@ -441,12 +459,16 @@ impl RehearsedGuest<'_, '_> {
     fn why_no_host_starts(&self) -> Option<FailoverObstacle> {
         let on_current_host = self.domu.on(self.dead);
         let links = on_current_host.into_iter().flat_map(DomuOnHost::links);
-        let mut absent = None;
+        // A host with a disk that has not answered may be the one that starts the domU, unless that
+        // disk is not known to be UpToDate.
+        let mut silent_with_old_data = None;
         for link in links.filter(|link| !link.is_diskless) {
             let Some(host) = link.host() else { continue };
             match self.domu.reach(host) {
                 AnswerStatus::Answered => {}
-                _ if !link.is_up_to_date() => absent = absent.or(Some(host)),
+                _ if !link.is_up_to_date() => {
+                    silent_with_old_data = silent_with_old_data.or(Some(host))
+                }
                 AnswerStatus::NotAsked => return None,
                 AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_) => {
                     return Some(FailoverObstacle::NoAnswer(host.clone()));
@@ -463,7 +485,7 @@ impl RehearsedGuest<'_, '_> {
         let nearest = standbys
             .map(|on_host| (on_host.host, self.why_not_on(on_host)))
             .min_by_key(|(host, why)| (why.follows_from_other_problem(), *host));
-        Some(match (nearest, absent) {
+        Some(match (nearest, silent_with_old_data) {
             (Some((_, why)), _) => why,
             (None, Some(host)) => FailoverObstacle::NotReplicated(host.clone()),
             (None, None) => FailoverObstacle::NoStandby,
@@ -474,8 +496,8 @@ impl RehearsedGuest<'_, '_> {
     fn why_not_on(&self, standby: &DomuOnHost<'_>) -> FailoverObstacle {
         let host = standby.host.clone();
         let is_current = |disk: &DiskOnHost<'_>| {
-            let mut to_runner = disk.links.iter().filter(|link| link.may_lead_to(self.dead));
-            disk.replica.is_up_to_date() && to_runner.all(DrbdLink::is_connected)
+            let mut to_dead_host = disk.links.iter().filter(|link| link.may_lead_to(self.dead));
+            disk.replica.is_up_to_date() && to_dead_host.all(DrbdLink::is_connected)
         };
         if !standby.disks.iter().all(is_current) {
             return FailoverObstacle::NotReplicated(host);
@@ -493,10 +515,14 @@ impl RehearsedGuest<'_, '_> {
         if standby.has_config {
             return FailoverObstacle::NotReplicated(host);
         }
-        // `xm` runs a config as a program, so none is sent or taken.
+        // The standby has no config, so find a host that can send one. Both need `xl`: `xm` runs a
+        // config as a program, so none is sent or taken.
         let senders = self.domu.hosts.iter().filter(|on_host| {
-            on_host.has_config && [on_host.toolstack, standby.toolstack] == [Toolstack::Xl; 2]
+            on_host.has_config
+                && on_host.toolstack == Toolstack::Xl
+                && standby.toolstack == Toolstack::Xl
         });
+        // Prefer the domU's home, and then the host that runs it.
         let sender = senders.min_by_key(|on_host| (!on_host.is_home(), on_host.domains.is_empty()));
         FailoverObstacle::NoConfig {
             standby: host,
@@ -506,15 +532,15 @@ impl RehearsedGuest<'_, '_> {
 
     /// Why the domU would not come up from the config on that host, or not with its data.
     fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
-        let outlook = self.outlook(host);
-        if let Some(why) = outlook.and_then(|outlook| outlook.obstacle.clone()) {
+        let needs = self.start_needs(host);
+        if let Some(why) = needs.and_then(|needs| needs.obstacle.clone()) {
             return Some(FailoverObstacle::CannotBoot(host.clone(), why));
         }
-        if let Some(why) = outlook.and_then(|outlook| outlook.local_disk_refusal.clone()) {
+        if let Some(why) = needs.and_then(|needs| needs.local_disk_refusal.clone()) {
             return Some(self.local_disk_obstacle(host, why));
         }
         // If qemu is not found where the domU runs either, it is in a place that we do not know.
-        let has_qemu = |host| self.outlook(host).and_then(|outlook| outlook.has_qemu);
+        let has_qemu = |host| self.start_needs(host).and_then(|needs| needs.has_qemu);
         if has_qemu(host) == Some(false) && has_qemu(self.dead) != Some(false) {
             return Some(FailoverObstacle::NoQemu(host.clone()));
         }
@@ -525,13 +551,13 @@ impl RehearsedGuest<'_, '_> {
                 missing,
             ));
         }
-        if let Some(volume) = self.other_volume(host) {
+        if let Some(volume) = self.differing_volume(host) {
             return Some(FailoverObstacle::ConfigVolumeDiffers(
                 host.clone(),
                 volume.path.clone(),
             ));
         }
-        self.network_obstacle(host, &outlook?.bridges)
+        self.network_obstacle(host, &needs?.bridges)
     }
 
     /// The obstacle for a disk outside DRBD. If the domU's entry has `--ignore disks`, the obstacle
@@ -550,28 +576,28 @@ impl RehearsedGuest<'_, '_> {
     /// The host whose entry for the domU has `--ignore disks`.
     fn host_that_ignores_disks(&self) -> Option<&DomuOnHost<'_>> {
         self.domu.hosts.iter().find(|on_host| {
-            self.outlook(on_host.host)
-                .is_some_and(|outlook| outlook.ignores_disks)
+            self.start_needs(on_host.host)
+                .is_some_and(|needs| needs.ignores_disks)
         })
     }
 
     /// Whether a disk outside DRBD keeps the domU off this standby, while its entry allows that
     /// disk on others. `failover ALL` there leaves the domU to them.
     fn is_reserved_for_table_hosts(&self, standby: &HostName) -> bool {
-        self.outlook(standby)
-            .is_some_and(|outlook| outlook.local_disk_refusal.is_some())
+        self.start_needs(standby)
+            .is_some_and(|needs| needs.local_disk_refusal.is_some())
             && self
                 .host_that_ignores_disks()
                 .is_some_and(|home| !entry_names_standby(home, standby))
     }
 
-    /// A shared volume that only one of the two configs has, or that is in use and not in the
-    /// standby's.
-    fn other_volume(&self, host: &HostName) -> Option<&SharedVolume> {
-        let standby_volumes = &self.outlook(host)?.volumes;
+    /// A volume on a shared resource that the standby's config gets wrong: the lists show it in use
+    /// and that config lacks it, or only one of that config and the running domU's has it.
+    fn differing_volume(&self, host: &HostName) -> Option<&SharedVolume> {
+        let standby_volumes = &self.start_needs(host)?.volumes;
         let lists = &self.hosts.inventory(host)?.received_lists;
         volumes::volume_missing_from_config(lists, &self.domu.name, standby_volumes).or_else(|| {
-            let running = &self.outlook(self.dead)?.volumes;
+            let running = &self.start_needs(self.dead)?.volumes;
             first_not_in(running, standby_volumes).or(first_not_in(standby_volumes, running))
         })
     }
@@ -600,15 +626,15 @@ impl RehearsedGuest<'_, '_> {
 
     /// A bridge of the domU that is missing on that host, or has no uplink there.
     fn network_obstacle(&self, host: &HostName, bridges: &[String]) -> Option<FailoverObstacle> {
-        let has = |host: &HostName, bridge: &String| {
+        let has_bridge = |host: &HostName, bridge: &String| {
             let capacity = self.hosts.capacity(host);
             capacity.is_some_and(|capacity| capacity.interfaces.contains(bridge))
         };
         for bridge in bridges {
             // A card without `bridge=` is listed with the default bridge. If the domU's present
             // host does not have that one, the card must be on another.
-            let is_unused = bridge == DEFAULT_BRIDGE && !has(self.dead, bridge);
-            if !is_unused && !has(host, bridge) {
+            let is_unused = bridge == DEFAULT_BRIDGE && !has_bridge(self.dead, bridge);
+            if !is_unused && !has_bridge(host, bridge) {
                 return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
             }
         }
@@ -637,37 +663,44 @@ impl RehearsedGuest<'_, '_> {
         self.hosts.configs.get(&(host, &self.domu.name)).copied()
     }
 
-    fn outlook(&self, host: &HostName) -> Option<&DomuStartNeeds> {
+    /// What the domU needs for a start from its config on that host, and what would prevent it.
+    fn start_needs(&self, host: &HostName) -> Option<&DomuStartNeeds> {
         self.hosts.capacity(host)?.configs.get(&self.domu.name)
     }
 
     /// The memory that the domU needs on that host, in MiB.
     fn memory_on(&self, host: &HostName) -> u64 {
         let now = self.domu.on(self.dead).and_then(DomuOnHost::domain);
-        let configured = self.outlook(host).and_then(|outlook| outlook.memory);
+        let configured = self.start_needs(host).and_then(|needs| needs.memory);
         configured.or(now.map(|domain| domain.memory)).unwrap_or(0)
     }
+}
+
+/// A guest without an obstacle, and the survivors that would start it if they had the memory.
+#[derive(Clone)]
+struct RehearsedStart<'r, 'a> {
+    guest: RehearsedGuest<'r, 'a>,
+    starting_hosts: Vec<HostName>,
 }
 
 /// Plays through the starts on one survivor after the other, each in the order of a failover there,
 /// and returns the domUs for which no memory is left.
 ///
-/// `waiting` has each domU with the hosts that would start it. `first` is the index of the host on
-/// which the operator begins.
+/// `first` is the index of the host on which the operator begins.
 fn memory_shortage(
     hosts: &RehearsedHosts<'_>,
     first: usize,
     dead: &HostName,
-    mut waiting: Vec<(RehearsedGuest<'_, '_>, Vec<HostName>)>,
+    mut waiting: Vec<RehearsedStart<'_, '_>>,
 ) -> Option<MemoryShortage> {
-    waiting.retain(|(_, starting_hosts)| !starting_hosts.is_empty());
+    waiting.retain(|start| !start.starting_hosts.is_empty());
     let mut left_free = Vec::new();
     let (before_first, from_first) = hosts.inventories.split_at(first);
     for inventory in from_first.iter().chain(before_first) {
         let host = &inventory.host;
         let (mut tried, others): (Vec<_>, Vec<_>) = waiting
             .into_iter()
-            .partition(|(_, starting_hosts)| starting_hosts.contains(host));
+            .partition(|start| start.starting_hosts.contains(host));
         waiting = others;
         // A host that does not tell its free memory is taken to have room for all of its domUs.
         let Some(mut free) = hosts
@@ -676,33 +709,36 @@ fn memory_shortage(
         else {
             continue;
         };
-        tried.sort_by_cached_key(|(guest, _)| {
+        tried.sort_by_cached_key(|start| {
+            let guest = &start.guest;
             let path = guest.config(host).map_or("", |config| &config.path);
             let file = path.rsplit('/').next().unwrap_or_default();
             let (is_late, file) = start_order(&inventory.received_lists, &guest.domu.name, file);
             (is_late, file.to_string())
         });
-        for (guest, starting_hosts) in tried {
-            match free.checked_sub(guest.memory_on(host)) {
+        for start in tried {
+            match free.checked_sub(start.guest.memory_on(host)) {
                 Some(rest) => free = rest,
-                None => waiting.push((guest, starting_hosts)),
+                None => waiting.push(start),
             }
         }
         left_free.push((host.clone(), free));
     }
+    // What still waits has found no room. Report the free memory of the hosts that were tried for
+    // it, and what each domU needs on the first of its hosts.
     left_free.retain(|(host, _)| {
         waiting
             .iter()
-            .any(|(_, starting_hosts)| starting_hosts.contains(host))
+            .any(|start| start.starting_hosts.contains(host))
     });
     let needed = waiting
         .iter()
-        .map(|(guest, starting_hosts)| guest.memory_on(&starting_hosts[0]));
+        .map(|start| start.guest.memory_on(&start.starting_hosts[0]));
     (!waiting.is_empty()).then(|| MemoryShortage {
         dying_host: dead.clone(),
         domus: waiting
             .iter()
-            .map(|(guest, _)| guest.domu.name.clone())
+            .map(|start| start.guest.domu.name.clone())
             .collect(),
         needed_mib: needed.fold(0, u64::saturating_add),
         remaining_mib: left_free,

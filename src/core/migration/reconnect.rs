@@ -1,8 +1,9 @@
-//! Finds pairs of disconnected replicas of which one provably has no changes. That one can take the
-//! data of the other, and no person has to decide.
+//! Finds the split brains that can be ended without a person, because one of the two replicas
+//! provably has no changes. Its host, the *taker*, then gets the data of the other, the *keeper*.
 //!
-//! The only proof is DRBD's bitmap for the other host: empty, on an attached disk, and after the
-//! demotion. A crash marks blocks that were not written, so it leaves the choice to a person.
+//! The only proof is the taker's DRBD bitmap for the keeper: it must be empty, and be read from an
+//! attached disk after the demotion. After a crash DRBD also marks blocks that were not written, so
+//! then the choice is left to a person.
 
 use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::drbd::{Disk, Peer};
@@ -20,40 +21,42 @@ pub(crate) struct Reconnect {
     pub taker: HostName,
 }
 
-/// Finds such split brains between each two of these hosts. The resources to look at are those of
-/// the first host.
-///
-/// The disks of a guest belong together. So a host takes data only if it has no changes on any of
-/// them: else a person may still choose its disks, and needs them all.
-pub(crate) fn find(ends: &[DomuSnapshot]) -> Vec<Reconnect> {
+/// Finds such split brains between each two hosts. `snapshots` has the domU on each of them, and
+/// the resources to look at are those of the first.
+pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
     let mut found = Vec::new();
-    for (n, one) in ends.iter().enumerate() {
-        for other in &ends[n + 1..] {
-            let mut own: Vec<&ResourceSnapshot> = ends[0].replicas.iter().collect();
-            own.retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
-            let shared = ends[0].shared_replicas.iter().filter(|resource| {
-                ends[0].replica(&resource.replica.resource).is_none()
-                    && is_pair_disconnected(resource, one, other)
-            });
-            let own_and_shared: Vec<&ResourceSnapshot> =
-                own.iter().copied().chain(shared).collect();
-            let either_way = |disconnected| {
-                safe_reconnects(disconnected, one, other)
-                    .or_else(|| safe_reconnects(disconnected, other, one))
-            };
-            // If the shared resources cannot be reconnected, the domU's own ones still may be.
-            found.extend(
-                either_way(&own_and_shared)
-                    .or_else(|| either_way(&own))
-                    .unwrap_or_default(),
-            );
+    for (position, one) in snapshots.iter().enumerate() {
+        for other in &snapshots[position + 1..] {
+            found.extend(find_between(&snapshots[0], one, other));
         }
     }
     found
 }
 
-/// Whether a shared resource of only these two hosts is StandAlone. The bitmap covers all its
-/// guests.
+/// The reconnects between two hosts, for the resources that the domU has in `local`.
+///
+/// The disks of a guest belong together. So a host takes data only if it has no changes on any of
+/// them: else a person may still choose its disks, and needs them all.
+fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> Vec<Reconnect> {
+    let mut own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
+    own.retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
+    let shared = local.shared_replicas.iter().filter(|resource| {
+        local.replica(&resource.replica.resource).is_none()
+            && is_pair_disconnected(resource, one, other)
+    });
+    let own_and_shared: Vec<&ResourceSnapshot> = own.iter().copied().chain(shared).collect();
+    let either_way = |disconnected: &[&ResourceSnapshot]| {
+        safe_reconnects(disconnected, one, other)
+            .or_else(|| safe_reconnects(disconnected, other, one))
+    };
+    // If the shared resources cannot be reconnected, the domU's own ones still may be.
+    either_way(&own_and_shared)
+        .or_else(|| either_way(&own))
+        .unwrap_or_default()
+}
+
+/// Whether a shared resource of only these two hosts is StandAlone on either. Its bitmap has the
+/// writes of all its guests, so it is a proof for the other guests too.
 fn is_pair_disconnected(
     local_replica: &ResourceSnapshot,
     one: &DomuSnapshot,
@@ -119,7 +122,8 @@ pub(crate) fn can_be_sync_source(resource: &ResourceSnapshot) -> bool {
         })
 }
 
-/// Whether neither a domain of the domU nor its disk here has anything that `keeper` lacks.
+/// Whether the host of `end` can give up its data: it has no domain of the domU, and its replica
+/// has no changes that `keeper` lacks.
 pub(crate) fn has_nothing_to_lose(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
@@ -130,7 +134,7 @@ pub(crate) fn has_nothing_to_lose(
 }
 
 impl ResourceSnapshot {
-    /// The connection to that host, if it is certain which.
+    /// The connection to that host. `None` unless it is certain which connection leads there.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
         match &self.links_towards(host)[..] {
             [link] if !link.has_connection_name() || link.may_lead_to(host) => link.peer,

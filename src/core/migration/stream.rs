@@ -1,11 +1,23 @@
 //! Finds the rounds and the end of the memory stream that one `xl` sends to another.
 //!
+//! The *relay* is the code that passes this stream on. It feeds the bytes to a [`StreamParser`],
+//! which reads only the headers and skips the bodies. The parser tells which round is being sent,
+//! and gives a [`StreamMark`] before the last byte, so that the relay can hold that byte back.
+//!
 //! `xl` begins with a header of its own (`xl.h`, `struct save_file_header`: 32 bytes magic, then
 //! byte order, two words of flags and the length of the config that follows). Then comes libxl's
 //! stream, version 2 since Xen 4.6: a header and records, one of which is followed by libxc's own
 //! headers and records (`docs/specs/libxl-migration-stream`, `libxc-migration-stream`). The domU is
 //! suspended before the last pages are written; its disks are attached after libxl's END has been
 //! read (`libxl_create.c`).
+//!
+//! In the words of [`StreamPart`], where a *batch* is a record with pages of memory:
+//!
+//! ```text
+//! SaveFile, Libxl, LibxlRecord (LIBXC_CONTEXT),
+//!     LibxcImage, LibxcDomain, LibxcRecord + PageBatch, ..., LibxcRecord (LIBXC_END),
+//! LibxlRecord, ..., LibxlRecord (LIBXL_END)
+//! ```
 
 /// `savefileheader_magic`, 32 bytes.
 const MAGIC: &[u8; 32] = b"Xen saved domain, xl format\n \0 \r";
@@ -14,6 +26,7 @@ const BYTE_ORDER: u32 = 0x0102_0304;
 /// `XL_MANDATORY_FLAG_STREAMv2`.
 const STREAM_V2: u32 = 2;
 
+// The types of the records that matter here.
 const LIBXL_END: u32 = 0;
 const LIBXC_CONTEXT: u32 = 1;
 const LIBXL_CHECKPOINT_END: u32 = 4;
@@ -55,11 +68,11 @@ pub struct StreamParser {
     part: StreamPart,
     header: Vec<u8>,
     /// Bytes left of the body of a record, which are not inspected.
-    skip: u64,
+    body_left: u64,
     round: CopyRound,
-    /// The first page of the last batch.
-    page: u64,
-    /// The last batch is the last of its round.
+    /// The number of the first page in the latest batch.
+    batch_start: u64,
+    /// The latest batch is the last of its round.
     ends_round: bool,
 }
 
@@ -72,9 +85,9 @@ enum StreamPart {
     LibxcImage,
     LibxcDomain,
     LibxcRecord,
-    /// In a record with a body of so many bytes.
+    /// The start of a batch, inside a record whose body has so many bytes.
     PageBatch(u64),
-    /// After the last mark.
+    /// None: a mark was given, and the rest of the stream is not read.
     Over,
 }
 
@@ -83,12 +96,12 @@ impl Default for StreamParser {
         StreamParser {
             part: StreamPart::SaveFile,
             header: Vec::new(),
-            skip: 0,
+            body_left: 0,
             round: CopyRound::Pages {
                 number: 0,
                 bytes: 0,
             },
-            page: u64::MAX,
+            batch_start: u64::MAX,
             ends_round: false,
         }
     }
@@ -99,23 +112,23 @@ impl StreamParser {
         self.round
     }
 
-    /// How many bytes are missing of the round, if its last batch has begun. A round that ends with
-    /// a full batch does not tell.
+    /// How many bytes of the round are still to come, once its last batch has begun. That batch is
+    /// known by being short, so this stays `None` in a round that ends with a full one.
     pub(crate) fn rest_of_round(&self) -> Option<u64> {
-        (self.ends_round && self.round != CopyRound::AllPagesSent).then_some(self.skip)
+        (self.ends_round && self.round != CopyRound::AllPagesSent).then_some(self.body_left)
     }
 
     /// How many bytes come before the next header. They need not be fed.
     pub fn bytes_until_header(&self) -> u64 {
         match self.part {
             StreamPart::Over => u64::MAX,
-            _ => self.skip,
+            _ => self.body_left,
         }
     }
 
     /// Notes that `count` bytes of the body were passed on without being fed.
     pub fn skip(&mut self, count: u64) {
-        self.skip = self.skip.saturating_sub(count);
+        self.body_left = self.body_left.saturating_sub(count);
     }
 
     /// Reads the next bytes of the stream, and returns how many of them the relay may pass on. If
@@ -126,10 +139,10 @@ impl StreamParser {
             if self.part == StreamPart::Over {
                 return (bytes.len(), None);
             }
-            let skipped = self.skip.min((bytes.len() - at) as u64);
-            self.skip -= skipped;
+            let skipped = self.body_left.min((bytes.len() - at) as u64);
+            self.body_left -= skipped;
             at += skipped as usize;
-            if self.skip > 0 || at == bytes.len() {
+            if self.body_left > 0 || at == bytes.len() {
                 continue;
             }
             self.header.push(bytes[at]);
@@ -144,7 +157,7 @@ impl StreamParser {
                     self.part = StreamPart::Over;
                     return (at - 1, Some(StreamMark::Complete));
                 }
-                Some((next, skip)) => (self.part, self.skip) = (next, skip),
+                Some((next, body)) => (self.part, self.body_left) = (next, body),
                 None => {
                     self.part = StreamPart::Over;
                     return (at - 1, Some(StreamMark::UnknownFormat));
@@ -162,11 +175,11 @@ impl StreamParser {
         if let (StreamPart::PageBatch(length), Some(first)) = (self.part, header.last_chunk()) {
             let page = u64::from_le_bytes(*first) & PAGE_NUMBER;
             // A new round begins when the page numbers start again, or after a short batch.
-            if page <= self.page || self.ends_round {
+            if page <= self.batch_start || self.ends_round {
                 (*number, *bytes) = (number.saturating_add(1), 0);
             }
             *bytes += length;
-            self.page = page;
+            self.batch_start = page;
             let count = header
                 .first_chunk()
                 .map_or(0, |word| u32::from_le_bytes(*word));
@@ -195,20 +208,23 @@ impl StreamPart {
 
     /// The next header, and the length of the body before it. `None`: this is not a known header.
     fn next_part(self, header: &[u8]) -> Option<(StreamPart, u64)> {
+        // The 32-bit word at an offset, in either byte order.
         let word = |at: usize| header.get(at..)?.first_chunk().copied();
         let little = |at| word(at).map(u32::from_le_bytes);
         let big = |at| word(at).map(u32::from_be_bytes);
         match self {
             StreamPart::SaveFile => {
+                let (byte_order_at, mandatory_flags_at, config_length_at) = (32, 36, 44);
                 let known = header.starts_with(MAGIC)
-                    && little(32)? == BYTE_ORDER
-                    && little(36)? & STREAM_V2 != 0;
-                known.then_some((StreamPart::Libxl, u64::from(little(44)?)))
+                    && little(byte_order_at)? == BYTE_ORDER
+                    && little(mandatory_flags_at)? & STREAM_V2 != 0;
+                known.then_some((StreamPart::Libxl, u64::from(little(config_length_at)?)))
             }
-            // Options: bit 0 means big-endian, bit 1 a converted legacy stream, which ends
-            // differently.
+            // The magic, the version and the options. No option may be set: bit 0 means big-endian,
+            // bit 1 a converted legacy stream, which ends differently.
             StreamPart::Libxl => (header.starts_with(b"LibxlFmt") && big(8)? == 2 && big(12)? == 0)
                 .then_some((StreamPart::LibxlRecord, 0)),
+            // The header of a record has its type, and then the length of its body.
             StreamPart::LibxlRecord => match little(0)? {
                 LIBXL_END => (little(4)? == 0).then_some((StreamPart::Over, 0)),
                 LIBXC_CONTEXT => Some((StreamPart::LibxcImage, padded(little(4)?))),
@@ -216,6 +232,7 @@ impl StreamPart {
                 LIBXL_CHECKPOINT_END => None,
                 _ => Some((StreamPart::LibxlRecord, padded(little(4)?))),
             },
+            // A marker, the magic, the version and the options.
             StreamPart::LibxcImage => {
                 let known = header[..8] == [0xff; 8]
                     && &header[8..12] == b"XENF"

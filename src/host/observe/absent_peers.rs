@@ -1,5 +1,10 @@
-//! What DRBD's metadata shows about peers that are not connected. [`crate::core::dead_host`]
-//! explains what that proves.
+//! Reads what DRBD's metadata shows about *absent* hosts: those that have a disk of a resource and
+//! are not connected. This tells whether the declaration that such a host is dead still counts.
+//!
+//! A disk that goes on without a peer is *ahead* of it, and DRBD notes their last common data
+//! generation as the *bitmap UUID* for that peer. The resync at the next connection replaces that
+//! UUID. So a declaration is saved with the bitmap UUIDs, and counts for a disk only while they are
+//! the same. [`crate::core::dead_host`] has the details.
 
 use crate::core::absence::AbsentPeer;
 use crate::core::dead_host::{BitmapUuids, DeadHost, DeadPeer};
@@ -45,15 +50,16 @@ impl DrbdState {
         system: &dyn System,
         dead: &'a DeadHost,
     ) -> Option<&'a ResourceName> {
-        let is_cut = |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
+        let is_standalone_to_it =
+            |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
         let name = dead.disks.keys().find(|name| {
             self.kernel_replica(name)
                 .is_some_and(|replica| replica.role == Role::Primary)
-                && self.absent_links(name).iter().any(is_cut)
+                && self.absent_links(name).iter().any(is_standalone_to_it)
         })?;
-        let file = hostname::host(system).and_then(|us| status_file::read(system, &us));
+        let state_file = hostname::host(system).and_then(|us| status_file::read(system, &us));
         let is_migrating =
-            file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
+            state_file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
         if is_migrating {
             return None;
         }
@@ -78,14 +84,17 @@ impl DrbdState {
             {
                 dead.disks.remove(&peer.resource);
             }
-            if peers.is_empty() || !dead.disks.is_empty() {
+            // A declaration that names none of the wanted disks has not lapsed, and is kept.
+            let has_lapsed = !peers.is_empty() && dead.disks.is_empty();
+            if !has_lapsed {
                 found.push(dead);
             }
         }
         found
     }
 
-    /// The declarations for these resources, with their metadata as it is now.
+    /// One [`DeadPeer`] for each declaration and each of these resources that it names, with the
+    /// bitmap UUIDs of then and now.
     pub(crate) fn dead_peers(
         &self,
         system: &dyn System,
@@ -95,11 +104,11 @@ impl DrbdState {
         let mut peers = Vec::new();
         for dead in declarations {
             for &name in resources {
-                if let Some(then) = dead.disks.get(name) {
+                if let Some(uuids) = dead.disks.get(name) {
                     peers.push(DeadPeer {
                         resource: name.clone(),
                         host: dead.host.clone(),
-                        uuids_at_declaration: then.clone(),
+                        uuids_at_declaration: uuids.clone(),
                         uuids_now: self.bitmap_uuids(system, name, &dead.host),
                     });
                 }
@@ -204,15 +213,13 @@ impl DrbdState {
         system: &dyn System,
         name: &ResourceName,
     ) -> bool {
-        let mut volumes = self
-            .kernel_replica(name)
-            .into_iter()
-            .flat_map(|replica| &replica.volumes);
-        if !volumes
-            .clone()
-            .any(|volume| volume.disk == Disk::Consistent)
-            || !volumes.all(|volume| volume.disk.may_be_newest())
-        {
+        let Some(replica) = self.kernel_replica(name) else {
+            return false;
+        };
+        let volumes = &replica.volumes;
+        let is_only_consistent = volumes.iter().any(|volume| volume.disk == Disk::Consistent)
+            && volumes.iter().all(|volume| volume.disk.may_be_newest());
+        if !is_only_consistent {
             return false;
         }
         let absent = self.absent_links(name).len();

@@ -43,20 +43,24 @@ pub(super) fn parse_drbd_conf(
         read_errors.push(format!("DRBD's version: {error}"));
         None
     });
-    let mut files = drbd::configuration(dump, host.as_str()).unwrap_or_else(|error| {
+    let mut conf = drbd::configuration(dump, host.as_str()).unwrap_or_else(|error| {
         read_errors.push(format!("drbd.conf: {error}"));
         ParsedDrbdConf::default()
     });
     if major_version == Some(DrbdVersion::V9) {
-        let without_auto_promote = drbd::minors_in_84_mode(system);
-        for resource in &mut files.resources {
+        // The kernel has no auto-promote for a resource in 8.4 compatibility mode, whatever
+        // drbd.conf says.
+        let minors_in_84_mode = drbd::minors_in_84_mode(system);
+        for resource in &mut conf.resources {
             let mut volumes = resource.volumes.iter();
-            resource.auto_promote &= !volumes.any(|v| without_auto_promote.contains(&v.minor));
+            if volumes.any(|volume| minors_in_84_mode.contains(&volume.minor)) {
+                resource.auto_promote = false;
+            }
         }
     }
     DrbdState {
         major_version,
-        conf: files,
+        conf,
         replicas: vec![],
         read_errors,
     }
@@ -72,17 +76,17 @@ impl DrbdState {
         }
     }
 
-    /// Takes drbd.conf as `migrate2` has read it, and asks the kernel.
-    pub(crate) fn from_cached_conf(system: &dyn System, prepared: CachedDrbdConf) -> DrbdState {
-        let files = DrbdState {
-            major_version: Some(prepared.major_version),
+    /// Takes drbd.conf as `migrate2` has saved it for an arriving domU, and asks the kernel.
+    pub(crate) fn from_cached_conf(system: &dyn System, cached: CachedDrbdConf) -> DrbdState {
+        let conf_only = DrbdState {
+            major_version: Some(cached.major_version),
             conf: ParsedDrbdConf {
-                resources: prepared.resources,
+                resources: cached.resources,
                 ..ParsedDrbdConf::default()
             },
             ..DrbdState::default()
         };
-        files.with_replicas(system)
+        conf_only.with_replicas(system)
     }
 
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
@@ -123,6 +127,7 @@ impl DrbdState {
         all_options: Option<&ShowOutput>,
     ) -> Option<ResourceSnapshot> {
         let resource = self.replica_without_options(name)?;
+        // Only a resource that is up has options in force.
         let version = self.major_version.filter(|_| resource.replica.is_up());
         let running = version.and_then(|version| {
             drbd::running_options(system, version, &resource.configured, all_options)
@@ -157,7 +162,8 @@ impl DrbdState {
         may_be_unread.then(|| self.read_errors.join("; "))
     }
 
-    /// The names of the other hosts that have disks in drbd.conf. A tiebreaker need not be a Dom0.
+    /// The names of the other hosts that have disks in drbd.conf. A tiebreaker is left out,
+    /// because it need not be a Dom0.
     pub(crate) fn peer_names(&self) -> impl Iterator<Item = &String> {
         self.conf
             .resources

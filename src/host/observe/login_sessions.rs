@@ -1,5 +1,8 @@
 //! Finds the processes of domUs that belong to a login session, as after a plain `xl create`.
-//! [`crate::host::act::login_scope`] takes them out.
+//!
+//! Such a domU has its *monitor*, the `xl` that stays in the background, and its qemu in the cgroup
+//! of the user who has logged in. They are killed when systemd ends that session.
+//! [`crate::host::act::login_scope`] moves them out of it.
 
 use crate::core::names::DomuName;
 use crate::core::xen::Domain;
@@ -43,8 +46,8 @@ pub(crate) fn domus_in_login_session(
     found
 }
 
-/// Whether the qemu of a domain that is being created will be in a login session. For a hotplug
-/// script, which is in the session of the `xl` that has called it.
+/// Whether the qemu of a domain that is being created will be in a login session. Only a
+/// hotplug script can ask this, because it is in the session of the `xl` that has called it.
 pub(crate) fn will_have_qemu_in_login(system: &dyn System, domid: u32) -> bool {
     is_in_login_session(system, "self") && xen::store::is_hvm(system, domid)
 }

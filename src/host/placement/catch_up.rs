@@ -1,4 +1,5 @@
-//! Finds out where the domUs that were taken over run now, and moves their takeovers there.
+//! Brings the takeovers of this host up to date. A takeover records which host keeps a domU in
+//! place of its dead home. If the domU now runs on another host, the takeover has to follow it.
 
 use super::record;
 use crate::core::fleet::{Domu, DrbdLink};
@@ -24,6 +25,8 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
     if domus.is_empty() {
         return;
     }
+
+    // Inspect these domUs here, and on the hosts that could run them.
     let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
         return;
     };
@@ -40,6 +43,8 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
         &connected_hosts(&host_state, &snapshots_here),
         &wanted,
     );
+
+    // Save where each of them runs, unless a command or a migration is still at work on it.
     for here in &snapshots_here {
         let domu = Domu::from_snapshots(
             here,
@@ -50,34 +55,34 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
         if domu.is_busy() || domu.is_in_migration() {
             continue;
         }
-        if let Some(runner) = domu
+        let running_on = domu
             .current_host()
-            .filter(|on_host| on_host.running_domain().is_some())
-        {
-            let host = runner.host;
-            record(
-                context,
-                &domu,
-                PlacementEvent::RunsOn {
-                    host,
-                    lost_hosts: &[],
-                },
-            );
+            .filter(|on_host| on_host.running_domain().is_some());
+        if let Some(on_host) = running_on {
+            let event = PlacementEvent::RunsOn {
+                host: on_host.host,
+                lost_hosts: &[],
+            };
+            record(context, &domu, event);
         } else if !peers.has_key() && host_state.has_moved_elsewhere(system, &here.domu) {
-            // Without a migration key no host can be asked, so the domU counts as running where
-            // DRBD shows a Primary.
-            let primaries = domu
-                .here()
-                .exclusive_disk_links()
-                .filter(|link| link.is_primary());
-            for host in primaries.filter_map(DrbdLink::host) {
-                let event = PlacementEvent::RunsOnUnasked {
-                    host,
-                    has_entry: false,
-                };
-                record(context, &domu, event);
-            }
+            record_where_primary(context, &domu);
         }
+    }
+}
+
+/// Saves that the domU runs where DRBD shows its disks as Primary. That is all there is to go by
+/// without a migration key, because then no host can be asked.
+fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
+    let primaries = domu
+        .here()
+        .exclusive_disk_links()
+        .filter(|link| link.is_primary());
+    for host in primaries.filter_map(DrbdLink::host) {
+        let event = PlacementEvent::RunsOnUnasked {
+            host,
+            has_entry: false,
+        };
+        record(context, domu, event);
     }
 }
 
@@ -89,8 +94,8 @@ fn connected_hosts(host_state: &HostState, snapshots_here: &[DomuSnapshot]) -> V
         let names = here
             .all_replicas()
             .map(|resource| &resource.replica.resource);
-        let absent = names.flat_map(|name| host_state.drbd.absent_links(name));
-        let absent: Vec<HostName> = absent.flat_map(|link| link.hosts).collect();
+        let absent_links = names.flat_map(|name| host_state.drbd.absent_links(name));
+        let absent: Vec<HostName> = absent_links.flat_map(|link| link.hosts).collect();
         for host in &here.hosts_with_all_disks() {
             if !has_host(&absent, host) {
                 add_host(&mut hosts, host);

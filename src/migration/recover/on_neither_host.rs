@@ -1,5 +1,8 @@
 //! Ends a migration whose domU is on neither host, because both hosts lost their power or the guest
 //! was shut down.
+//!
+//! `recover` comes here when settling has found the domU nowhere. The migration is then taken out
+//! of both state files, so that the domU can be started like any other that is down.
 
 use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
@@ -8,8 +11,10 @@ use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, thirds};
+use crate::core::names::DomuName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::status_file::StateEntry;
+use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::migration::session::{Session, SettlementAndError};
 use crate::msg;
@@ -28,27 +33,31 @@ fn snapshots_if_on_neither_host(
     };
     let here = thirds::snapshot_without_lost(&here, &there.host);
     let there = thirds::snapshot_without_lost(&there, &here.host);
-    let is_without_domu = |snapshot: &DomuSnapshot, other: &DomuSnapshot| {
-        // While two Primaries are allowed, the domU could be started on two hosts.
-        let has_changed_options = snapshot
-            .replicas
-            .iter()
-            .any(ResourceSnapshot::has_changed_options);
-        snapshot.seems_stopped_everywhere()
-            && !has_changed_options
-            && snapshot.nameless_domain_count == 0
-            && snapshot.receive_lock_holder.is_none()
-            && refuse_if_locked(snapshot).is_ok()
-            && snapshot.read_errors.is_empty()
-            && snapshot
-                .migrated_to()
-                .is_none_or(|to| to.same_host(&other.host))
-    };
     if is_without_domu(&here, &there) && is_without_domu(&there, &here) {
         Ok(Some([here, there]))
     } else {
         Ok(None)
     }
+}
+
+/// Whether the host of `snapshot` has no trace of the domU, and nothing is under way that could
+/// bring it there. `other` is the other host of the migration.
+fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+    // While two Primaries are allowed, the domU could be started on two hosts.
+    let has_changed_options = snapshot
+        .replicas
+        .iter()
+        .any(ResourceSnapshot::has_changed_options);
+    let was_sent_to_third = snapshot
+        .migrated_to()
+        .is_some_and(|to| !to.same_host(&other.host));
+    snapshot.seems_stopped_everywhere()
+        && !has_changed_options
+        && snapshot.nameless_domain_count == 0
+        && snapshot.receive_lock_holder.is_none()
+        && refuse_if_locked(snapshot).is_ok()
+        && snapshot.read_errors.is_empty()
+        && !was_sent_to_third
 }
 
 /// Takes the migration out of both state files if the domU is on neither host, and still is not
@@ -63,7 +72,8 @@ pub(crate) fn end_migration(
     migration: &Migration,
     outcome: &mut SettlementAndError,
 ) -> CommandResult<Option<Exit>> {
-    if !matches!(outcome.0.outcome, Outcome::RunsNowhere(_)) {
+    let (settlement, _) = &*outcome;
+    if !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
         return Ok(None);
     }
     let Some(mut snapshots) = snapshots_if_on_neither_host(session)? else {
@@ -79,12 +89,38 @@ pub(crate) fn end_migration(
             return Ok(None);
         }
         let Some(after) = snapshots_if_on_neither_host(session)? else {
-            *outcome = session.settle(migration, false)?;
+            let success_reported = false;
+            *outcome = session.settle(migration, success_reported)?;
             return Ok(None);
         };
         snapshots = after;
     }
     let [here, there] = snapshots;
+    update_state_files(session, migration, &here, &there)?;
+    // The peer that has asked may have lost its power while it had the domU, and be booting now. It
+    // starts no domU that seems to have been shut down here, so this host forgets that the domU ran
+    // here.
+    let was_interrupted = here.has_unfinished_migration() || there.has_unfinished_migration();
+    if was_interrupted
+        && context
+            .asked_by
+            .is_some_and(|asker| asker.same_host(&there.host))
+    {
+        autostart_files::forget_decision_if(context.system, &domu, BootState::has_run_here);
+    }
+    print_stopped(context, &domu, &here, &there);
+    Ok(Some(Exit::Undecided))
+}
+
+/// Takes the migration out of the peer's state file, and then out of the one here. The source keeps
+/// the entry that it would have if the domU had stayed.
+fn update_state_files(
+    session: &mut Session<'_>,
+    migration: &Migration,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> CommandResult<()> {
+    let (context, domu) = (session.context, session.domu.clone());
     let is_target = here
         .state_entry
         .as_ref()
@@ -97,25 +133,20 @@ pub(crate) fn end_migration(
         Some(entry) if !is_target && !is_left_to_home => Action::WriteStateEntry(entry),
         _ => Action::RemoveStateEntry,
     };
-    let visits =
+    let is_of_this_migration =
         |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
-    let must_tell_peer = there.state_entry.as_ref().is_some_and(visits);
+    let must_tell_peer = there.state_entry.as_ref().is_some_and(is_of_this_migration);
     let mut steps = Vec::new();
     if must_tell_peer {
         steps.push(Step::there(Action::CancelIncoming));
     }
     steps.push(Step::here(update_here));
     session.execute(&migration.to, &steps).map_err(failed)?;
-    // The target may have lost its power while it had the domU, and be booting now. It starts no
-    // domU that seems to have been shut down here, so this host forgets that the domU ran here.
-    let was_interrupted = here.has_unfinished_migration() || there.has_unfinished_migration();
-    if was_interrupted
-        && context
-            .asked_by
-            .is_some_and(|asker| asker.same_host(&there.host))
-    {
-        autostart_files::forget_decision_if(context.system, &domu, BootState::has_run_here);
-    }
+    Ok(())
+}
+
+/// Prints that the domU is down, the state of its disks, and how to start it.
+fn print_stopped(context: Context<'_>, domu: &DomuName, here: &DomuSnapshot, there: &DomuSnapshot) {
     let is_up_to_date_everywhere = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
     let disks = if here
         .all_replicas()
@@ -133,5 +164,4 @@ pub(crate) fn end_migration(
         disks,
         context.advice(&here.how_to_start(), &here.host)
     ));
-    Ok(Some(Exit::Undecided))
 }

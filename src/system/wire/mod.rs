@@ -1,5 +1,9 @@
-//! The two ends of the wire: between `xl migrate` and its ssh, and between sshd and the relay.
-//! [`crate::core::wire`] has the format and the decisions.
+//! Carries the memory stream of a migration between two hosts. That path is the *wire*.
+//!
+//! On the source, `sender` sits between `xl migrate` and its ssh, and cuts the stream into
+//! *frames*. On the target, `receiver` sits behind sshd, and turns them back into the stream for
+//! the `xl` there. The target sends *receipts* for what it has passed on, so that the source knows
+//! how much is still under way. [`crate::core::wire`] has the format and the decisions.
 
 mod bandwidth;
 mod events;
@@ -13,15 +17,15 @@ use rustix::pipe::fcntl_setpipe_size;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
 
-/// How many frames fit into a pipe whose content no receipt accounts for. What waits there when the
-/// domU is suspended adds to its pause.
+/// The size in frames of a pipe whose content the receipts do not account for. It is small, because
+/// what waits there when the domU is suspended adds to its pause.
 const FEW_FRAMES: usize = 2;
 
-/// How many frames fit into any other pipe. The link then has work for a moment in which this
-/// program gets no processor.
+/// The size in frames of any other pipe. It is larger, so that the link stays busy while this
+/// program gets no processor for a moment.
 const MORE_FRAMES: usize = 4;
 
-/// Makes room for so many frames. It also works with a smaller pipe.
+/// Makes room for so many frames. A failure is ignored, because a smaller pipe works too.
 fn resize_pipe(pipe: impl AsFd, frames: usize) {
     let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::MAX_FRAME_CONTENT);
 }

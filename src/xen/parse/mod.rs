@@ -65,7 +65,7 @@ fn add_bridge(bridges: &mut Vec<String>, bridge: &str, script: &str, backend: &s
         _ if script.is_empty() || script.starts_with("vif-bridge") => bridge,
         _ => return,
     };
-    if !bridge.is_empty() && !bridges.iter().any(|observed| observed == bridge) {
+    if !bridge.is_empty() && !bridges.iter().any(|known| known == bridge) {
         bridges.push(bridge.to_string());
     }
 }

@@ -1,4 +1,5 @@
-//! Checks of the source: the domU runs there, and no other command works on it.
+//! The checks before a migration that concern its source, `here`: the domU runs there, and no other
+//! command works on it. Each check that fails adds an objection: what is wrong, and what to do.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -13,10 +14,21 @@ use crate::msg;
 impl Checks<'_> {
     /// Checks the source: the domU runs there, and has no unfinished migration.
     pub(super) fn check_source(&mut self) {
-        let (here, domu, to) = (self.here, &self.here.domu, &self.migration.to);
+        let (here, to) = (self.here, &self.migration.to);
         if to.same_host(&here.host) {
             self.objections.push(target_is_this_host(to));
         }
+        self.check_source_is_idle();
+        self.check_source_domain();
+        self.check_snapshots_are_complete();
+        for what in &here.read_errors {
+            self.add_objection(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
+        }
+    }
+
+    /// Checks that the domU is in no other migration, and that no other command has its lock.
+    fn check_source_is_idle(&mut self) {
+        let (here, domu) = (self.here, &self.here.domu);
         if let Some(entry) = here
             .state_entry
             .as_ref()
@@ -36,10 +48,16 @@ impl Checks<'_> {
             let what = msg!("{} is being migrated to {}", domu, here.host);
             self.add_objection(Check::Busy, what, recover_if_it_does_not_arrive(domu));
         }
+    }
+
+    /// Checks that the domU runs under its plain name. A domain with a name such as `web--incoming`
+    /// is stale: an earlier migration has left it behind.
+    fn check_source_domain(&mut self) {
+        let (here, domu) = (self.here, &self.here.domu);
         let stale = here
             .domains
             .iter()
-            .find(|c| c.name_kind != DomainNameKind::Plain);
+            .find(|domain| domain.name_kind != DomainNameKind::Plain);
         if let Some(domain) = stale {
             let (name, state) = (&domain.domain.name, domain.domain.state.to_message());
             let what = msg!("stale domain {} ({})", name, state);
@@ -57,7 +75,8 @@ impl Checks<'_> {
                 let paused = state.paused && state.shutdown.is_none() && !state.dying;
                 // If there is a domain on the target, unpausing this one could make the domU run
                 // twice. Then the check of the target reports it.
-                if !(paused && self.there.is_some_and(|there| !there.domains.is_empty())) {
+                let is_on_target = self.there.is_some_and(|there| !there.domains.is_empty());
+                if !(paused && is_on_target) {
                     let what = msg!("{} is {}", domu, state.to_message());
                     self.add_objection(
                         Check::Domu,
@@ -67,20 +86,24 @@ impl Checks<'_> {
                 }
             }
         }
-        // A snapshot without the disks or the config gives the other checks nothing to object to.
-        // That must not count as having passed them.
-        for end in [here].into_iter().chain(self.there) {
-            if self.objections.is_empty() && end.read_errors.is_empty() && !end.is_complete() {
+    }
+
+    /// Objects to a snapshot without the disks or the config, unless something else is reported.
+    /// It gives the other checks nothing to object to, which must not count as having passed them.
+    fn check_snapshots_are_complete(&mut self) {
+        let (here, domu) = (self.here, &self.here.domu);
+        for snapshot in [here].into_iter().chain(self.there) {
+            if self.objections.is_empty()
+                && snapshot.read_errors.is_empty()
+                && !snapshot.is_complete()
+            {
                 let what = msg!(
                     "{} has not shown the disks and the config of {}",
-                    end.host,
+                    snapshot.host,
                     domu
                 );
                 self.add_objection(Check::Domu, what, try_later());
             }
-        }
-        for what in &here.read_errors {
-            self.add_objection(Check::Domu, msg!("{}: {}", here.host, what), fix_that());
         }
     }
 }
