@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 /// The selected domUs of a run, sorted by whether they can migrate.
 #[derive(Default)]
 pub(super) struct Candidates {
+    /// Has the domUs that may migrate, each with the hosts that it may migrate to.
     pub planner: Planner,
     /// The domUs that need no migration, and why.
     pub nothing_to_do: Vec<(DomuName, String)>,
@@ -19,10 +20,11 @@ pub(super) struct Candidates {
     pub skipped: Vec<BlockedDomu>,
     /// The domUs that have no host to migrate to.
     pub no_route: Vec<BlockedDomu>,
-    /// Domains that run here and were not selected, and why they stay.
+    /// Domains that run here and were not selected: the name of each, and why it stays.
     pub unselected_domains: Vec<(String, String)>,
     /// Further lines for `--verbose` and `--dry-run`.
     pub notes: Vec<String>,
+    /// The migrations that may become possible by waiting.
     pub delays: Vec<DelayedMigration>,
 }
 
@@ -52,11 +54,11 @@ impl Candidates {
         given_up: &BTreeSet<(DomuName, HostName)>,
     ) {
         let possible = self.plan(given_up).moves;
-        if possible
+        let has_timely_move = possible
             .iter()
-            .any(|planned| !planned.drawbacks.is_too_slow)
-            || self.delays.iter().any(|delay| !delay.is_too_slow)
-        {
+            .any(|planned| !planned.drawbacks.is_too_slow);
+        let has_timely_delay = self.delays.iter().any(|delay| !delay.is_too_slow);
+        if has_timely_move || has_timely_delay {
             plan.moves.retain(|planned| !planned.drawbacks.is_too_slow);
         }
     }

@@ -13,12 +13,14 @@ use crate::system::To;
 use std::time::Duration;
 
 impl BatchRun<'_> {
-    /// The time limit of this run. The dry run of a shutdown takes that of the service, which it
-    /// rehearses.
+    /// The time limit of this run, from `--deadline`. `migrate --shutdown --dry-run` rehearses what
+    /// the evacuation service does at a shutdown, so without that option it takes the service's
+    /// limit.
     pub(super) fn deadline(&self) -> Option<Duration> {
         let request = self.request;
         let from_option = request.selection().deadline;
-        if from_option.is_some() || !(request.is_shutdown() && request.is_dry_run()) {
+        let rehearses_shutdown = request.is_shutdown() && request.is_dry_run();
+        if from_option.is_some() || !rehearses_shutdown {
             return from_option;
         }
         let of_service =
@@ -28,7 +30,7 @@ impl BatchRun<'_> {
     }
 
     /// The speeds of earlier migrations. There are none for a cold move, which copies no memory, or
-    /// for what another host sends.
+    /// for `reverse`, where another host sends the memory.
     pub(super) fn speeds(&self) -> MigrationSpeeds {
         if self.request.flags().cold || matches!(self.request, BatchRequest::Reverse(_)) {
             return MigrationSpeeds::default();
@@ -36,6 +38,7 @@ impl BatchRun<'_> {
         history::speeds(self.context.system, self.context.wire)
     }
 
+    /// What the planner must know of this run. It needs the speeds only if there is a time limit.
     pub(super) fn plan_rules(&self) -> PlanRules {
         let now = self.context.system.clock();
         let until_deadline = self.context.deadline.map(|until| until.saturating_sub(now));
@@ -44,10 +47,14 @@ impl BatchRun<'_> {
             ignored_checks: self.request.flags().ignore.clone(),
             is_shutdown: self.request.is_shutdown(),
             time_left,
-            speeds: time_left.map(|_| self.speeds()).unwrap_or_default(),
+            speeds: match time_left {
+                Some(_) => self.speeds(),
+                None => MigrationSpeeds::default(),
+            },
         }
     }
 
+    /// Prints a warning if the planned migrations are expected to last beyond the deadline.
     pub(super) fn warn_of_overrun(&self, plan: &BatchPlan) {
         let Some(deadline) = self.deadline() else {
             return;
@@ -56,10 +63,12 @@ impl BatchRun<'_> {
             return;
         };
         let selection = self.request.selection();
-        let is_of_service = selection.as_service || selection.deadline.is_none();
-        let advice = is_of_service.then(|| overrun.longer_deadline_advice());
+        // The advice is to raise the service's limit, so it is left out for a limit that was typed.
+        let is_limit_of_service = selection.as_service || selection.deadline.is_none();
+        let advice = is_limit_of_service.then(|| overrun.longer_deadline_advice());
         let text = msg!("Warning: {}", overrun.describe());
         let console = self.context.console;
-        console.print_with_advice(To::Warning, &text, advice.as_slice(), 2);
+        let indent = 2;
+        console.print_with_advice(To::Warning, &text, advice.as_slice(), indent);
     }
 }

@@ -40,7 +40,8 @@ impl BatchRequest<'_> {
         }
     }
 
-    /// How many migrations may run at once. Only one guest at a time is down for a cold move.
+    /// How many migrations may run at once, by `--jobs`. Cold moves run one at a time, so that only
+    /// one guest is down.
     pub(super) fn jobs(&self) -> Option<u16> {
         if self.flags().cold {
             Some(1)
@@ -49,7 +50,8 @@ impl BatchRequest<'_> {
         }
     }
 
-    /// The resources of a domU that the target has to show.
+    /// The resources of a domU that must be inspected on the target. A cold move starts the domU
+    /// from its config there, so it also needs those that only the config names.
     pub(super) fn resources_of(&self, source: &DomuSnapshot) -> Vec<ResourceName> {
         if self.flags().cold {
             source.resources_with_those_of_config()
@@ -69,6 +71,7 @@ impl BatchRequest<'_> {
         matches!(self, BatchRequest::Migrate(args) if args.which.is_all())
     }
 
+    /// The value of `--wait`: for how long migrations that are not possible yet are tried again.
     pub(super) fn retry_time(&self) -> Option<Duration> {
         match self {
             BatchRequest::Migrate(args) => args.wait,
@@ -87,9 +90,10 @@ impl BatchRequest<'_> {
         self.selection().partial || self.is_shutdown() || self.is_reverse_evacuated()
     }
 
-    /// Whether a domU that is still here makes the exit code [`crate::core::exit::Exit::PartlyFailed`].
-    /// At a shutdown, one that was not selected does not: `xendomains` stops it.
-    pub(super) fn is_failure_if_remaining(&self, here: &RemainingDomain) -> bool {
-        here.is_selected || !self.is_shutdown()
+    /// Whether a domain that is still on this host after the run makes the exit code
+    /// [`crate::core::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
+    /// not: `xendomains` stops it.
+    pub(super) fn is_failure_if_remaining(&self, domain: &RemainingDomain) -> bool {
+        domain.is_selected || !self.is_shutdown()
     }
 }

@@ -100,7 +100,7 @@ impl Advice {
         self.when(msg!("{} is up again", up))
     }
 
-    /// Returns this command, to be typed under a condition.
+    /// Turns a `Fix` into an `If` with this condition. Other kinds of advice stay as they are.
     pub fn when(self, condition: Message) -> Advice {
         match self {
             Advice::Fix(command) => Advice::If(condition, command),
@@ -109,7 +109,8 @@ impl Advice {
         }
     }
 
-    /// Returns this command for a host in maintenance, which would refuse it.
+    /// Adapts a `Fix` or an `If` to a host in maintenance, which would refuse the command: the
+    /// result ends the maintenance first.
     pub(crate) fn after_maintenance(self) -> Advice {
         match self {
             Advice::Fix(command) | Advice::If(_, command) => {

@@ -1,10 +1,17 @@
 //! An operator's declaration that a host is dead, and what shows that it is still true.
 //!
-//! A disk that goes on without a peer begins a new data generation. DRBD notes the last common one
-//! in its metadata, as the bitmap UUID for that peer. That survives reboots and power failures, and
-//! the resync at the next connection replaces it, whether or not any program is watching. So the
-//! declaration is saved with these UUIDs, and counts for a disk only while they are the same. With
-//! three or more disks, [`crate::core::absence`] keeps them across resyncs between the survivors.
+//! Starts do not wait for a host that was declared dead. That is only safe while the host has not
+//! been back, and DRBD's metadata shows whether it has:
+//!
+//! 1. A disk that goes on without a peer begins a new data generation. DRBD notes the last
+//!    generation that both had in its metadata, as the *bitmap UUID* for that peer.
+//! 2. That UUID survives reboots and power failures. The resync at the next connection replaces it,
+//!    whether or not any program is watching.
+//! 3. So the declaration is saved with the bitmap UUIDs ([`DeadHost`]), and counts for a disk only
+//!    while that disk still has the same ones ([`DeadPeer`]).
+//!
+//! With three or more disks, [`crate::core::absence`] keeps the UUIDs across resyncs between the
+//! survivors.
 //!
 //! A disk that has not begun a generation of its own proves nothing: the peer can connect, take the
 //! guest and be cut off again without a trace in the metadata here.
@@ -47,14 +54,17 @@ impl BitmapUuids {
         pairs.any(|(old, volume)| *old == volume.current & !ROLE_BIT)
     }
 
-    /// The bitmap UUIDs of these volumes. `None` unless every volume is ahead of the peer. DRBD 9
-    /// sets the bitmap UUID to the current one for a peer that gets the same data by way of another
-    /// host.
+    /// The bitmap UUIDs of these volumes. `None` unless every volume is ahead of the peer, which
+    /// means that it has begun a generation that the peer lacks.
     pub fn if_ahead_of_peer(volumes: &[VolumeUuids]) -> Option<BitmapUuids> {
         let mut uuids = Vec::new();
         for volume in volumes {
             let bitmap = volume.bitmap & !ROLE_BIT;
-            if bitmap <= JUST_CREATED || bitmap == volume.current & !ROLE_BIT {
+            let names_no_generation = bitmap <= JUST_CREATED;
+            // DRBD 9 sets the bitmap UUID to the current one for a peer that gets the same data by
+            // way of another host.
+            let peer_has_same_data = bitmap == volume.current & !ROLE_BIT;
+            if names_no_generation || peer_has_same_data {
                 return None;
             }
             uuids.push(bitmap);

@@ -30,7 +30,9 @@ use std::collections::BTreeMap;
 pub(crate) fn major_version(text: &str) -> Option<DrbdVersion> {
     let version = version_line(text)?.split_whitespace().next()?;
     let mut numbers = version.split('.').map(|n| n.parse::<u32>().ok());
-    Some(of_version(numbers.next()??, numbers.next()??))
+    let major = numbers.next().flatten()?;
+    let minor = numbers.next().flatten()?;
+    Some(of_version(major, minor))
 }
 
 /// The version in full. The DRBD 9 that is proposed for Linux itself is called 8.4.11 there, with
@@ -57,6 +59,7 @@ pub(crate) fn version_of_tool(text: &str) -> Option<DrbdVersion> {
     let code = u32::from_str_radix(code.trim(), 16)
         .ok()
         .filter(|code| *code != 0)?;
+    // The code has one byte each for the major version, the minor one and the patch level.
     Some(of_version(code >> 16, (code >> 8) & 0xff))
 }
 
@@ -74,10 +77,10 @@ pub(crate) struct Minor {
     pub minor: u32,
     pub connection: Connection,
     pub replication: Replication,
-    /// The role here, and that of the peer.
-    pub roles: (Role, Role),
-    /// The state of the disk here, and that of the peer's.
-    pub disks: (Disk, Disk),
+    pub role: Role,
+    pub peer_role: Role,
+    pub disk: Disk,
+    pub peer_disk: Disk,
     /// `oos`: see [`PeerVolume::out_of_sync_kib`].
     pub out_of_sync_kib: Option<u64>,
     /// See [`PeerVolume::sync_progress`].
@@ -93,8 +96,10 @@ impl Minor {
             minor,
             connection: Connection::StandAlone,
             replication: Replication::Off,
-            roles: (Role::Secondary, Role::Unknown),
-            disks: (Disk::Diskless, Disk::Unknown),
+            role: Role::Secondary,
+            peer_role: Role::Unknown,
+            disk: Disk::Diskless,
+            peer_disk: Disk::Unknown,
             out_of_sync_kib: None,
             sync_progress: None,
             is_suspended: false,
@@ -105,14 +110,14 @@ impl Minor {
 /// Parses all minors. `Err` has a line that begins like a minor and was not understood.
 pub(crate) fn minors(text: &str) -> Result<Vec<Minor>, String> {
     let lines: Vec<&str> = text.lines().collect();
-    // The numbers of a minor are in the lines below it.
+    // A section is the line of a minor and the lines below it, which have its counters.
     let sections = lines.chunk_by(|_, next| !is_minor(next));
     let mut minors = Vec::new();
     for section in sections {
         if let [line, below @ ..] = section
             && is_minor(line)
         {
-            minors.push(minor(line, below).ok_or_else(|| shortened(line.trim(), 200))?);
+            minors.push(parse_minor(line, below).ok_or_else(|| shortened(line.trim(), 200))?);
         }
     }
     Ok(minors)
@@ -135,15 +140,15 @@ pub(crate) fn replicas(minors: &[Minor], configured: &[ResourceConfig]) -> Vec<R
 fn replica(minors: &[Minor], configured: &ResourceConfig) -> Option<Replica> {
     let find = |volume: &ConfiguredVolume| minors.iter().find(|m| m.minor == volume.minor);
     let up: Vec<&Minor> = configured.volumes.iter().filter_map(find).collect();
-    let mut connections = up.iter().map(|m| &m.connection);
-    // If no minor is up, there is no connection either, and the `?` returns `None`.
+    let first = *up.first()?;
+    let first_unconnected = up
+        .iter()
+        .copied()
+        .find(|m| m.connection != Connection::Connected);
     let mut peer = Peer {
         name: UNNAMED_PEER.to_string(),
-        connection: connections
-            .find(|c| **c != Connection::Connected)
-            .or(up.first().map(|m| &m.connection))?
-            .clone(),
-        role: combined_role(up.iter().map(|m| &m.roles.1)),
+        connection: first_unconnected.unwrap_or(first).connection.clone(),
+        role: combined_role(up.iter().map(|m| &m.peer_role)),
         volumes: vec![],
     };
     let mut volumes = vec![];
@@ -153,12 +158,12 @@ fn replica(minors: &[Minor], configured: &ResourceConfig) -> Option<Replica> {
         volumes.push(Volume {
             number: volume.number,
             minor: Some(volume.minor),
-            disk: minor.disks.0.clone(),
+            disk: minor.disk.clone(),
             quorum: None,
         });
         peer.volumes.push(PeerVolume {
             number: volume.number,
-            disk: minor.disks.1.clone(),
+            disk: minor.peer_disk.clone(),
             replication: minor.replication.clone(),
             client: false,
             out_of_sync_kib: minor.out_of_sync_kib,
@@ -167,7 +172,7 @@ fn replica(minors: &[Minor], configured: &ResourceConfig) -> Option<Replica> {
     }
     let is_suspended = up.iter().any(|minor| minor.is_suspended);
     Some(Replica {
-        role: combined_role(up.iter().map(|m| &m.roles.0)),
+        role: combined_role(up.iter().map(|m| &m.role)),
         volumes,
         peers: vec![peer],
         suspended: Vec::from_iter(is_suspended.then_some(Suspension::Unexplained)),
@@ -198,7 +203,7 @@ fn is_minor(line: &&str) -> bool {
 }
 
 /// Parses the line of a minor, and the lines below it.
-fn minor(line: &str, below: &[&str]) -> Option<Minor> {
+fn parse_minor(line: &str, below: &[&str]) -> Option<Minor> {
     let (minor, rest) = line.trim_start().split_once(':')?;
     let minor = minor.parse().ok()?;
     let words = rest.split_whitespace();
@@ -215,8 +220,10 @@ fn minor(line: &str, below: &[&str]) -> Option<Minor> {
         minor,
         connection,
         replication,
-        roles: (role.into(), peer_role.into()),
-        disks: (disk.into(), peer_disk.into()),
+        role: role.into(),
+        peer_role: peer_role.into(),
+        disk: disk.into(),
+        peer_disk: peer_disk.into(),
         out_of_sync_kib: below
             .iter()
             .flat_map(|line| line.split_whitespace())
@@ -243,6 +250,7 @@ fn progress(line: &str) -> Option<u16> {
 fn connection(word: &str) -> (Connection, Replication) {
     match (Connection::from(word), Replication::from(word)) {
         (Connection::Connected, _) => (Connection::Connected, Replication::Established),
+        // The word names no resync or the like, so it is a state without a connection.
         (connection, Replication::Other(_) | Replication::Off | Replication::Established) => {
             (connection, Replication::Off)
         }
@@ -371,7 +379,8 @@ mod tests {
     #[test]
     fn before_83_the_roles_are_called_st() {
         let minors = shown("proc-drbd-8.2-st-keyword.txt");
-        assert_eq!(minors[0].roles, (Role::Primary, Role::Secondary));
+        assert_eq!(minors[0].role, Role::Primary);
+        assert_eq!(minors[0].peer_role, Role::Secondary);
     }
 
     #[test]
@@ -380,26 +389,28 @@ mod tests {
         let numbers: Vec<u32> = minors.iter().map(|m| m.minor).collect();
         assert_eq!(numbers, [0, 1, 10, 11, 12]);
         assert_eq!(
-            (&minors[0].disks.0, &minors[0].connection),
+            (&minors[0].disk, &minors[0].connection),
             (&Disk::Diskless, &Connection::StandAlone)
         );
         assert_eq!(
             (&minors[2].connection, &minors[2].replication),
             (&Connection::Connecting, &Replication::Off)
         );
-        assert_eq!(minors[3].roles, (Role::Primary, Role::Unknown));
+        assert_eq!(minors[3].role, Role::Primary);
+        assert_eq!(minors[3].peer_role, Role::Unknown);
         assert_eq!(
             (&minors[4].connection, &minors[4].replication),
             (&Connection::Connected, &Replication::SyncSource)
         );
-        assert_eq!(minors[4].disks, (Disk::UpToDate, Disk::Inconsistent));
+        assert_eq!(minors[4].disk, Disk::UpToDate);
+        assert_eq!(minors[4].peer_disk, Disk::Inconsistent);
     }
 
     #[test]
     fn without_a_network_configuration_the_protocol_letter_is_missing() {
         let minors = shown("proc-drbd-8.4.11-no-protocol-letter.txt");
         assert_eq!(
-            (&minors[1].connection, &minors[1].disks.0),
+            (&minors[1].connection, &minors[1].disk),
             (&Connection::StandAlone, &Disk::Inconsistent)
         );
     }

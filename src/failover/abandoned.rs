@@ -1,5 +1,8 @@
-//! Records which data a failover leaves behind on a dead host ([`AbandonedData`]), so that it can
-//! later be recognised as old. The notes are removed if an operator starts the domU on that data.
+//! Records which data a failover leaves behind on a dead host ([`AbandonedData`]).
+//!
+//! After a failover the domU writes on without the dead host, whose replica becomes old. A note of
+//! that replica's UUIDs lets it be recognised as old later. If an operator starts the domU on the
+//! old data all the same, the notes are removed.
 
 use crate::core::contact::Ability;
 use crate::core::dead_host::DeadHost;
@@ -41,7 +44,9 @@ pub(super) fn accept_old_data_on_all_hosts(context: Context<'_>, in_fleet: &Domu
         context.warn(msg!("Warning: {}", why));
     }
     // The first host is this one.
-    for there in &in_fleet.hosts[1..] {
+    let other_hosts = &in_fleet.hosts[1..];
+    for there in other_hosts {
+        // An older release does not know the request, and a host without a disk needs none.
         if !there.release.supports(Ability::DataGenerations) || there.disks.is_empty() {
             continue;
         }

@@ -1,5 +1,8 @@
-//! Extends the declaration of a `failover DOMU` to the other domUs that run without the dead host,
-//! so that they do not wait for that host at their next start.
+//! Extends the declaration of a `failover DOMU` to the other domUs that run without the dead host.
+//!
+//! A host is declared dead disk by disk, and `failover DOMU` does so for the disks of that domU.
+//! Other domUs with a replica on the dead host may be running on a survivor. They need no failover,
+//! but without a declaration of their own they would wait for the dead host at their next start.
 
 use super::declare::save_declaration;
 use super::whole_host;
@@ -12,9 +15,9 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::dead_hosts;
 
-/// Declares these hosts dead for every running domU but `started`, whose failover has just done so
-/// for itself. An error changes nothing about that failover: the other domUs then wait at their
-/// next start.
+/// Declares these hosts dead for every running domU except `started`, whose failover has just made
+/// its own declaration. Errors are ignored: that failover stands, and the other domUs then wait at
+/// their next start.
 pub(super) fn declare_dead_for_other_domus(
     context: Context<'_>,
     started: &DomuName,
@@ -30,12 +33,10 @@ pub(super) fn declare_dead_for_other_domus(
     let mut domus = running_domus(context, &fleet);
     domus.retain(|domu| domu.name != *started && would_wait_for_any(domu, &hosts));
     if !domus.is_empty() && hosts.iter().all(|host| fleet.may_be_dead(host)) {
-        let declaration = Declaration::for_failover_all(
-            &fleet,
-            hosts,
-            &Vec::from_iter(&domus),
-            &Orphans::default(),
-        );
+        // These domUs run already, so there is nothing to start.
+        let no_orphans = Orphans::default();
+        let declaration =
+            Declaration::for_failover_all(&fleet, hosts, &Vec::from_iter(&domus), &no_orphans);
         let addition = Declaration {
             is_addition: true,
             ..declaration
@@ -44,7 +45,7 @@ pub(super) fn declare_dead_for_other_domus(
     }
 }
 
-/// The domUs that run on a host that answers, without those of a cluster.
+/// The domUs that run on a host that answers, without those that Pacemaker manages.
 fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
     let cluster = ExternallyManagedDomus::started_after_fencing(context.system);
     let mut domus = fleet.domus();
@@ -52,7 +53,7 @@ fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
     domus
 }
 
-/// The named domU and those that run.
+/// The `named` domU first, whether it runs or not, and then the other running domUs.
 pub(super) fn named_and_running_domus<'a>(
     context: Context<'_>,
     fleet: &'a Fleet,
@@ -70,27 +71,28 @@ fn would_wait_for_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
     absent.iter().any(|host| has_host(hosts, host))
 }
 
-/// The dead hosts for which a domU that may be running would still wait at its next start. This
-/// host can tell that alone, so usually no other has to be asked.
+/// Those of the `dead` hosts for which a domU that may be running would still wait at its next
+/// start. Only hosts with a saved declaration count. This inspects no other host, so in the usual
+/// case that nothing waits, none has to be asked.
 fn hosts_still_waited_for(
     context: Context<'_>,
     started: &DomuName,
     dead: &[HostName],
 ) -> Vec<HostName> {
     let declarations = dead_hosts::read(context.system);
-    let mut dead = dead.to_vec();
-    dead.retain(|host| {
+    let mut declared = dead.to_vec();
+    declared.retain(|host| {
         declarations
             .iter()
             .any(|declaration| declaration.host.same_host(host))
     });
-    if dead.is_empty() || context.should_stop() {
+    if declared.is_empty() || context.should_stop() {
         return Vec::new();
     }
-    let Ok(here) = own_inventory::inspect(context, &InventoryScope::default(), None) else {
+    let Ok(inventory) = own_inventory::inspect(context, &InventoryScope::default(), None) else {
         return Vec::new();
     };
-    let fleet = Fleet::local(here);
+    let fleet = Fleet::local(inventory);
     let mut hosts = Vec::new();
     for domu in fleet.domus().iter().filter(|domu| domu.name != *started) {
         let here = domu.here();
@@ -99,7 +101,7 @@ fn hosts_still_waited_for(
             continue;
         }
         for host in here.absent_hosts_not_declared_dead() {
-            if has_host(&dead, &host) {
+            if has_host(&declared, &host) {
                 add_host(&mut hosts, &host);
             }
         }

@@ -1,4 +1,8 @@
 //! Answers a [`LifecycleRequest`] of a peer, for `migrate2`.
+//!
+//! `stop`, `start`, `forget`, a failover and a cold move send such requests for their steps on
+//! another host. This host inspects the domU, asks [`permit`] whether that peer may request the
+//! step, and then does it. Most requests are carried out under the domU's lock.
 
 use crate::core::exit::{Exit, Failure};
 use crate::core::history::Operation;
@@ -28,7 +32,7 @@ pub(crate) fn answer(
     let failure_text = |failure: Failure| failure.text();
     let result = if let LifecycleRequest::Mark(mark) = request {
         // A mark is saved without the domU's lock: a daemon that is about to start the domU holds
-        // it, and must see the mark.
+        // the lock, and must see the mark.
         let here = inspect(context, domu).map_err(failure_text)?;
         if could_start(&here) {
             permit(request, &here, peer)?;
@@ -39,11 +43,8 @@ pub(crate) fn answer(
     } else if let LifecycleRequest::TakeOver(takeover) = request {
         // A takeover is saved without the lock, too: a `reverse` or a `recover` here holds it while
         // the source cleans up.
-        permit(
-            request,
-            &inspect(context, domu).map_err(failure_text)?,
-            peer,
-        )?;
+        let here = inspect(context, domu).map_err(failure_text)?;
+        permit(request, &here, peer)?;
         let write = PlacementWrite::TakeOver(takeover.clone());
         placement::save_here(context.system, domu, &write)
     } else {
@@ -62,8 +63,8 @@ pub(crate) fn answer(
     Ok(Answer::done(vec![], result.err()))
 }
 
-/// Whether this host has anything from which it could start the domU. For any other domU there is
-/// nothing to keep off, and no file is created.
+/// Whether this host has anything from which it could start the domU. If not, it needs no mark to
+/// keep it from doing so, and none is saved.
 fn could_start(here: &DomuSnapshot) -> bool {
     here.config.found().is_some()
         || here.state_entry.is_some()
@@ -79,28 +80,20 @@ fn act(
     request: &LifecycleRequest,
 ) -> Result<(), Message> {
     let (system, here) = (context.system, &locked.here);
-    let recording = |operation| HistoryRecorder::begin(context, operation, &here.domu);
-    let end_recording = |recording: HistoryRecorder<'_>, result: Result<(), Message>| {
-        recording.end(if result.is_ok() {
-            Exit::Done
-        } else {
-            Exit::Failed
-        });
-        result
-    };
+    let begin_history_entry = |operation| HistoryRecorder::begin(context, operation, &here.domu);
     match request {
         LifecycleRequest::Mark(mark) => {
             placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
         }
         LifecycleRequest::Stop(timeout) => {
-            let recording = recording(Operation::Stop).with_source(&here.host);
-            end_recording(
-                recording,
+            let recorder = begin_history_entry(Operation::Stop).with_source(&here.host);
+            end_history_entry(
+                recorder,
                 shut_down(context, here, *timeout, OnSignal::GiveUp),
             )
         }
-        LifecycleRequest::Forget => end_recording(
-            recording(Operation::Forget),
+        LifecycleRequest::Forget => end_history_entry(
+            begin_history_entry(Operation::Forget),
             forget::forget_here(system, here),
         ),
         LifecycleRequest::TakeOver(takeover) => {
@@ -116,27 +109,38 @@ fn act(
             cold_steps::shut_down_for_move(context, here, peer, *timeout, with_absent_thirds)
         }
         LifecycleRequest::BootForColdMove(used_resources) => {
-            let recording = if here
-                .state_entry
-                .as_ref()
-                .is_some_and(|entry| entry.state.is_incoming())
-            {
-                recording(Operation::Receive).with_source(peer)
+            let state_entry = here.state_entry.as_ref();
+            let is_arriving = state_entry.is_some_and(|entry| entry.state.is_incoming());
+            let recorder = if is_arriving {
+                begin_history_entry(Operation::Receive).with_source(peer)
             } else {
-                recording(Operation::Start)
+                begin_history_entry(Operation::Start)
             };
-            let recording = recording.with_target(&here.host);
-            end_recording(
-                recording,
+            let recorder = recorder.with_target(&here.host);
+            end_history_entry(
+                recorder,
                 cold_steps::start_and_end_move(context, &here.domu, used_resources),
             )
         }
         LifecycleRequest::ConfirmColdMove => {
-            let recording = recording(Operation::MigrateCold).with_source(&here.host);
-            end_recording(
-                recording.with_target(peer),
+            let recorder = begin_history_entry(Operation::MigrateCold).with_source(&here.host);
+            end_history_entry(
+                recorder.with_target(peer),
                 cold_steps::end_move_on_source(context, &here.domu),
             )
         }
     }
+}
+
+/// Writes the entry of `xen-migrate history` with this result, and passes the result on.
+fn end_history_entry(
+    recorder: HistoryRecorder<'_>,
+    result: Result<(), Message>,
+) -> Result<(), Message> {
+    recorder.end(if result.is_ok() {
+        Exit::Done
+    } else {
+        Exit::Failed
+    });
+    result
 }

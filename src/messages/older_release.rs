@@ -2,6 +2,10 @@
 //! the boot state, or has sent as a refusal. What is not recognised stays as it is.
 //!
 //! Later releases store and send the parts of a message, so nothing of theirs is guessed.
+//!
+//! The guess is needed to translate such text. The *catalog* maps each English *sentence*, such as
+//! `{} is dead`, to its translation. The line `dom0-beta is dead` fits that sentence, with the
+//! *value* `dom0-beta`. A value can be a sentence itself, so it is translated in the same way.
 
 use crate::core::message::fill_placeholders;
 use std::collections::HashMap;
@@ -12,8 +16,8 @@ const ADVICE: [&str; 4] = ["Fix: ", "Fix (", "See: ", "Then: "];
 /// Messages are joined by these. They have no words, so the catalog does not have them.
 const JOINING_PATTERNS: [&str; 3] = ["{} ({})", "{}; {}", "{}: {}"];
 
-/// How many bytes of its own a sentence needs to be recognised safely. One with less, such as `{}
-/// is {}`, also fits what other programs say.
+/// How many bytes besides its `{}` make a sentence distinct. A shorter one, such as `{} is {}`,
+/// also fits what other programs say.
 const MIN_DISTINCT_LENGTH: usize = 12;
 
 /// A single word after one of these is the state of a domain. Anywhere else it is a name.
@@ -23,7 +27,17 @@ const BEFORE_A_STATE: [&str; 2] = [" is ", "it is "];
 pub(super) fn is_advice(line: &str) -> bool {
     let line = line.trim_start();
     ADVICE.iter().any(|word| line.starts_with(word))
-        || line.starts_with("If ") && line.contains(": xen-")
+        || (line.starts_with("If ") && line.contains(": xen-"))
+}
+
+/// A sentence of the catalog that fits a line. The derived order compares `own_length` first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FittingSentence<'a> {
+    /// The length of `english` without its `{}`.
+    own_length: usize,
+    english: &'a str,
+    translation: &'a str,
+    values: Vec<&'a str>,
 }
 
 /// Translates a line by finding the sentence of the catalog from which it was made. `None` if there
@@ -38,27 +52,27 @@ pub(super) fn translated(line: &str, catalog: &HashMap<String, String>) -> Optio
     let mut fitting = Vec::new();
     for (english, translation) in known.chain(JOINING_PATTERNS.map(|joint| (joint, joint))) {
         if let Some(values) = values_of(english, line) {
-            fitting.push((
-                length_without_placeholders(english),
+            fitting.push(FittingSentence {
+                own_length: length_without_placeholders(english),
                 english,
                 translation,
                 values,
-            ));
+            });
         }
     }
-    // The sentence that accounts for most of the line comes first.
+    // The sentence that accounts for most of the line is tried first.
     fitting.sort();
-    for (_, english, translation, values) in fitting.into_iter().rev() {
-        if let Some(values) = translated_values(english, &values, catalog) {
-            return Some(fill_placeholders(translation, values));
+    for sentence in fitting.into_iter().rev() {
+        if let Some(values) = translated_values(sentence.english, &sentence.values, catalog) {
+            return Some(fill_placeholders(sentence.translation, values));
         }
     }
     None
 }
 
 /// Translates the values that fill the `{}` of a sentence. An unknown value stays as it is if it is
-/// a name, is quoted, or stands in a distinct sentence. Otherwise the sentence has probably only
-/// matched by chance, and the result is `None`.
+/// a name, is quoted after a colon or a parenthesis, or stands in a distinct sentence. Otherwise
+/// the sentence has probably only matched by chance, and the result is `None`.
 fn translated_values(
     sentence: &str,
     values: &[&str],
@@ -69,9 +83,11 @@ fn translated_values(
         let is_quoted = before.ends_with(": ") || before.ends_with('(');
         let is_distinct =
             !before.is_empty() && length_without_placeholders(sentence) >= MIN_DISTINCT_LENGTH;
-        let state = catalog
-            .get(*value)
-            .filter(|_| BEFORE_A_STATE.contains(&before));
+        let state = if BEFORE_A_STATE.contains(&before) {
+            catalog.get(*value)
+        } else {
+            None
+        };
         match state.cloned().or_else(|| translated(value, catalog)) {
             Some(text) => texts.push(text),
             None if is_names(value) || is_quoted || is_distinct => texts.push(value.to_string()),
@@ -83,14 +99,15 @@ fn translated_values(
 
 /// What the line has in place of each `{}` of the sentence. `None` if the rest differs.
 fn values_of<'l>(sentence: &str, line: &'l str) -> Option<Vec<&'l str>> {
-    let Some((first, others)) = sentence.split_once("{}") else {
+    let Some((prefix, after_prefix)) = sentence.split_once("{}") else {
         return (sentence == line).then(Vec::new);
     };
-    let mut between = others.split("{}").collect::<Vec<_>>();
-    let mut rest = line.strip_prefix(first)?.strip_suffix(between.pop()?)?;
+    let mut separators = after_prefix.split("{}").collect::<Vec<_>>();
+    let suffix = separators.pop()?;
+    let mut rest = line.strip_prefix(prefix)?.strip_suffix(suffix)?;
     let mut values = Vec::new();
-    for words in between {
-        let (value, after) = rest.split_once(words)?;
+    for separator in separators {
+        let (value, after) = rest.split_once(separator)?;
         values.push(value);
         rest = after;
     }

@@ -20,7 +20,8 @@ use crate::migration::migrate;
 use crate::msg;
 use crate::system::System;
 
-/// The route of a domU by the table, the state file and its takeover.
+/// The route of a domU: by its table entry, back where it came from if it is visiting, or to its
+/// home and the other hosts with its disks if it was taken over. `None`: it has nowhere to go.
 pub(crate) fn find<'a>(
     system: &dyn System,
     here: &'a HostState,
@@ -51,16 +52,18 @@ pub(crate) fn targets_and_options(
             Objection::new(Check::Domu, bad.to_string(), advice)
         })?;
     if let Some(to) = &args.to {
-        let only = route.restricted_to(to);
-        route = only.ok_or_else(|| {
+        let restricted = route.restricted_to(to);
+        route = restricted.ok_or_else(|| {
             unlisted_target_objection(context, here, domu, &route.hosts, to, &args.how)
         })?;
     }
     Ok((route.hosts, options))
 }
 
+/// The objection for a domU without a route: it belongs to another host, or its table entry is
+/// faulty or missing.
 fn no_entry_objection(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
-    // A domU of another host needs the command there, and no second entry.
+    // If the domU is on another host, the advice is to type the command there, not to add an entry.
     if !here.has_domain(domu)
         && here.table.faulty_line(domu).is_none()
         && let Some(mut note) = fleet::redirect_to_right_host(context, domu)
@@ -92,37 +95,58 @@ pub(super) fn unlisted_target_objection(
     to: &HostName,
     flags: &MigrateFlags,
 ) -> Objection {
-    let advice = here.table.suggest_similar_host(to).unwrap_or_else(|| {
-        if to.same_host(&here.host) {
-            return Advice::Do(msg!("{} is this host.", to));
-        }
-        let (_, disks) = here.find_config(context.system, domu);
-        let resources = all_resources_of(&disks).into_iter();
-        let files = resources.filter_map(|name| here.drbd.configured_resource(name));
-        let mut files = files
-            .filter(|file| file.hosts().next().is_some())
-            .peekable();
-        let has_no_disk = files.peek().is_some() && !files.any(|file| file.has_host(to));
-        if has_no_disk {
-            return Advice::Do(msg!("By drbd.conf, {} has no disk of {}.", to, domu));
-        }
-        // Only its home has the entry of a visitor.
-        if let Some(state_entry) = here.status_file.state_entry(domu)
-            && state_entry.state == MigrationState::Visiting
-            && here.table.entry(domu).is_none()
-        {
-            let home = state_entry.home_for(&here.host);
-            let way = WayThroughHome {
-                domu,
-                to: Some(to),
-                is_dry_run: flags.dry_run,
-                is_cold: flags.cold,
-            };
-            return fleet::advice_through_home(context, home, way);
-        }
-        Advice::Do(msg!("Add {} to its entry in {}.", to, migrate_tab::PATH))
-    });
+    let advice = advice_for_unlisted_target(context, here, domu, to, flags);
     let hosts = join(hosts, ", ");
     let what = msg!("{} can migrate to {}, not to {}", domu, hosts, to);
     Objection::new(Check::Host, what, advice)
+}
+
+fn advice_for_unlisted_target(
+    context: Context<'_>,
+    here: &HostState,
+    domu: &DomuName,
+    to: &HostName,
+    flags: &MigrateFlags,
+) -> Advice {
+    if let Some(spelling) = here.table.suggest_similar_host(to) {
+        return spelling;
+    }
+    if to.same_host(&here.host) {
+        return Advice::Do(msg!("{} is this host.", to));
+    }
+    if is_known_to_lack_disks(context.system, here, domu, to) {
+        return Advice::Do(msg!("By drbd.conf, {} has no disk of {}.", to, domu));
+    }
+    // The table entry of a visiting domU is at its home, so the way to other hosts leads through
+    // that.
+    if let Some(state_entry) = here.status_file.state_entry(domu)
+        && state_entry.state == MigrationState::Visiting
+        && here.table.entry(domu).is_none()
+    {
+        let home = state_entry.home_for(&here.host);
+        let way = WayThroughHome {
+            domu,
+            to: Some(to),
+            is_dry_run: flags.dry_run,
+            is_cold: flags.cold,
+        };
+        return fleet::advice_through_home(context, home, way);
+    }
+    Advice::Do(msg!("Add {} to its entry in {}.", to, migrate_tab::PATH))
+}
+
+/// Whether drbd.conf names hosts for the domU's resources, and `host` is not among them.
+fn is_known_to_lack_disks(
+    system: &dyn System,
+    here: &HostState,
+    domu: &DomuName,
+    host: &HostName,
+) -> bool {
+    let (_, disks) = here.find_config(system, domu);
+    let with_hosts: Vec<_> = all_resources_of(&disks)
+        .into_iter()
+        .filter_map(|name| here.drbd.configured_resource(name))
+        .filter(|resource| resource.hosts().next().is_some())
+        .collect();
+    !with_hosts.is_empty() && !with_hosts.iter().any(|resource| resource.has_host(host))
 }

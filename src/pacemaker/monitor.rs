@@ -1,4 +1,8 @@
-//! The action `monitor`. It returns "not running" only if that is certain.
+//! The action `monitor` of the resource agent, by which Pacemaker asks whether a domU runs on this
+//! host. The answer is "running", "not running" or "failed".
+//!
+//! After "not running" Pacemaker may start the domU elsewhere, so that answer is given only if it
+//! is certain. A guest that reboots has no domain for a moment, and is checked several times.
 
 use crate::core::exit::{CommandResult, failed};
 use crate::core::names::DomuName;
@@ -13,8 +17,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-/// How often a domU that was running is searched for, once a second. When a guest reboots, `xl`
-/// destroys its domain and waits two seconds before it creates the next one.
+/// How many more times a domU that was running and has no domain is checked, once a second. When a
+/// guest reboots, `xl` destroys its domain and waits two seconds before it creates the next one.
 pub(super) const REBOOT_CHECKS: u32 = 5;
 
 /// What one check has found of the domU on this host.
@@ -31,6 +35,7 @@ enum MonitorFinding {
 pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<bool> {
     let system = context.system;
     let until = system.clock() + parameters.timeout * 2 / 3;
+    // Only a recurring monitor expects the domU to run, and so doubts a first "not running".
     let mut checks_left = if parameters.is_recurring {
         REBOOT_CHECKS
     } else {
@@ -71,11 +76,12 @@ fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<MonitorFindin
         .iter()
         .filter_map(|domain| Some((domain_name_kind(domu, &domain.name)?, domain)))
         .collect();
-    let describe = |domain: &Domain| domain.describe().english();
     let Some((_, domain)) = own_domains
         .iter()
         .find(|(name_kind, _)| *name_kind == DomainNameKind::Plain)
     else {
+        // No domain has the domU's own name. One with a migration's name is a leftover, unless it
+        // is still being received.
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
         return Ok(match own_domains.first() {
             Some((DomainNameKind::Incoming, _)) if receiving.is_some() => {
@@ -88,33 +94,47 @@ fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<MonitorFindin
             None => MonitorFinding::NotRunning,
         });
     };
+    Ok(inspect_domain(system, toolstack, domu, domain))
+}
+
+/// Checks the state and the disks of the domain that has the domU's own name.
+fn inspect_domain(
+    system: &dyn System,
+    toolstack: Toolstack,
+    domu: &DomuName,
+    domain: &Domain,
+) -> MonitorFinding {
     if domain.state.dying {
-        return Ok(MonitorFinding::InTransition(describe(domain)));
+        return MonitorFinding::InTransition(describe(domain));
     }
     match domain.state.shutdown {
         Some(ShutdownReason::Poweroff | ShutdownReason::Reboot | ShutdownReason::SoftReset) => {
-            return Ok(MonitorFinding::InTransition(describe(domain)));
+            return MonitorFinding::InTransition(describe(domain));
         }
-        // A domU is suspended in the last second of a migration.
+        // A domU is suspended in the last second of a migration, which holds its lock.
         Some(ShutdownReason::Suspend)
             if system.lock_holder(&domu_lock::lock_name(domu)).is_some() =>
         {
-            return Ok(MonitorFinding::Running);
+            return MonitorFinding::Running;
         }
-        Some(_) => return Ok(MonitorFinding::Broken(describe(domain))),
+        Some(_) => return MonitorFinding::Broken(describe(domain)),
         None => {}
     }
     if domain.state.paused {
         // The operator has paused it.
         system.log(&format!("{domu} is paused"));
-        return Ok(MonitorFinding::Running);
+        return MonitorFinding::Running;
     }
     let disks = xen::vital_block_devices(system, toolstack, domain.id).unwrap_or_default();
-    Ok(match disks.iter().find(|disk| disk.is_closed()) {
+    match disks.iter().find(|disk| disk.is_closed()) {
         // A boot loader closes the disks, too, until the kernel opens them.
         Some(disk) => MonitorFinding::InTransition(format!("disk {} is disconnected", disk.vdev)),
         None => MonitorFinding::Running,
-    })
+    }
+}
+
+fn describe(domain: &Domain) -> String {
+    domain.describe().english()
 }
 
 /// The toolstack and its domains. `None` on a host without Xen: it was booted so, or is in the

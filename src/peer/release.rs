@@ -1,9 +1,9 @@
-//! Hides this host's version from release 0.1.0 when an inventory is sent. In an answer, the
-//! inventory has the key `survey`.
+//! Hides this host's version from release 0.1.0 when an inventory is sent.
 //!
-//! `check` of 0.1.0 warns of a peer with any other version, and drops its finding that the peer is
-//! in order, although the two work together. So that the monitoring of such a host does not change
-//! when its peer is upgraded, `version` stays 0.1.0, and `release` has the true one.
+//! `check` of 0.1.0 warns of a peer with any other version, and no longer reports that peer as in
+//! order, although the two work together. Upgrading one host would thus change the monitoring of
+//! the other. So in the JSON of an answer, the inventory (key `survey`) always has `version` 0.1.0,
+//! and the true version travels in `release`.
 
 use serde_json::Value;
 

@@ -16,8 +16,8 @@ pub(super) fn make_printable(answer: &mut Value) {
     }
 }
 
-/// Why ssh lost the connection. Its last line is used only if it speaks of that, because mostly ssh
-/// says nothing and the last line is a message of the peer.
+/// Why ssh lost the connection. The last line of stderr is used only if it speaks of a lost
+/// connection: mostly ssh says nothing, and that line is then a message of the peer.
 pub(super) fn connection_error(output: &Output) -> String {
     let signs_of_loss = [
         "closed by",
@@ -38,8 +38,8 @@ pub(super) fn connection_error(output: &Output) -> String {
     }
 }
 
-/// The last lines of ssh's messages, joined. Frames (`@@@`) and indented lines, which are commands
-/// to be copied, are left out.
+/// The last three lines of ssh's messages, joined. The `@@@` boxes around its warnings are left
+/// out, and so are indented lines, which are commands to be copied.
 pub(super) fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text
         .lines()

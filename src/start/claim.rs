@@ -2,6 +2,16 @@
 //! are in [`crate::core::start::claim`]. If one fails, the claim is rolled back.
 //!
 //! A failover is a claim as well: a person, or the cluster, vouches for the missing peers.
+//!
+//! A [`Claim`] runs in two halves, so that several domUs can be created in parallel:
+//!
+//! 1. [`Claim::begin`] or [`Claim::promote`] notes the claim in the boot state, turns fencing on,
+//!    promotes the disks and checks DRBD again.
+//! 2. [`create()`] or [`Claim::finish`] creates the domU, checks it, and restores DRBD's options.
+//!
+//! A rollback is further steps of the same loop: destroy the domain, demote, restore the options.
+//! [`ClaimStep::next`] says which step follows a success or a failure. The gate's [`Permit`] has a
+//! [`Proof`] for each resource, which says why no other host can be using it.
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::drbd::Role;
@@ -58,6 +68,7 @@ pub(crate) fn create<'a>(
     create_in_turn(system, claims, boot_state, &mut NoQueue)
 }
 
+/// Like [`create()`], but waits for `turn` before the domUs are created.
 fn create_in_turn<'a>(
     system: &dyn System,
     mut claims: Vec<Claim<'a>>,
@@ -72,26 +83,27 @@ fn create_in_turn<'a>(
     let creations: Vec<Result<Creation<'_>, Message>> = claims.iter_mut().map(prepare).collect();
     let calls = creations.iter().flatten().map(|c| c.call.clone());
     let calls: Vec<Call> = calls.collect();
+    // There is one answer for each creation that could be prepared, in the same order.
     let mut answers = system.run_all(&calls, calls.len()).into_iter();
     turn.pass_on();
-    let results = claims
-        .into_iter()
-        .zip(creations)
-        .map(|(mut claim, creation)| {
-            let created = creation.and_then(|creation| {
-                let answer = answers.next();
-                let answer = answer.ok_or_else(|| msg!("nobody created it"))?;
-                let created = creation.result(system, answer);
-                let (domain, warning) =
-                    created.map_err(|failure| claim.note_create_failure(failure))?;
-                claim.created_domain = domain;
-                Ok(warning)
-            });
-            claim.finish_step(ClaimStep::Create, created);
-            claim.run_steps(boot_state);
-            (claim.planned, claim.into_outcome())
+
+    let mut outcomes = Vec::new();
+    for (mut claim, creation) in claims.into_iter().zip(creations) {
+        let created = creation.and_then(|creation| {
+            let answer = answers.next().ok_or_else(|| msg!("nobody created it"))?;
+            match creation.result(system, answer) {
+                Ok((domain, warning)) => {
+                    claim.created_domain = domain;
+                    Ok(warning)
+                }
+                Err(failure) => Err(claim.note_create_failure(failure)),
+            }
         });
-    results.collect()
+        claim.finish_step(ClaimStep::Create, created);
+        claim.run_steps(boot_state);
+        outcomes.push((claim.planned, claim.into_outcome()));
+    }
+    outcomes
 }
 
 /// A start that has begun. Until [`create()`] does the rest, the disks are Primary on this host
@@ -120,7 +132,8 @@ pub(crate) struct Claim<'a> {
 
 impl<'a> Claim<'a> {
     /// Takes the domU's lock, asks the gate, and does the steps before the creation. `Err` is the
-    /// outcome of a start that has ended before the creation.
+    /// outcome of a start that has ended before the creation. `before` is this host as it was
+    /// inspected before the lock was taken.
     pub(crate) fn begin(
         system: &'a dyn System,
         before: &HostState,
@@ -191,9 +204,9 @@ impl<'a> Claim<'a> {
         boot_state: &mut BootState,
         turn: &mut dyn CreationTurn,
     ) -> StartOutcome {
-        create_in_turn(self.system, vec![self], boot_state, turn)
-            .remove(0)
-            .1
+        let mut outcomes = create_in_turn(self.system, vec![self], boot_state, turn);
+        let (_, outcome) = outcomes.remove(0);
+        outcome
     }
 
     /// Ends the claim without a domU: the disks become Secondary again.
@@ -284,27 +297,31 @@ impl<'a> Claim<'a> {
                 }
             }
             ClaimStep::Demote if self.name_taken => {}
-            ClaimStep::Demote => {
-                let mut not_demoted = Vec::new();
-                let result = self.for_each_resource(|name| {
-                    let result = actions::demote(system, name);
-                    if result.is_err() {
-                        not_demoted.push(name.clone());
-                    }
-                    result
-                });
-                self.still_primary = not_demoted;
-                result?;
-            }
+            ClaimStep::Demote => self.demote_all()?,
             ClaimStep::RestoreOptions => self.restore_options(boot_state)?,
         }
         Ok(None)
     }
 
+    /// Demotes every resource, and notes those that stay Primary.
+    fn demote_all(&mut self) -> Result<(), Message> {
+        let system = self.system;
+        let mut still_primary = Vec::new();
+        let result = self.for_each_resource(|name| {
+            let result = actions::demote(system, name);
+            if result.is_err() {
+                still_primary.push(name.clone());
+            }
+            result
+        });
+        self.still_primary = still_primary;
+        result
+    }
+
     fn promote_one(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {
         let (system, drbd) = (self.system, &self.host_state.drbd);
-        // If an interrupted start has left the resource Primary, it is demoted first. DRBD refuses
-        // that while another program uses the disk, whereas a promotion would just succeed.
+        // If an interrupted start has left the resource Primary, it is demoted first, as a test:
+        // DRBD refuses that while another program uses the disk, whereas a promotion would succeed.
         if drbd
             .kernel_replica(name)
             .is_some_and(|r| r.role == Role::Primary)
@@ -323,6 +340,7 @@ impl<'a> Claim<'a> {
     fn check_drbd(&self) -> Result<(), Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.query_replicas(self.system)?;
+        // A shared resource is always Primary and was not promoted. It must not have changed.
         for (name, proof) in self.permit.shared_proofs() {
             let now = replicas.iter().find(|r| r.resource == *name);
             let (before, now) = drbd
@@ -334,12 +352,13 @@ impl<'a> Claim<'a> {
                 dead_hosts::check_still_absent(self.system, drbd, name, self.permit.dead_peers())?;
             }
         }
-        self.permit.proofs().iter().try_for_each(|(name, proof)| {
+        for (name, proof) in self.permit.proofs() {
             let replica = replicas.iter().find(|r| r.resource == *name);
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
             let used = replica_for_start(replica, self.permit.cause());
-            check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())
-        })
+            check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())?;
+        }
+        Ok(())
     }
 
     /// Prepares the creation, unless something has changed since the decision.

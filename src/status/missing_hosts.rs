@@ -1,4 +1,8 @@
 //! What `status --fleet` and `where` say about a host that does not answer.
+//!
+//! If the host shows a sign of life, the note says so. Otherwise it may be dead, and the note tells
+//! what to do in that case: where its domUs, the *orphans*, can start, which `failover` command
+//! starts them, and on which host to type it. Nothing is changed here.
 
 use crate::core::advice::{self, Advice, Note};
 use crate::core::command::OwnCommand;
@@ -13,7 +17,7 @@ use crate::system::System;
 pub(super) struct MissingHosts<'a> {
     fleet: &'a Fleet,
     domus: &'a [Domu<'a>],
-    /// Pacemaker starts these when their host was fenced.
+    /// The domUs that Pacemaker starts when their host was fenced. They need no failover.
     cluster_domus: ExternallyManagedDomus,
 }
 
@@ -23,7 +27,7 @@ impl<'a> MissingHosts<'a> {
         fleet: &'a Fleet,
         domus: &'a [Domu<'a>],
     ) -> MissingHosts<'a> {
-        let cluster = if fleet.have_all_answered() {
+        let cluster_domus = if fleet.have_all_answered() {
             ExternallyManagedDomus::default()
         } else {
             ExternallyManagedDomus::started_after_fencing(system)
@@ -31,10 +35,11 @@ impl<'a> MissingHosts<'a> {
         MissingHosts {
             fleet,
             domus,
-            cluster_domus: cluster,
+            cluster_domus,
         }
     }
 
+    /// Why the host has not answered, and what to do.
     pub(super) fn note(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         if !no_answer.is_silence() {
             return Note::new(no_answer.describe(), no_answer.advice_unless_silent());
@@ -56,7 +61,7 @@ impl<'a> MissingHosts<'a> {
         }
     }
 
-    /// What `failover ALL` would start. Nothing, if the host shows any sign of life.
+    /// The domUs that `failover ALL` would start. Nothing, if the host shows any sign of life.
     pub(super) fn orphans(&self, host: &HostName) -> Vec<Orphan> {
         if !self.fleet.may_be_dead(host) {
             return Vec::new();
@@ -72,21 +77,11 @@ impl<'a> MissingHosts<'a> {
         Orphans::of(domus, std::slice::from_ref(dead))
     }
 
-    /// Where its domUs can start, and the command that starts them.
+    /// The advice for the case that the host is dead: first sentences on what becomes of its domUs,
+    /// then the commands to type.
     fn advice_if_dead(&self, dead: &HostName) -> Vec<Advice> {
         let mut advice = Vec::new();
-        let clustered = self
-            .domus
-            .iter()
-            .filter(|domu| self.cluster_domus.contains(&domu.name) && may_be_on(domu, dead));
-        let clustered = join(clustered.map(|domu| &domu.name), ", ");
-        if !clustered.is_empty() {
-            advice.push(Advice::Do(msg!(
-                "Pacemaker starts these when {} is fenced: {}",
-                dead,
-                clustered
-            )));
-        }
+        advice.extend(self.what_pacemaker_starts(dead));
         let orphans = self.all_orphans(dead);
         advice.extend(self.where_they_can_start(&orphans.to_start));
         for (orphan, reason) in &orphans.skipped {
@@ -127,8 +122,26 @@ impl<'a> MissingHosts<'a> {
         advice
     }
 
-    /// The advice to declare the host dead on each survivor on which none of the `failovers` is
-    /// typed. Otherwise the domUs that run there stay down after its next boot.
+    /// Names the domUs that may be on the dead host and are left to Pacemaker, if there are any.
+    fn what_pacemaker_starts(&self, dead: &HostName) -> Option<Advice> {
+        let domus = self
+            .domus
+            .iter()
+            .filter(|domu| self.cluster_domus.contains(&domu.name) && may_be_on(domu, dead));
+        let names = join(domus.map(|domu| &domu.name), ", ");
+        if names.is_empty() {
+            return None;
+        }
+        Some(Advice::Do(msg!(
+            "Pacemaker starts these when {} is fenced: {}",
+            dead,
+            names
+        )))
+    }
+
+    /// The advice for domUs that run on a survivor, and would wait for the dead host at their next
+    /// start. `failover ALL` on that survivor prevents this, by declaring the host dead. It is not
+    /// advised for a domU if one of the `failovers` is typed on a host with its disks anyway.
     fn advice_for_next_starts(&self, dead: &HostName, failovers: &[Advice]) -> Vec<Advice> {
         let gets_a_failover = |on: &DomuOnHost<'_>| {
             let is_typed_there =
@@ -160,6 +173,8 @@ impl<'a> MissingHosts<'a> {
         [vec![Advice::Do(text)], unique(commands)].concat()
     }
 
+    /// One sentence for each host and the orphans that can start there, and one for those that can
+    /// start nowhere.
     fn where_they_can_start(&self, orphans: &[Orphan]) -> Vec<Advice> {
         let mut lines = Vec::new();
         for inventory in self.fleet.inventories() {
@@ -192,40 +207,23 @@ impl<'a> MissingHosts<'a> {
             .chain(&orphans.stopped_at_home)
             .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
             .collect();
-        let failover_all = failover_all(dead);
-        if orphans
+        let skips_running_domu = orphans
             .skipped
             .iter()
-            .any(|(_, why)| why.may_have_been_running())
-        {
+            .any(|(_, why)| why.may_have_been_running());
+        if skips_running_domu {
             // Some domUs would be skipped, and `failover ALL` says what each of them needs.
-            let command = failover_all.as_fix_if(msg!("{} is dead", dead));
+            let command = failover_all(dead).as_fix_if(msg!("{} is dead", dead));
             return vec![command.on(&self.fleet.here.host)];
         }
-        // None of them is sure to have the newest data, so the advice warns of lost writes.
-        if startable.iter().all(|(orphan, _)| orphan.disk.is_some()) {
-            let condition = msg!("{} is dead and its last writes may be lost", dead);
-            let mut commands = Vec::new();
-            for (orphan, host) in startable {
-                // After a power failure, every domU has uncertain data. So several of them on one
-                // host get one command together.
-                let uncertain_on_host = orphans.to_start.iter();
-                let uncertain_on_host: Vec<_> = uncertain_on_host
-                    .filter(|orphan| orphan.is_uncertain_on(host))
-                    .collect();
-                let command = if uncertain_on_host.len() > 1 && uncertain_on_host.contains(&orphan)
-                {
-                    format!("{failover_all} --accept-old-data")
-                } else {
-                    OwnCommand::failover(&orphan.domu).to_string()
-                };
-                commands.push(Advice::If(condition.clone(), command).on(host));
-            }
-            return unique(commands);
+        // An orphan has a `disk` state only if its last writes may be missing.
+        let may_all_have_old_data = startable.iter().all(|(orphan, _)| orphan.disk.is_some());
+        if may_all_have_old_data {
+            return commands_for_old_data(dead, orphans, &startable);
         }
         let command = match startable[..] {
             [(only, _)] => OwnCommand::failover(&only.domu),
-            _ => failover_all,
+            _ => failover_all(dead),
         };
         // The first host on which one of them can start. This host comes first.
         let first = self.fleet.inventories().into_iter().find(|inventory| {
@@ -237,9 +235,38 @@ impl<'a> MissingHosts<'a> {
     }
 }
 
-/// Whether a running domU would start without `dead` only once that host is declared dead. False
-/// with DRBD 8.3, where a declaration does not help. A disk that is only in the config so far does
-/// not count.
+/// The failover commands if no orphan is sure to have the newest data. They warn of lost writes.
+/// `startable` has each orphan with the host on which it can start.
+fn commands_for_old_data(
+    dead: &HostName,
+    orphans: &Orphans,
+    startable: &[(&Orphan, &HostName)],
+) -> Vec<Advice> {
+    let failover_all = failover_all(dead);
+    let condition = msg!("{} is dead and its last writes may be lost", dead);
+    let mut commands = Vec::new();
+    for &(orphan, host) in startable {
+        // After a power failure, every domU has uncertain data. So several of them on one host get
+        // one command together.
+        let uncertain_on_host: Vec<&Orphan> = orphans
+            .to_start
+            .iter()
+            .filter(|other| other.is_uncertain_on(host))
+            .collect();
+        let is_one_of_several = uncertain_on_host.len() > 1 && uncertain_on_host.contains(&orphan);
+        let command = if is_one_of_several {
+            format!("{failover_all} --accept-old-data")
+        } else {
+            OwnCommand::failover(&orphan.domu).to_string()
+        };
+        commands.push(Advice::If(condition.clone(), command).on(host));
+    }
+    unique(commands)
+}
+
+/// Whether the domU that runs on `runner` would wait for `dead` at its next start, unless that host
+/// is declared dead. False with DRBD 8.3, where a declaration does not help. Only the disks in use
+/// count, not one that is only in the config so far.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
     let version = runner.snapshot.and_then(|snapshot| snapshot.major_version);
     let mut in_use = runner.clone();

@@ -1,4 +1,7 @@
 //! Errors of the toolstacks, with messages for a person.
+//!
+//! [`classify_failure`] turns the output of a failed `xl` or `xm` into a [`XenError`], whose
+//! variant tells what is known afterwards. A [`ConfigError`] is for reading a domU's config.
 
 use crate::core::file_error::printable;
 use crate::core::plain_text;
@@ -52,7 +55,7 @@ impl ConfigError {
         }
         text.truncate(MOST_LINES);
         text.iter_mut()
-            .for_each(|line| *line = printable(&shortened(line, 300)));
+            .for_each(|line| *line = printable(&shortened(line, LONGEST_LINE)));
         ConfigError::Refused(text)
     }
 
@@ -64,11 +67,13 @@ impl ConfigError {
         };
         for secret in secrets(&plain_text::normalized_text(bytes)) {
             for line in &mut printed {
-                let (file, text) = line.split_at(if line.starts_with(path) {
+                // The path at the beginning of a line is kept, even if it contains the secret.
+                let path_length = if line.starts_with(path) {
                     path.len()
                 } else {
                     0
-                });
+                };
+                let (file, text) = line.split_at(path_length);
                 *line = format!("{file}{}", text.replace(&secret, "***"));
             }
         }
@@ -79,7 +84,8 @@ impl ConfigError {
     }
 }
 
-/// The values of `vncpasswd`, `spicepasswd` and their like in a config, which may be broken.
+/// The values of `vncpasswd`, `spicepasswd` and their like in a config. The config may have syntax
+/// errors, so it is not parsed: a value is the first word after a key that contains `passw`.
 fn secrets(config: &str) -> Vec<String> {
     let mut found = Vec::new();
     for rest in config.split("passw").skip(1) {
@@ -96,6 +102,9 @@ fn secrets(config: &str) -> Vec<String> {
 /// The most lines of messages about one file.
 const MOST_LINES: usize = 20;
 
+/// The length to which each line of a message is shortened.
+const LONGEST_LINE: usize = 300;
+
 impl From<CallError> for XenError {
     fn from(error: CallError) -> XenError {
         let text = error.to_string();
@@ -109,18 +118,20 @@ impl From<CallError> for XenError {
     }
 }
 
-/// Why a program failed.
+/// Finds out from its output why a command of the toolstack has failed.
 ///
-/// The messages decide before the exit codes, which differ: an unknown domain is 2 or 6 with `xl`
-/// up to 4.6, 1 since 4.7, 3 with `xm` since 3.4, 1 before that, 255 with xend's XenAPI server, and
-/// `xl block-list` exits 0. Exit codes from 126 come from `keep` or a shell: 128 and a signal, or a
-/// program that could not be started.
-pub(crate) fn classify_failure(ts: Toolstack, call: &Call, output: &Output) -> XenError {
+/// The messages count before the exit codes, because those differ between versions. For an unknown
+/// domain the code is 2 or 6 with `xl` up to 4.6, 1 since 4.7, 3 with `xm` since 3.4, 1 before
+/// that, 255 with xend's XenAPI server, and `xl block-list` exits 0.
+///
+/// Exit codes from 126 on are not the toolstack's. They come from a shell or from our wrapper
+/// `keep`, and mean a signal (128 and its number) or a program that could not be started.
+pub(crate) fn classify_failure(toolstack: Toolstack, call: &Call, output: &Output) -> XenError {
     let stderr = &output.stderr;
     let why = migrate_log::migration_failure_reason(stderr).unwrap_or_else(|| tail(stderr));
     let text = format!("{call}: {}: {why}", output.status);
     // With the XenAPI server `xm list` prints that there is no such domain on standard output.
-    let xm_knows_none = ts == Toolstack::Xm
+    let xm_knows_none = toolstack == Toolstack::Xm
         && (output.stdout.starts_with("Error: no domain") || output.code() == Some(3));
     if is_query_failure(stderr) {
         XenError::NoToolstack(text)
@@ -136,10 +147,14 @@ pub(crate) fn classify_failure(ts: Toolstack, call: &Call, output: &Output) -> X
 /// Whether a message of any version says that the domain does not exist.
 pub(crate) fn says_no_such_domain(stderr: &str) -> bool {
     stderr.lines().any(|line| {
+        // `xl list 99` and `xm` say "Domain 'X' does not exist", but `xm` of Xen 3.0.2 says "the
+        // domain 'X' does not exist". So the first letter of that word is not compared.
+        let is_error_with_name = line.starts_with("Error: ")
+            && line.contains("omain '")
+            && line.trim_end().ends_with("does not exist.");
         line.contains(" is an invalid domain identifier")
             || line.contains("maybe this domain does not exist")
-            // `xl list 99` and `xm`; `xm` of Xen 3.0.2 says "the domain 'X' does not exist".
-            || (line.starts_with("Error: ") && line.contains("omain '") && line.trim_end().ends_with("does not exist."))
+            || is_error_with_name
     })
 }
 
@@ -168,7 +183,7 @@ fn is_query_failure(stderr: &str) -> bool {
 /// The last four lines, joined and shortened.
 pub(crate) fn tail(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let lines: Vec<String> = lines.map(|line| shortened(line, 300)).collect();
+    let lines: Vec<String> = lines.map(|line| shortened(line, LONGEST_LINE)).collect();
     if lines.is_empty() {
         "it said nothing".to_string()
     } else {

@@ -1,10 +1,15 @@
 //! Plans the migrations of one domU or several, before any of them begins.
 //!
+//! [`BatchPlan::make`] takes a [`PlacementRequest`] for each domU, and a [`Target`] for each host
+//! that any of them may go to. A request has a [`TargetOption`] for each host in the domU's entry.
+//! An *objection* rules such an option out, while a *drawback* only ranks it lower. In the plan,
+//! each domU is either a [`PlannedMigration`] or a [`BlockedDomu`].
+//!
 //! * [`planner`]: what the snapshots of the hosts mean for the plan.
 //! * [`placement`]: to which host each domU migrates, by the free memory of the hosts.
 //! * [`queue`]: in which order, and how many at a time.
 //! * [`deadline`]: which migrations will not end in time.
-//! * [`obstacle`]: which objections a shutdown waits out.
+//! * [`obstacle`]: which objections may end by themselves, so that a shutdown waits for that.
 //! * this file: the plan, with every objection to each domU that cannot migrate.
 
 pub(crate) mod deadline;
@@ -59,9 +64,11 @@ pub struct TargetOption {
 pub struct Drawbacks {
     /// The migration is not expected to end before the deadline.
     pub is_too_slow: bool,
+    /// The host has no uplink for the network of the domU.
     pub lacks_uplink: bool,
+    /// The host's config of the domU differs.
     pub has_other_config: bool,
-    /// `migrate ALL` has emptied the host.
+    /// `migrate ALL` has emptied the host, so somebody may be about to reboot it.
     pub may_go_down: bool,
 }
 
@@ -111,7 +118,7 @@ pub struct BlockedDomu {
 }
 
 impl PlacementRequest {
-    /// The indices of the hosts without an objection, the best first.
+    /// The indices in `target_options` of those without an objection, the best first.
     fn usable_options(&self) -> Vec<usize> {
         let mut possible: Vec<usize> = (0..self.target_options.len()).collect();
         possible.retain(|index| self.target_options[*index].objections.is_empty());
@@ -121,17 +128,20 @@ impl PlacementRequest {
 
     /// What the domU needs on each possible host. If it cannot arrive anywhere in time it comes
     /// last, so that it does not take the memory of one that can.
-    fn need(&self) -> MemoryDemand {
-        let possible = self.usable_options();
-        let choices = possible.iter().map(|index| &self.target_options[*index]);
-        let is_late = choices.clone().all(|choice| choice.drawbacks.is_too_slow);
-        let allotment = |choice: &TargetOption| MemoryOnHost {
-            host_index: choice.target_index,
-            size: choice.needed_mib,
-        };
+    fn memory_demand(&self) -> MemoryDemand {
+        let mut options = Vec::new();
+        let mut is_late_everywhere = true;
+        for index in self.usable_options() {
+            let option = &self.target_options[index];
+            is_late_everywhere &= option.drawbacks.is_too_slow;
+            options.push(MemoryOnHost {
+                host_index: option.target_index,
+                size: option.needed_mib,
+            });
+        }
         MemoryDemand {
-            has_low_priority: self.has_low_priority || is_late,
-            options: choices.map(allotment).collect(),
+            has_low_priority: self.has_low_priority || is_late_everywhere,
+            options,
         }
     }
 }
@@ -154,39 +164,32 @@ impl Drawbacks {
 impl BatchPlan {
     /// Assigns each domU to a target that has enough memory, and orders the migrations.
     pub fn make(requests: &[PlacementRequest], targets: &[Target]) -> BatchPlan {
-        let needs: Vec<MemoryDemand> = requests.iter().map(PlacementRequest::need).collect();
-        let free: Vec<u64> = targets
-            .iter()
-            .map(|target| target.free_mib.unwrap_or(u64::MAX / 2))
-            .collect();
-        let ranks = placement::assign(&needs, &free).into_iter().zip(requests);
-        let places: Vec<Option<usize>> = ranks
-            .map(|(rank, request)| Some(request.usable_options()[rank?]))
-            .collect();
+        let chosen_options = choose_options(requests, targets);
 
         let mut memory = TargetMemory {
             targets,
             taken: vec![0; targets.len()],
         };
-        for (request, place) in requests.iter().zip(&places) {
-            if let Some(place) = place {
-                let choice = &request.target_options[*place];
-                memory.taken[choice.target_index] += choice.needed_mib;
+        for (request, chosen) in requests.iter().zip(&chosen_options) {
+            if let Some(index) = chosen {
+                let option = &request.target_options[*index];
+                memory.taken[option.target_index] += option.needed_mib;
             }
         }
         let mut plan = BatchPlan {
             targets: targets.to_vec(),
             ..BatchPlan::default()
         };
-        for (request, place) in requests.iter().zip(places) {
-            match place {
-                Some(place) => plan.moves.push(planned_migration(request, place, &memory)),
+        for (request, chosen) in requests.iter().zip(chosen_options) {
+            match chosen {
+                Some(index) => plan.moves.push(planned_migration(request, index, &memory)),
                 None => plan
                     .blocked_domus
                     .push(blocked_by_all_targets(request, &memory)),
             }
         }
-        let order = plan.queues(Some(1)).sequential_order();
+        let one_at_a_time = Some(1);
+        let order = plan.queues(one_at_a_time).sequential_order();
         plan.moves = order.into_iter().map(|n| plan.moves[n].clone()).collect();
         plan
     }
@@ -221,42 +224,65 @@ impl BatchPlan {
     }
 }
 
+/// The free memory that is assumed where it is ignored or unknown. It is enough for all domUs, and
+/// leaves room for additions.
+const UNLIMITED_MIB: u64 = u64::MAX / 2;
+
+/// For each request, the index in its `target_options` of the host that the domU migrates to.
+/// `None`: no host without an objection has enough memory for it.
+fn choose_options(requests: &[PlacementRequest], targets: &[Target]) -> Vec<Option<usize>> {
+    let demands: Vec<MemoryDemand> = requests
+        .iter()
+        .map(PlacementRequest::memory_demand)
+        .collect();
+    let free: Vec<u64> = targets
+        .iter()
+        .map(|target| target.free_mib.unwrap_or(UNLIMITED_MIB))
+        .collect();
+    // `assign` sees only the usable options of each domU, and returns a position among those.
+    let positions = placement::assign(&demands, &free);
+    let mut chosen = Vec::new();
+    for (request, position) in requests.iter().zip(positions) {
+        chosen.push(position.map(|position| request.usable_options()[position]));
+    }
+    chosen
+}
+
 /// The memory of the targets, and how much of it the plan takes.
 struct TargetMemory<'a> {
     targets: &'a [Target],
+    /// In MiB, for each of the `targets`.
     taken: Vec<u64>,
 }
 
 impl TargetMemory<'_> {
     fn describe(&self, target: usize) -> Message {
-        let Target {
-            host,
-            free_mib: free,
-        } = &self.targets[target];
+        let Target { host, free_mib } = &self.targets[target];
         let others = match self.taken[target] {
             0 => Message::default(),
             taken => msg!(", {} of them for others", taken),
         };
         msg!(
             "{} MiB are free on {}{}",
-            free.unwrap_or_default(),
+            free_mib.unwrap_or_default(),
             host,
             others
         )
     }
 }
 
-/// The migration of a domU to the host with the index `place` in its request.
+/// The migration of a domU to the host at `chosen_index` in its `target_options`.
 fn planned_migration(
     request: &PlacementRequest,
-    place: usize,
+    chosen_index: usize,
     memory: &TargetMemory<'_>,
 ) -> PlannedMigration {
-    let choice = &request.target_options[place];
-    let mut passed_over = Vec::new();
+    let choice = &request.target_options[chosen_index];
+    let mut rejected_hosts = Vec::new();
     for (index, other) in request.target_options.iter().enumerate() {
         // Explain only the hosts that come earlier in the entry, or have lesser drawbacks.
-        if index >= place && other.drawbacks >= choice.drawbacks {
+        let would_be_preferred = index < chosen_index || other.drawbacks < choice.drawbacks;
+        if !would_be_preferred {
             continue;
         }
         let why = match other.objections.first() {
@@ -264,7 +290,7 @@ fn planned_migration(
             None if other.drawbacks > choice.drawbacks => other.drawbacks.describe(&other.host),
             None => memory.describe(other.target_index),
         };
-        passed_over.push((other.host.clone(), why));
+        rejected_hosts.push((other.host.clone(), why));
     }
     PlannedMigration {
         domu: request.domu.clone(),
@@ -274,7 +300,7 @@ fn planned_migration(
         needed_mib: choice.needed_mib,
         copied_mib: request.copied_mib,
         drawbacks: choice.drawbacks,
-        rejected_hosts: passed_over,
+        rejected_hosts,
         steps: choice.steps.clone(),
     }
 }
@@ -284,9 +310,10 @@ fn blocked_by_all_targets(request: &PlacementRequest, memory: &TargetMemory<'_>)
     let objections = request.target_options.iter().map(|choice| {
         let mut objections = choice.objections.clone();
         // The free memory of an unreachable host is unknown.
-        let is_seen = !objections.iter().any(|o| o.check == Check::Host);
-        let target = memory.targets.get(choice.target_index).filter(|_| is_seen);
-        if let Some(free) = target.and_then(|target| target.free_mib)
+        let is_reachable = !objections.iter().any(|o| o.check == Check::Host);
+        if is_reachable
+            && let Some(target) = memory.targets.get(choice.target_index)
+            && let Some(free) = target.free_mib
             && free < memory.taken[choice.target_index] + choice.needed_mib
         {
             let advice = msg!("Free memory there ({} MiB needed).", choice.needed_mib);

@@ -1,5 +1,8 @@
 //! What a config means to the toolstack, key by key, so that two of them can be compared.
 //!
+//! A key is one of the config, such as `memory`. A device has keys of several words: `disk xvda`,
+//! or `vif 0 bridge` for the bridge of the first network card.
+//!
 //! Settings are sent to peers and printed. So only the values of a few keys are kept; of all
 //! others, which may be passwords, there is only a checksum.
 
@@ -40,10 +43,11 @@ const MOST_LISTED: usize = 6;
 pub struct Settings(BTreeMap<String, String>);
 
 impl Settings {
+    /// Stores the value, or only its checksum if it may be a secret.
     pub fn set(&mut self, key: &str, value: &str) {
         let first_word = key.split(' ').next().unwrap_or(key);
-        // Even a value of a shown key is hidden unless it has only plain characters. The target of
-        // a network disk can have credentials, behind `=` or before `@`.
+        // Even the value of a non-secret key is hidden unless it has only plain characters. The
+        // target of a network disk can have credentials, behind `=` or before `@`.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:, ".contains(c);
         let value = if NON_SECRET_KEYS.contains(&first_word) && value.chars().all(is_plain) {
             value.to_string()
@@ -60,7 +64,7 @@ impl Settings {
         self.0.get("memory")?.parse().ok()
     }
 
-    /// Whether a disk of an `xl` config has this target.
+    /// Whether a disk of an `xl` config has this target, which is the first field of its value.
     pub(crate) fn has_disk(&self, target: &str) -> bool {
         let mut disks = self.0.iter().filter(|(key, _)| key.starts_with("disk "));
         disks.any(|(_, value)| value.split(',').next() == Some(target))
@@ -68,6 +72,7 @@ impl Settings {
 
     /// Whether a network card is on this bridge, or may be because it names none.
     pub(crate) fn may_use_bridge(&self, bridge: &str) -> bool {
+        // The second word of a key is the number of its card.
         let cards: BTreeSet<&str> = self
             .0
             .keys()
@@ -82,7 +87,8 @@ impl Settings {
         })
     }
 
-    /// The keys with another value in `other`, or with none. A device that only one has is one key.
+    /// The keys whose values differ, or that only one of the two has. If a key such as `vif 1`
+    /// differs, its parts, such as `vif 1 bridge`, are not listed as well.
     pub(crate) fn differing_keys<'a>(&'a self, other: &'a Settings) -> Vec<&'a str> {
         let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
         let mut differing: Vec<&str> = Vec::new();
@@ -117,6 +123,7 @@ pub(crate) fn describe_differences(
     for key in keys.iter().take(MOST_LISTED) {
         let first = first_settings.describe_value(key);
         let second = second_settings.describe_value(key);
+        // Two hidden values are both described as "set".
         listed.push(if first == second {
             msg!("{} differs", key)
         } else {

@@ -1,4 +1,9 @@
 //! Why a failover is refused: the message, and the advice.
+//!
+//! A failover starts a domU without a host that the operator calls dead. It is refused if the domU
+//! may still run somewhere, if the data here may be old, or if that host may be up after all. The
+//! checks are in the other files of this folder; this one only words their result. A *witness* is
+//! another host that was asked what it sees of the dead one.
 
 use crate::core::action::Side;
 use crate::core::advice::{self, Advice, Note};
@@ -15,7 +20,9 @@ use crate::msg;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailoverRefusal {
     // Reasons on this host.
+    /// This host has a domain of the domU.
     DomainHere(Message),
+    /// DRBD here shows the peer as Primary.
     PeerIsPrimary {
         evidence: Message,
         peer: String,
@@ -30,7 +37,9 @@ pub enum FailoverRefusal {
     DomainElsewhere {
         host: HostName,
         domain: Domain,
+        /// The domain has a name that a migration gives, such as `web--incoming`.
         is_left_over: bool,
+        /// This host is the domU's home.
         is_home_here: bool,
     },
     PrimaryElsewhere(HostName, ResourceName),
@@ -40,7 +49,9 @@ pub enum FailoverRefusal {
         primary: String,
     },
     UnfinishedMigrationElsewhere(HostName, Box<StateEntry>),
+    /// Another command is working on the domU on that host.
     BusyElsewhere(HostName),
+    /// That host could not read all of its own state. With the errors.
     ReadErrorsElsewhere(HostName, String),
     HomeIsUp(HostName),
     /// The resource is down on that host. With the advice that brings it up.
@@ -61,11 +72,14 @@ pub enum FailoverRefusal {
     StillConnected(HostName, ResourceName),
     /// The host has sent no inventory, but may have reacted, as by refusing the login.
     HostMayBeUp(HostName, NoAnswer),
-    /// `host` is one of the `silent` hosts that have its disks.
+    /// `host` has the domU's disks and does not answer, but was not named as dead. It is one of the
+    /// `silent` hosts, which the advice adds to `--dead`.
     NotNamedDead {
         host: HostName,
         silent: Vec<HostName>,
     },
+    /// The resource is not connected to a peer whose name in DRBD is no host name, so that peer
+    /// cannot be asked. With that name.
     NamelessPeer(ResourceName, String),
     /// The resource is `floating`, and nothing else here names its other host.
     FloatingPeerNotAsked(ResourceName),
@@ -75,6 +89,7 @@ pub enum FailoverRefusal {
         witness: HostName,
         how: String,
     },
+    /// The witness cannot confirm that the `dead` hosts are down. `doubt` says why.
     WitnessUnsure {
         witness: HostName,
         doubt: Message,
@@ -122,6 +137,7 @@ impl FailoverRefusal {
         advice.into_iter().fold(failure, Failure::with_advice)
     }
 
+    /// The reason and the advice. `named_dead` has the hosts of `--dead`.
     pub fn note(&self, domu: &DomuName, named_dead: &[HostName]) -> Note {
         Note::new(self.why(domu), self.advice(domu, named_dead))
     }
@@ -210,6 +226,8 @@ impl FailoverRefusal {
     /// What the operator can do about the refusal.
     fn advice(&self, domu: &DomuName, named_dead: &[HostName]) -> Vec<Advice> {
         let recover = OwnCommand::Recover(domu).as_fix();
+        let same_failover_if =
+            |condition: Message| failover_again(domu, named_dead, &[], condition);
         match self {
             Self::DomainHere(_) => vec![recover],
             // The link may be fine: StandAlone lasts until `recover` connects the two again.
@@ -227,12 +245,7 @@ impl FailoverRefusal {
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
             Self::DataMayBeOld(_) => {
-                vec![failover_again(
-                    domu,
-                    named_dead,
-                    &[],
-                    msg!("its last writes may be lost"),
-                )]
+                vec![same_failover_if(msg!("its last writes may be lost"))]
             }
             Self::NotPermitted(evidence) => evidence.advice.clone(),
             Self::DomainElsewhere {
@@ -249,15 +262,15 @@ impl FailoverRefusal {
                 host
             ))],
             Self::HomeIsUp(home) => {
-                vec![failover_again(domu, named_dead, &[], msg!("its host is dead")).on(home)]
+                vec![same_failover_if(msg!("its host is dead")).on(home)]
             }
-            Self::ResourceDownElsewhere(host, _, up) => vec![
-                up.clone().on(host),
-                failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
+            Self::ResourceDownElsewhere(host, _, bring_up) => vec![
+                bring_up.clone().on(host),
+                same_failover_if(msg!("{} is switched off", host)),
             ],
             Self::ReadErrorsElsewhere(host, _) => vec![
                 Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
-                failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
+                same_failover_if(msg!("{} is switched off", host)),
             ],
             Self::UpButDisconnected { .. } => vec![
                 Advice::Do(msg!("Restore the network link between the hosts.")),
@@ -267,7 +280,7 @@ impl FailoverRefusal {
             Self::StillConnected(host, _) => vec![advice::retry_if_just_died(host.as_str())],
             Self::HostMayBeUp(host, no_answer) => vec![
                 no_answer.advice.clone().unwrap_or_else(|| ping(host)),
-                failover_again(domu, named_dead, &[], msg!("{} is switched off", host)),
+                same_failover_if(msg!("{} is switched off", host)),
             ],
             // The condition names every host that the command would take for dead.
             Self::NotNamedDead { silent, .. } => {

@@ -2,6 +2,10 @@
 //!
 //! DRBD 8 does not name its only peer. DRBD 9 names each connection: after its host, unless
 //! drbd.conf gives it another name. So only drbd.conf can tell.
+//!
+//! A [`DrbdLink`] joins the two views of one peer: the connection that the kernel shows, and the
+//! *section* of drbd.conf (`on HOST { … }`) that names its host. A `file` in this module is one
+//! resource as drbd.conf defines it.
 
 use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
@@ -50,12 +54,12 @@ pub(crate) fn resource_connected_to<'a>(
     files: &[ResourceConfig],
     host: &HostName,
 ) -> Option<&'a ResourceName> {
-    all_links(replicas, files)
-        .into_iter()
-        .find(|(_, link)| {
-            link.is_connected() && link.host().is_some_and(|other| other.same_host(host))
-        })
-        .map(|(resource, _)| resource)
+    for (resource, link) in all_links(replicas, files) {
+        if link.is_connected() && link.leads_only_to(host) {
+            return Some(resource);
+        }
+    }
+    None
 }
 
 /// Whether the replica is connected to the host of a request or a migration.
@@ -69,6 +73,7 @@ pub(crate) fn is_connected_to_partner(
         .any(|link| link.is_to_partner(partner) && link.is_connected())
 }
 
+/// The links of all these replicas, each with the name of its resource.
 fn all_links<'a>(
     replicas: &'a [Replica],
     files: &[ResourceConfig],
@@ -95,14 +100,14 @@ impl Inventory {
         resource_connected_to(&self.replicas, &self.configured, host)
     }
 
-    /// The hosts among `hosts` that may have one of the disks here, and that DRBD does not show to
-    /// be up.
+    /// The hosts among `hosts` that may have a replica of one of this host's resources, and to
+    /// which no resource is connected.
     pub(crate) fn unconnected_among(&self, hosts: &[HostName]) -> Vec<HostName> {
         let (connected, lost): (Vec<_>, Vec<_>) = self.links().partition(DrbdLink::is_connected);
-        let with_disks = self.drbd_peer_hosts();
+        let named_in_drbd_conf = self.drbd_peer_hosts();
         let mut found = hosts.to_vec();
         found.retain(|host| {
-            has_host(&with_disks, host) || lost.iter().any(|link| link.may_lead_to(host))
+            has_host(&named_in_drbd_conf, host) || lost.iter().any(|link| link.may_lead_to(host))
         });
         for connected_host in connected.iter().filter_map(DrbdLink::host) {
             found.retain(|host| !host.same_host(connected_host));
@@ -121,6 +126,7 @@ impl Inventory {
     }
 }
 
+/// The hosts that a section of drbd.conf names.
 fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
     // Snapshots of the first release have only the name.
     let names = if section.hosts.is_empty() {
@@ -137,6 +143,7 @@ impl<'a> DrbdLink<'a> {
         let sections = configured
             .map(|configured| &configured.peers[..])
             .unwrap_or_default();
+        // The unnamed peer of DRBD 8 belongs to the only section. DRBD 9 is matched by name.
         let section = match sections {
             [only] if !peer.is_named() => Some(only),
             _ => sections
@@ -145,6 +152,7 @@ impl<'a> DrbdLink<'a> {
         };
         let hosts = match section {
             Some(section) => hosts_of_section(section),
+            // Without a section, the name of the connection is taken for that of its host.
             None if peer.is_named() => peer.name.parse().into_iter().collect(),
             None => Vec::new(),
         };
@@ -208,8 +216,11 @@ impl<'a> DrbdLink<'a> {
 
     /// The host, if it is connected and meant to have a disk.
     pub(crate) fn connected_host_with_disk(&self) -> Option<&HostName> {
-        self.host()
-            .filter(|_| self.is_connected() && !self.is_diskless)
+        if self.is_connected() && !self.is_diskless {
+            self.host()
+        } else {
+            None
+        }
     }
 
     pub fn is_standalone(&self) -> bool {

@@ -1,4 +1,9 @@
 //! Compares what the hosts show of each disk of a domU. [`mismatch`] has the rules.
+//!
+//! A *mismatch* is a pair of connected replicas whose metadata disagree, yet DRBD does not resync
+//! them. Its `source` is the replica that is more likely to be right, its `target` the other. With
+//! three or more disks a mismatch can be *hidden*: it shows only when the *data generations* (the
+//! current UUIDs) that the hosts report are compared.
 
 use super::links::DrbdLink;
 use super::location::Domu;
@@ -38,21 +43,16 @@ impl<'a> Domu<'a> {
     pub(crate) fn uncompared_disks(&self) -> Vec<(&'a ResourceName, HostName)> {
         let mut found = Vec::new();
         for disk in &self.here().disks {
-            if !disk
-                .configured
-                .is_some_and(|file| disk.replica.may_have_hidden_mismatch(file))
-            {
+            if !may_have_hidden_mismatch(disk) {
                 continue;
             }
-            let in_step = disk
+            let links_in_sync = disk
                 .links
                 .iter()
                 .filter(|link| link.peer.is_some_and(Peer::is_in_sync));
-            for host in in_step.filter_map(DrbdLink::host) {
+            for host in links_in_sync.filter_map(DrbdLink::host) {
                 let peer_disk = self.on(host).and_then(|on_host| on_host.disk(disk.name()));
-                if disk.replica.data_generation.is_none()
-                    || peer_disk.is_none_or(|peer_disk| peer_disk.replica.data_generation.is_none())
-                {
+                if lacks_generation(disk) || peer_disk.is_none_or(lacks_generation) {
                     found.push((disk.name(), host.clone()));
                 }
             }
@@ -68,15 +68,11 @@ impl<'a> Domu<'a> {
             .filter(|on_host| on_host.release.supports(Ability::DataGenerations));
         reporting_hosts
             .flat_map(|on_host| &on_host.disks)
-            .any(|disk| {
-                disk.replica.data_generation.is_none()
-                    && disk
-                        .configured
-                        .is_some_and(|file| disk.replica.may_have_hidden_mismatch(file))
-            })
+            .any(|disk| lacks_generation(disk) && may_have_hidden_mismatch(disk))
     }
 
-    /// Where `recover` is best run for a mismatch. A third replica may not know the domU.
+    /// Where `recover` is best run for a mismatch: where the domU runs, else at its home, else on a
+    /// host with its config. The source comes last, because it may not know the domU.
     pub(crate) fn host_to_repair_on(&self, mismatch: &ReplicaMismatch<'a>) -> &'a HostName {
         let home = self.home().and_then(|home| self.on(home));
         let with_config = self.hosts.iter().find(|on_host| on_host.has_config);
@@ -107,8 +103,8 @@ impl<'a> Domu<'a> {
         problems
     }
 
-    /// The connected disks that DRBD does not keep equal to the one which the domU uses on that
-    /// host.
+    /// One problem for each connected peer that DRBD does not keep equal to `disk`, which the domU
+    /// uses on `on_host`. These cases show on that host alone.
     pub(super) fn unreplicated_peer_problems(
         &self,
         on_host: &DomuOnHost<'_>,
@@ -124,10 +120,7 @@ impl<'a> Domu<'a> {
             problems.push(Problem::OutOfSync(Note::new(what, [resync])));
         }
         for link in &disk.links {
-            if let Some(peer) = link.peer
-                && peer.is_in_sync()
-                && peer.has_consistent_disk()
-                && peer.out_of_sync_kib() > 0
+            if link.peer.is_some_and(lags_without_resync)
                 && disk.configured.is_some_and(ResourceConfig::has_three_disks)
                 && !self.has_mismatch(on_host, disk, link)
             {
@@ -159,4 +152,18 @@ impl<'a> Domu<'a> {
                 && ends.iter().any(|end| link.leads_to(end))
         })
     }
+}
+
+fn may_have_hidden_mismatch(disk: &DiskOnHost<'_>) -> bool {
+    disk.configured
+        .is_some_and(|file| disk.replica.may_have_hidden_mismatch(file))
+}
+
+fn lacks_generation(disk: &DiskOnHost<'_>) -> bool {
+    disk.replica.data_generation.is_none()
+}
+
+/// Whether the peer's disk is only Consistent and lacks data, while DRBD sees no need for a resync.
+fn lags_without_resync(peer: &Peer) -> bool {
+    peer.is_in_sync() && peer.has_consistent_disk() && peer.out_of_sync_kib() > 0
 }

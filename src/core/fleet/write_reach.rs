@@ -1,5 +1,9 @@
 //! Works out which replicas of a resource get the writes of a host, to tell whether the data of two
 //! writers has diverged.
+//!
+//! A *writer* is a host on which the resource is Primary. Two writers are in order while they are
+//! connected. They have diverged if they are not, and each is cut off from a disk that the other
+//! writes to.
 
 use super::links::DrbdLink;
 use crate::core::names::{HostName, has_host};
@@ -7,12 +11,14 @@ use crate::core::names::{HostName, has_host};
 /// The hosts that get the writes of one host, and those that miss them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct WriteReach {
+    /// The writer. In this file, "this host" means that one.
     host: HostName,
-    /// The other hosts with a disk to which it is connected.
+    /// The other hosts that have a disk, and to which this host is connected.
     reached: Vec<HostName>,
-    /// The hosts with a disk to which this host is not connected.
+    /// The hosts that have a disk, and to which this host is not connected.
     missed: Vec<HostName>,
-    /// This host misses a disk for which drbd.conf names no host.
+    /// This host is not connected to a disk for which drbd.conf names no host. That could be any
+    /// disk.
     misses_unnamed: bool,
 }
 
@@ -46,13 +52,13 @@ impl WriteReach {
         self.host != other.host && self.misses(other) && other.misses(self)
     }
 
-    /// Whether this host is not connected to a disk to which `writer` writes: its own, or that of a
-    /// third host.
+    /// Whether this host is cut off from a disk that gets the writes of `writer`: the disk of
+    /// `writer` itself, or that of a third host. Never so if the two writers are connected.
     fn misses(&self, writer: &WriteReach) -> bool {
         if has_host(&self.reached, &writer.host) {
             return false;
         }
-        let mut disks = writer.reached.iter().chain([&writer.host]);
-        self.misses_unnamed || disks.any(|host| has_host(&self.missed, host))
+        let mut written_to = writer.reached.iter().chain([&writer.host]);
+        self.misses_unnamed || written_to.any(|host| has_host(&self.missed, host))
     }
 }

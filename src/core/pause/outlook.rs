@@ -1,15 +1,30 @@
 //! Predicts how long the last copy of a live migration will take, for which the guest is paused,
 //! and finds the highest cap that keeps it short. The controller of `--max-pause` asks it.
 //!
-//! Each round carries what the guest has changed during the one before. The plan gives the guest
-//! the same share of its speed in all rounds that are left, because that slows it the least.
+//! Xen copies the memory in up to [`LIVE_ROUNDS`] rounds while the guest runs, and then makes the
+//! *last copy*. Each carries what the guest has changed during the round before. A cap leaves the
+//! guest only a *share* of its speed, so it changes less. The plan gives the guest the same share
+//! in all rounds that are left, because that slows it the least.
 //!
-//! Two things are hidden. The stream tells the size of a round only with its last batch. And a
-//! guest that rewrites its whole working set in a round does not show how fast it is. So the plan
-//! is made for the likely guest, and leaves enough margin for the worst one that the rounds allow.
+//! # Units
 //!
-//! Sizes are given here as the seconds that the link needs for them, rates as multiples of the
-//! link's, and work as seconds at full speed.
+//! * A **size** is the seconds that the link needs for so many bytes. The **limit** of
+//!   `--max-pause` is therefore the largest size that the last copy may have.
+//! * **Work** is the guest's running time, as seconds at full speed.
+//! * A **rate** is how fast the guest changes memory, as a multiple of the link's speed.
+//! * The **working set** is the size of all pages that the guest keeps rewriting. No round after
+//!   the first is expected to be larger.
+//!
+//! For example, a guest with the rate 4 and a share of 10% does 0.2 s of work in a round of 2 s. So
+//! the next round has the size 0.8 s, and the one after it 0.32 s.
+//!
+//! # What is not known
+//!
+//! The stream carries pages in *batches*, and tells the size of a round only with its last batch.
+//! And a guest that rewrites its whole working set in a round *hides its rate*: a faster one would
+//! cause a round of the same size. So [`PauseForecast::percent_for`] works with two guesses. It
+//! plans for the *likely guest*, and leaves enough margin for the *worst guest* that fits the
+//! rounds so far.
 
 use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound};
 
@@ -24,10 +39,11 @@ const MODEST_GUEST: f64 = 16.0 * MIB;
 /// The rate that is tried first for a guest that hides its own.
 const LIKELY_RATE: f64 = 4.0;
 
-/// Rounds that shrink at no more than this rate may owe that to a slow writer beside a fast one.
+/// The steepest slope of a [`Curve`] that is put down to a slow writer in the guest. Beside it, a
+/// fast writer may change the same pages in every round, however little the guest works.
 const SLOW_WRITER_RATE: f64 = 0.35;
 
-/// A round with this part of the one before has not shrunk.
+/// A round that has at least this fraction of the size of the one before has not shrunk.
 const NOT_SHRUNK: f64 = 0.8;
 
 /// Two rates, or two amounts of work, that differ by no more than this factor are the same.
@@ -36,7 +52,7 @@ const SAME_WITHIN: f64 = 1.25;
 /// The part of the limit that the worst guest may need.
 const WORST_CASE_PART: f64 = 0.95;
 
-/// From this percent of its speed on, a cap is mild.
+/// A cap is mild if it leaves the guest at least this percent of its speed.
 const MILD_PERCENT: u32 = 4;
 
 /// How long a guest works on at full speed after the last live round.
@@ -44,6 +60,9 @@ const TIME_TO_SUSPEND: f64 = 0.03;
 
 /// How many bytes a guest changes while it suspends itself.
 const BYTES_TO_SUSPEND: f64 = MIB;
+
+/// The least work that a round counts with, so that nothing is divided by zero.
+const LEAST_WORK: f64 = 0.001;
 
 /// A forecast from the rounds so far. It is possible from the third round on.
 #[derive(Debug, Clone, Copy)]
@@ -59,7 +78,7 @@ pub(super) struct PauseForecast<'a> {
     least_percent: u32,
 }
 
-/// A round, and the work in which the guest has changed that much.
+/// One measurement: in so much `work`, the guest has changed memory of this `size`.
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     work: f64,
@@ -71,6 +90,7 @@ struct Sample {
 struct GuestModel {
     rate: f64,
     working_set: f64,
+    /// A further upper bound on what it changes, from the measurements.
     curve: Option<Curve>,
 }
 
@@ -93,6 +113,8 @@ struct Curve {
 }
 
 impl Curve {
+    /// The curve through the two samples with the least work. `None` without a sample, or if the
+    /// one with the least work shows no change.
     fn through(samples: &[Sample]) -> Option<Curve> {
         let by_work = |a: &&Sample, b: &&Sample| a.work.total_cmp(&b.work);
         let least = *samples.iter().min_by(by_work)?;
@@ -103,9 +125,12 @@ impl Curve {
         (least.size > 0.0).then_some(Curve { least, next })
     }
 
-    /// The size of what the guest changes in so much work. Above the smallest sample it grows in
-    /// proportion. Below it, it follows the two samples: on a straight line if that is as flat as
-    /// [`SLOW_WRITER_RATE`], else by a power law.
+    /// The size of what the guest changes in so much work.
+    ///
+    /// With more work than in the smallest sample, the size grows in proportion. With less, it is
+    /// extrapolated from the two samples: on a straight line if that is no steeper than
+    /// [`SLOW_WRITER_RATE`], else by a power law. Without a second, larger sample, nothing shows
+    /// that less work helps, so the size stays that of the smallest.
     fn at(self, work: f64) -> f64 {
         let least = self.least;
         let in_proportion = least.size * work / least.work;
@@ -151,12 +176,15 @@ impl<'a> PauseForecast<'a> {
             working_set: self.seconds_for(self.last.bytes.max(self.current.bytes)),
             curve: None,
         };
-        guest.changes_in(self.work_in_last_live_round(guest, 1.0, 1.0))
+        let full_share = 1.0;
+        guest.changes_in(self.work_in_last_live_round(guest, full_share))
     }
 
-    /// How many percent of its speed the guest can keep, if the last copy is to take this part of
-    /// the limit. `lifting`: the seconds that it takes to lift a cap, in which the guest works on.
+    /// How many percent of its speed the guest can keep, if the last copy is to take the fraction
+    /// `part` of the `limit`. `lifting` is the seconds that it takes to lift a cap, in which the
+    /// guest works on.
     pub(super) fn percent_for(&self, limit: f64, part: f64, lifting: f64) -> u32 {
+        // What the guest changes while it suspends comes off the aim, but at most half of it.
         let aim = (part * limit - BYTES_TO_SUSPEND / self.speed).max(part * limit / 2.0);
         let worst = self.worst_guest(limit);
         let likely = self.likely_guest(worst);
@@ -164,7 +192,7 @@ impl<'a> PauseForecast<'a> {
         // The likely guest must meet the aim, and the lowest cap must still save the worst one.
         let keeps_limit = |percent: &u32| {
             let share = f64::from(*percent) / 100.0;
-            let planned = self.work_in_last_live_round(likely, share, share);
+            let planned = self.work_in_last_live_round(likely, share);
             let rescued = self.work_in_last_live_round_if_mistaken(likely, worst, share);
             let afterwards = TIME_TO_SUSPEND.max(share * lifting);
             at_the_end.changes_in(planned + afterwards) <= aim
@@ -182,20 +210,23 @@ impl<'a> PauseForecast<'a> {
             && LIKELY_RATE * self.current.work() >= self.working_set()
     }
 
-    /// Whether the working set fits into so few batches that a round that has shrunk shows its size
-    /// with the first.
+    /// Whether the working set is so small that a round that has clearly shrunk is a single batch.
+    /// The size of such a round is known as soon as it begins.
     pub(super) fn first_batch_shows_size(&self) -> bool {
         self.working_set() <= self.seconds_for(3 * FULL_BATCH)
     }
 
-    /// The least time that the last copy takes, at the end of the last live round.
+    /// The least time that the last copy will take. It is asked at the end of the last live round.
     pub(super) fn least_last_copy(&self) -> f64 {
-        // The last copy is to this round as the work in this round is to that in the one before. It
-        // is unknown how many processors are busy, so the smaller result for 1 and for 64 counts.
-        let ratio = |busy| self.current.work_with(busy) / self.last.work_with(busy).max(0.001);
+        // If the guest has worked half as much in this round as in the one before, the last copy is
+        // half the size of this round. The work depends on how many processors are busy. That is
+        // unknown, so the smaller result for 1 and for 64 counts.
+        let ratio = |busy| self.current.work_with(busy) / self.last.work_with(busy).max(LEAST_WORK);
         self.seconds_for(self.current.bytes) * ratio(1.0).min(ratio(64.0)).min(1.0)
     }
 
+    /// The guest to plan for. It has the measured rate. If it hides its rate, it is given
+    /// [`LIKELY_RATE`] as long as there is time to correct that guess; after that it is the worst.
     fn likely_guest(&self, worst: GuestModel) -> GuestModel {
         let at_rate = |rate| GuestModel {
             rate,
@@ -214,12 +245,10 @@ impl<'a> PauseForecast<'a> {
     /// The guest for which the last live round is planned: the worst that is possible by then.
     fn guest_at_the_end(&self, likely: GuestModel, worst: GuestModel) -> GuestModel {
         if !self.hides_its_rate() {
-            // The first sample says nothing of the curve.
-            return if self.rounds.len() == 3 {
-                likely
-            } else {
-                worst
-            };
+            // The worst guest is bounded by its curve. At the first forecast only one sample is
+            // sure to be complete, and that says nothing of the curve.
+            let is_first_forecast = self.rounds.len() == 3;
+            return if is_first_forecast { likely } else { worst };
         }
         GuestModel {
             rate: worst.rate.min(2.0 * likely.rate),
@@ -227,23 +256,26 @@ impl<'a> PauseForecast<'a> {
         }
     }
 
-    /// Whether the rate can show before the last live round has gone far.
+    /// Whether a hidden rate can still show early enough to correct the cap, which is before the
+    /// last live round has gone far.
     fn can_learn_in_time(&self) -> bool {
-        match LIVE_ROUNDS.saturating_sub(self.rounds.len()) {
+        let rounds_to_come = LIVE_ROUNDS.saturating_sub(self.rounds.len());
+        let was_slowed_below_half = self.last.work() < self.last.elapsed / 2.0;
+        match rounds_to_come {
             0 => false,
-            1 => self.last.work() < self.last.elapsed / 2.0 || self.first_batch_shows_size(),
+            1 => was_slowed_below_half || self.first_batch_shows_size(),
             _ => true,
         }
     }
 
+    /// The fastest guest that the plan allows for, bounded by the curve of the samples.
     fn worst_guest(&self, limit: f64) -> GuestModel {
         let fastest = self
             .fastest_rate_to_plan_for(limit)
-            .max(MODEST_GUEST / self.speed);
+            .max(MODEST_GUEST / self.speed)
+            .min(FASTEST_GUEST / self.speed);
         let mut guest = GuestModel {
-            rate: self
-                .least_rate()
-                .max(fastest.min(FASTEST_GUEST / self.speed)),
+            rate: self.least_rate().max(fastest),
             working_set: self.working_set(),
             curve: None,
         };
@@ -261,9 +293,11 @@ impl<'a> PauseForecast<'a> {
         guest
     }
 
-    /// The fastest guest to plan for. Two rounds at the lowest cap just keep the limit at some
-    /// rate, but to be ready for that every guest needs the lowest cap. That is only worth it where
-    /// the lowest cap is mild; otherwise the plan is for half that rate.
+    /// The highest rate that the plan allows for.
+    ///
+    /// There is a rate at which two rounds at the lowest cap only just keep the limit. To be ready
+    /// for that rate, every guest would need the lowest cap. That is only worth it if the lowest
+    /// cap is mild; otherwise the plan is for half that rate.
     fn fastest_rate_to_plan_for(&self, limit: f64) -> f64 {
         // The positive solution of square * rate^2 + TIME_TO_SUSPEND * rate = limit.
         let square = self.working_set() * self.least_share() * self.least_share();
@@ -280,13 +314,14 @@ impl<'a> PauseForecast<'a> {
     fn working_set(&self) -> f64 {
         let mut bytes = 0;
         for pair in self.rounds.windows(2) {
+            let (previous, round) = (&pair[0], &pair[1]);
             // A complete round that follows one without a cap shows the working set. Any other
             // shows only a lower bound.
-            let is_over = !std::ptr::eq(&pair[1], self.current) || self.current.is_size_final;
-            bytes = if is_over && !pair[0].was_capped() {
-                pair[1].bytes
+            let is_complete = !std::ptr::eq(round, self.current) || self.current.is_size_final;
+            bytes = if is_complete && !previous.was_capped() {
+                round.bytes
             } else {
-                bytes.max(pair[1].bytes)
+                bytes.max(round.bytes)
             };
         }
         self.seconds_for(bytes)
@@ -295,7 +330,7 @@ impl<'a> PauseForecast<'a> {
     /// One sample for each round after the first: its size, and the work during the round before.
     fn samples(&self) -> Vec<Sample> {
         let sample = |pair: &[MeasuredRound]| Sample {
-            work: pair[0].work().max(0.001),
+            work: pair[0].work().max(LEAST_WORK),
             size: self.seconds_for(pair[1].bytes),
         };
         self.rounds.windows(2).map(sample).collect()
@@ -316,19 +351,19 @@ impl<'a> PauseForecast<'a> {
         let seems_faster =
             self.current.rate_during(self.last) > SAME_WITHIN * self.last.rate_during(self.before);
         !has_shrunk(self.current, self.last)
-            || !has_shrunk(self.last, self.before) && !self.current.is_size_final
-            || seems_faster && !self.last.was_capped()
+            || (!has_shrunk(self.last, self.before) && !self.current.is_size_final)
+            || (seems_faster && !self.last.was_capped())
     }
 
-    /// The guest's work in the last live round, with these shares of its speed for the rest of this
-    /// round and in the later ones.
-    fn work_in_last_live_round(&self, guest: GuestModel, share_now: f64, share_later: f64) -> f64 {
-        let work = self.current.work() + share_now * self.rest_of_round(guest);
-        self.work_after(work, guest, share_later)
+    /// The guest's work in the last live round, if it has this share of its speed from now on.
+    fn work_in_last_live_round(&self, guest: GuestModel, share: f64) -> f64 {
+        let work = self.current.work() + share * self.rest_of_round(guest);
+        self.work_after(work, guest, share)
     }
 
-    /// Like `work_in_last_live_round`, for the worst guest, which gets the lowest cap once it has
-    /// outlasted the likely one.
+    /// Like `work_in_last_live_round`, if the guest was taken for the likely one and is the worst.
+    /// The mistake shows when the current round lasts longer than it would with the likely guest.
+    /// From then on the guest has the lowest cap.
     fn work_in_last_live_round_if_mistaken(
         &self,
         likely: GuestModel,
@@ -342,7 +377,8 @@ impl<'a> PauseForecast<'a> {
         self.work_after(work, worst, self.least_share())
     }
 
-    /// The work in the last live round, from that in this one.
+    /// The work in the last live round, given the `work` in the current one. Each round lasts as
+    /// long as the changes of the one before need, and the guest works for its `share` of that.
     fn work_after(&self, mut work: f64, guest: GuestModel, share: f64) -> f64 {
         for _ in self.rounds.len()..LIVE_ROUNDS {
             work = share * guest.changes_in(work);

@@ -1,4 +1,8 @@
 //! Decides when a host sends its list to a standby, and what `status` says if that has failed.
+//!
+//! The host remembers its last attempt for each standby, as a [`Delivery`]. A digest tells whether
+//! the list has changed since. A standby that takes the list answers with a *receipt*, which lists
+//! only what is wrong: for example, that it has newer configs than this host, as after a restore.
 
 use super::list::{DomuList, ListReceipt};
 use crate::core::command::OwnCommand;
@@ -55,11 +59,13 @@ pub(crate) enum DeliveryResult {
     /// The host has an older release, or `xm`.
     TakesNoList,
     Failed(String),
-    /// A host that only drbd.conf names has never answered. It need not have a key or this program.
+    /// Only drbd.conf names the host, and it has never answered. That is no problem: such a host
+    /// need not have a migration key or this program.
     NoStandby,
 }
 
-/// Whether the list with this digest has to be sent now.
+/// Whether the list with this digest has to be sent to a standby now. `last` is the last attempt
+/// for that standby. A list that has changed is always due.
 pub(crate) fn is_due(
     last: Option<&Delivery>,
     digest: &str,
@@ -83,7 +89,8 @@ pub(crate) fn is_due(
 }
 
 impl OwnList {
-    /// The problem of domUs that started at boot by earlier lists, which this host has forgotten.
+    /// The problem to report if the receipts name domUs that started at boot according to earlier
+    /// lists, and that this host has forgotten since.
     pub(crate) fn lost_starts_at_boot(&self) -> Option<HostProblem> {
         let mut domus = BTreeSet::new();
         for delivery in self.deliveries.values() {
@@ -94,7 +101,7 @@ impl OwnList {
         lost_starts_at_boot(&domus)
     }
 
-    /// What the standbys lack, and what only they have.
+    /// The problems for `status`: the failed deliveries, and all that the receipts report.
     pub(crate) fn problems(&self) -> Vec<HostProblem> {
         let mut problems = Vec::from_iter(self.lost_starts_at_boot());
         for (host, delivery) in &self.deliveries {
@@ -113,7 +120,8 @@ impl OwnList {
         problems
     }
 
-    /// Whether an entry names the host, or it has taken the list before.
+    /// Whether the table entry of a listed domU names the host, or the host has taken the list
+    /// before.
     pub(crate) fn is_standby(&self, host: &HostName) -> bool {
         let entries = self
             .list

@@ -11,8 +11,10 @@
 //! 4. the CRC-32 of these three words. With a damaged length the target would wait for bytes that
 //!    never come, while the domU is suspended.
 //!
-//! LZ4's own frame format has no check of a block's length, nor of the order of blocks before the
-//! end of the stream. By then `xl` would have started the domU.
+//! The *content* is the bytes of the stream, and the *payload* is what is sent for them.
+//!
+//! LZ4's own frame format is not used. It has no check of a block's length, and checks the order of
+//! the blocks only at the end of the stream. By then `xl` would have started the domU.
 
 use crc32fast::Hasher;
 use std::io::{self, Read};
@@ -38,8 +40,8 @@ pub enum Packing {
     Plain,
     /// LZ4.
     Lz4,
-    /// zstd. Its output is a quarter smaller than that of LZ4, and both ends together have half as
-    /// much work again.
+    /// zstd. Its output is a quarter smaller than that of LZ4, and it costs the two ends together
+    /// 50% more work.
     Zstd,
 }
 
@@ -56,9 +58,12 @@ pub enum BadFrame {
 
 /// The header of a frame, without its own checksum.
 struct FrameHeader {
+    /// The length of the payload, in bytes.
     payload: usize,
+    /// The length of the content, in bytes.
     content: usize,
     is_zstd: bool,
+    /// The CRC-32 of the stream's content, up to the end of this frame.
     checksum: u32,
 }
 
@@ -95,7 +100,7 @@ impl FrameHeader {
 
 /// The content of one frame: up to [`MAX_FRAME_CONTENT`] bytes of the stream.
 pub(crate) struct Piece {
-    /// Has room for a header first, so that a plain frame needs no copy.
+    /// Room for a header, and then the content. So a plain frame is built here without a copy.
     bytes: Vec<u8>,
     length: usize,
 }
@@ -127,7 +132,7 @@ impl Piece {
 /// Makes the frames of one stream.
 pub struct FrameEncoder {
     checksum: Hasher,
-    /// Has room for a header first.
+    /// Where a compressed frame is built: room for a header, and then the payload.
     compressed: Vec<u8>,
     zstd: CCtx<'static>,
 }
@@ -161,25 +166,26 @@ impl FrameEncoder {
         let (content, length) = (piece.content(), piece.length);
         self.checksum.update(content);
         let room = &mut self.compressed[HEADER_SIZE..];
-        let compressed = match packing {
+        let compressed_length = match packing {
             Packing::Plain => None,
             Packing::Lz4 => lz4::compress(content, room),
             Packing::Zstd => self.zstd.compress(room, content, ZSTD_LEVEL).ok(),
         };
-        let payload = compressed.unwrap_or(length).min(length);
+        let payload_length = compressed_length.unwrap_or(length).min(length);
+        let is_compressed = payload_length < length;
         let header = FrameHeader {
-            payload,
+            payload: payload_length,
             content: length,
-            is_zstd: packing == Packing::Zstd && payload < length,
+            is_zstd: packing == Packing::Zstd && is_compressed,
             checksum: self.checksum.clone().finalize(),
         };
-        let frame = if payload < length {
+        let frame = if is_compressed {
             &mut self.compressed
         } else {
             &mut piece.bytes
         };
         frame[..HEADER_SIZE].copy_from_slice(&header.bytes());
-        &frame[..HEADER_SIZE + payload]
+        &frame[..HEADER_SIZE + payload_length]
     }
 }
 
@@ -208,23 +214,23 @@ impl<R: Read> FrameDecoder<R> {
     /// Fills the piece with the checked content of the next frame. `None` at the end of the stream.
     /// It never waits for a byte beyond that frame.
     pub(crate) fn decode(&mut self, mut piece: Piece) -> Result<Option<Piece>, BadFrame> {
-        let cut = |_: io::Error| BadFrame::Truncated;
+        let truncated = |_: io::Error| BadFrame::Truncated;
         let mut header = [0; HEADER_SIZE];
         // The stream may end before the first byte of a header, but nowhere else.
         let (first, rest) = header.split_at_mut(1);
         if self.from.read_exact(first).is_err() {
             return Ok(None);
         }
-        self.from.read_exact(rest).map_err(cut)?;
+        self.from.read_exact(rest).map_err(truncated)?;
         let header = FrameHeader::parse(&header)?;
 
         piece.set_length(header.content);
         let content = &mut piece.buffer_mut()[..header.content];
         if header.payload == header.content {
-            self.from.read_exact(content).map_err(cut)?;
+            self.from.read_exact(content).map_err(truncated)?;
         } else {
             let payload = &mut self.payload[..header.payload];
-            self.from.read_exact(payload).map_err(cut)?;
+            self.from.read_exact(payload).map_err(truncated)?;
             let unpacked = if header.is_zstd {
                 self.zstd.decompress(content, payload).ok()
             } else {

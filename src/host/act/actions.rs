@@ -2,6 +2,10 @@
 //! worked.
 //!
 //! Every action can be repeated: if it is done already, it succeeds.
+//!
+//! [`perform_action`] chooses the function for an action. There are three groups: those for Xen's
+//! domains, those for the domU's entry in the state file, and those for DRBD's options and roles.
+//! DRBD often refuses a command for a moment, so the last group makes several attempts ([`retry`]).
 
 use crate::core::action::Action;
 use crate::core::advice::{Advice, Note};
@@ -62,9 +66,9 @@ pub(crate) fn perform_action(
             status_file::update(system, |entries| entries.remove_entry(domu))?
         }
         Action::ExpectIncoming {
-            dual_primary_resources: open,
+            dual_primary_resources,
             home,
-        } => expect_incoming(system, context, open, home)?,
+        } => expect_incoming(system, context, dual_primary_resources, home)?,
         Action::RecordArrival => update_entry_after_arrival(system, context)?,
         Action::CancelIncoming => cancel_incoming(system, domu)?,
         Action::AllowTwoPrimaries(resource) => {
@@ -96,42 +100,12 @@ pub(crate) fn perform_action(
         Action::Resync(resource, host) => connections::resync(system, resource, host)?,
         Action::Promote(resource) => promote(system, resource)?,
         Action::Demote(resource) => demote(system, resource)?,
-        Action::Destroy {
-            name_kind: called,
-            id,
-        } => {
+        Action::Destroy { name_kind, id } => {
             let toolstack = xen::detect_toolstack(system, context.toolstack)?;
-            destroy(system, toolstack, *id, &called.name_for(domu))?;
+            destroy(system, toolstack, *id, &name_kind.name_for(domu))?;
         }
-        Action::AdoptIncoming { id } => {
-            let toolstack = xen::detect_toolstack(system, context.toolstack)?;
-            let domains = xen::domains(system, toolstack)?;
-            let incoming = domu.incoming_name();
-            if domains
-                .iter()
-                .any(|domain| domain.id == *id && domain.name == incoming)
-            {
-                xen::rename(system, toolstack, *id, &incoming, domu)?;
-            }
-            unpause(system, context, *id)?;
-        }
-        Action::Resume {
-            name_kind: called,
-            id,
-        } => {
-            let name = called.name_for(domu);
-            let is_suspended =
-                || is_in_state(system, Toolstack::Xl, *id, DomainState::is_suspended);
-            if is_suspended()? {
-                xen::resume_suspended(system, *id, &name)?;
-                if is_suspended()? {
-                    return failed(format!("{name} (id {id}) did not resume"));
-                }
-            }
-            if name != domu.as_str() {
-                xen::rename(system, Toolstack::Xl, *id, &name, domu)?;
-            }
-        }
+        Action::AdoptIncoming { id } => adopt_incoming(system, context, *id)?,
+        Action::Resume { name_kind, id } => resume(system, domu, *id, &name_kind.name_for(domu))?,
         Action::Unpause { id } => unpause(system, context, *id)?,
         Action::SendDomu(_) => return failed("xl migrate copies the memory, no single step does"),
     }
@@ -142,6 +116,38 @@ fn failed(why: impl Into<String>) -> Result<(), Message> {
     Err(Message::plain(why))
 }
 
+/// Gives the domain that has arrived the domU's own name, and lets it run.
+fn adopt_incoming(system: &dyn System, context: &ActionContext, id: u32) -> Result<(), Message> {
+    let domu = &context.domu;
+    let toolstack = xen::detect_toolstack(system, context.toolstack)?;
+    let domains = xen::domains(system, toolstack)?;
+    let incoming = domu.incoming_name();
+    if domains
+        .iter()
+        .any(|domain| domain.id == id && domain.name == incoming)
+    {
+        xen::rename(system, toolstack, id, &incoming, domu)?;
+    }
+    unpause(system, context, id)
+}
+
+/// Resumes a domain that a migration has suspended, and gives it the domU's own name back. `name`
+/// is what it is called now.
+fn resume(system: &dyn System, domu: &DomuName, id: u32, name: &str) -> Result<(), Message> {
+    let is_suspended = || is_in_state(system, Toolstack::Xl, id, DomainState::is_suspended);
+    if is_suspended()? {
+        xen::resume_suspended(system, id, name)?;
+        if is_suspended()? {
+            return failed(format!("{name} (id {id}) did not resume"));
+        }
+    }
+    if name != domu.as_str() {
+        xen::rename(system, Toolstack::Xl, id, name, domu)?;
+    }
+    Ok(())
+}
+
+/// Destroys a domain, and fails if it is still listed afterwards.
 pub(crate) fn destroy(
     system: &dyn System,
     toolstack: Toolstack,
@@ -205,7 +211,7 @@ fn put_or_forget(status_file: &mut StateFile, entry: StateEntry) {
 fn expect_incoming(
     system: &dyn System,
     context: &ActionContext,
-    open: &[ResourceName],
+    dual_primary_resources: &[ResourceName],
     home: &Option<HostName>,
 ) -> Result<(), InspectError> {
     let now = Moment::from(system.now());
@@ -230,8 +236,8 @@ fn expect_incoming(
             MigrationState::Arriving
         };
         let entry = StateEntry {
-            resources_to_restore: open.to_vec(),
-            home: home.clone().filter(|_| !returns),
+            resources_to_restore: dual_primary_resources.to_vec(),
+            home: if returns { None } else { home.clone() },
             previous_host: forwarded_to,
             ..StateEntry::new(&context.domu, state, &context.peer, now)
         };
@@ -239,8 +245,8 @@ fn expect_incoming(
     })
 }
 
-/// Notes that the domU runs here now. If a failover has started it here, the peer was dead, and has
-/// cleaned up its side now.
+/// Notes that the domU runs here now. This ends a migration to this host. It also ends the wait
+/// after a failover, once the peer that was dead has cleaned up its side.
 fn update_entry_after_arrival(
     system: &dyn System,
     context: &ActionContext,
@@ -289,7 +295,7 @@ fn options_still_differ(system: &dyn System, drbd: &DrbdState, resource: &Resour
         .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.has_changed_options())
 }
 
-/// Restores the entry after a migration to this host was cancelled.
+/// Puts the entry back to what it was before a migration to this host, which was cancelled.
 fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
     let drbd = drbd_state(system, &hostname::host(system)?);
     let now = Moment::from(system.now());
@@ -300,21 +306,29 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectEr
         entry
             .resources_to_restore
             .retain(|name| options_still_differ(system, &drbd, name));
-        match (entry.state, entry.previous_host.take()) {
-            (MigrationState::Returning, from) => {
-                (entry.state, entry.previous_host, entry.never_ran_here) =
-                    (MigrationState::Away, from, false);
+        match entry.state {
+            MigrationState::Returning => {
+                entry.state = MigrationState::Away;
+                entry.never_ran_here = false;
             }
-            (MigrationState::Arriving, Some(host)) => {
-                (entry.state, entry.host) = (MigrationState::Passed, host);
-                (entry.since, entry.never_ran_here) = (now, false);
-            }
-            // While its cleanup is pending, this host must not pass for the home.
-            (MigrationState::Passed, from) => {
-                (entry.state, entry.previous_host) = (MigrationState::Here, from)
-            }
-            (MigrationState::Arriving | MigrationState::Visiting, from) => {
-                (entry.state, entry.home, entry.previous_host) = (MigrationState::Here, None, from);
+            MigrationState::Arriving => match entry.previous_host.take() {
+                Some(forwarded_to) => {
+                    entry.state = MigrationState::Passed;
+                    entry.host = forwarded_to;
+                    entry.since = now;
+                    entry.never_ran_here = false;
+                }
+                None => {
+                    entry.state = MigrationState::Here;
+                    entry.home = None;
+                }
+            },
+            // The entry keeps its `home`: while its cleanup is pending, this host must not be taken
+            // for the home.
+            MigrationState::Passed => entry.state = MigrationState::Here,
+            MigrationState::Visiting => {
+                entry.state = MigrationState::Here;
+                entry.home = None;
             }
             _ => return,
         }
@@ -346,7 +360,7 @@ fn change_options(
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
-    let mut drbd = context.and_then(|context| context.drbd.clone());
+    let mut earlier_drbd = context.and_then(|context| context.drbd.clone());
     let replicas = context
         .map(|context| &context.replicas[..])
         .unwrap_or_default();
@@ -356,15 +370,17 @@ fn change_options(
         .find(|known| {
             known.replica.resource == *resource && known.replica.is_up() && known.options.is_some()
         })
-        // What the peer has changed since is only known for the resource as a whole.
+        // A snapshot with options for single connections is of no use: what the peer has changed
+        // since is only known for the resource as a whole.
         .filter(|known| known.connections.is_empty());
     let changes_for = |snapshot: &ResourceSnapshot| match wanted {
         WantedOptions::DrbdConf => snapshot.changes_to_restore(),
         WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
     retry(system, Duration::from_secs(20), || {
-        let (drbd, read) = read_replica(system, drbd.take(), resource, assumed.is_none())?;
         let is_assumed = assumed.is_some();
+        let with_options = !is_assumed;
+        let (drbd, read) = read_replica(system, earlier_drbd.take(), resource, with_options)?;
         let snapshot = assumed.take().cloned().unwrap_or(read);
         let Some(version) = drbd.major_version else {
             return retryable_error("which DRBD this is could not be seen");
@@ -376,6 +392,7 @@ fn change_options(
         let Some(changes) = changes_for(&snapshot) else {
             return retryable_error(format!("the options of {resource} could not be read"));
         };
+        // Options that were only assumed to be right still have to be checked below.
         if changes.is_empty() && !is_assumed {
             return Ok(());
         }
@@ -415,10 +432,15 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 /// it is tried for 30 seconds. The first attempt only waits: `block-drbd` may be demoting it
 /// already.
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
+    let read_afresh = || {
+        let with_options = false;
+        read_replica(system, None, resource, with_options).map(|(_, snapshot)| snapshot)
+    };
     let mut has_waited = false;
+    // The error with advice, if the last `drbdadm secondary` has found the device open.
     let mut held_open = None;
     let result = retry(system, Duration::from_secs(30), || {
-        let (_, snapshot) = read_replica(system, None, resource, false)?;
+        let snapshot = read_afresh()?;
         if snapshot.replica.role == Role::Secondary {
             return Ok(());
         }
@@ -426,15 +448,16 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
         has_waited = true;
         if !is_first_attempt {
             let demoted = drbd::demote(system, resource);
-            let is_open = |error: &&DrbdCommandError| error.kind == DrbdFailureKind::HeldOpen;
-            held_open = demoted.as_ref().err().filter(is_open).map(|error| {
-                let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
-                Note::new(error.to_message(), [see])
-            });
+            held_open = match &demoted {
+                Err(error) if error.kind == DrbdFailureKind::HeldOpen => {
+                    let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
+                    Some(Note::new(error.to_message(), [see]))
+                }
+                _ => None,
+            };
             demoted.map_err(attempt_error)?;
             // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
-            let (_, after) = read_replica(system, None, resource, false)?;
-            if after.replica.role == Role::Secondary {
+            if read_afresh()?.replica.role == Role::Secondary {
                 return Ok(());
             }
         }
@@ -457,7 +480,7 @@ pub(super) fn read_replica(
     let drbd = match drbd {
         Some(drbd) => drbd,
         None => {
-            let this_host = hostname::host(system).map_err(|why| (why.into(), false))?;
+            let this_host = hostname::host(system).map_err(|why| final_error(why.into()))?;
             drbd_state(system, &this_host)
         }
     };
@@ -479,6 +502,11 @@ fn retryable_error<T>(why: impl Into<String>) -> Result<T, AttemptError> {
     Err((Message::plain(why), true))
 }
 
+/// A failure after which [`retry`] gives up.
+fn final_error(why: Message) -> AttemptError {
+    (why, false)
+}
+
 /// Repeats the attempt every half second, until it succeeds, fails for good, or `limit` is over.
 fn retry(
     system: &dyn System,
@@ -488,7 +516,7 @@ fn retry(
     let start = system.clock();
     loop {
         match attempt() {
-            Err((_, true)) if system.clock().saturating_sub(start) < limit => {
+            Err((_, may_retry)) if may_retry && system.clock().saturating_sub(start) < limit => {
                 system.sleep_uninterrupted(Duration::from_millis(500));
             }
             result => return result.map_err(|(why, _)| why),

@@ -2,11 +2,21 @@
 //!
 //! On whichever host it is typed, the decision is left to the source of the migration, if that has
 //! the migration in its state file. So the two hosts cannot decide differently at the same time.
+//!
+//! The way of one domU through this file:
+//!
+//! 1. [`recover`] takes its lock, and lifts a cap that the migration has left.
+//! 2. [`recover_in_session`] finds the peer: the other host of the migration. [`lost_peer`] takes
+//!    over if that is dead or *retired*, which means that no table or drbd.conf names it.
+//! 3. On a host that is not the source, [`recover_unless_source`] asks the source to recover, or
+//!    finds that there is nothing to settle.
+//! 4. Otherwise [`settling`] finishes the migration or rolls it back.
 
 mod hosts;
 mod lost_peer;
 pub(crate) mod on_neither_host;
 mod reconnect;
+mod settling;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
@@ -17,9 +27,8 @@ use crate::core::fleet::{Domu, DomuOnHost, Problem};
 use crate::core::history::Operation;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
-use crate::core::migration::outcome::Outcome;
+use crate::core::migration::Migration;
 use crate::core::migration::split_brain::{self, ResourceProblem};
-use crate::core::migration::{Migration, describe_unfinished};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::status_file::{MigrationState, Moment, StateEntry};
@@ -34,11 +43,10 @@ use crate::host::store::history::HistoryRecorder;
 use crate::migration::recover::lost_peer::PeerLoss;
 use crate::migration::remote::run_on;
 use crate::migration::replicas::{self, RepairScope};
-use crate::migration::search;
-use crate::migration::session::{self, Session, SettlementAndError};
+use crate::migration::session::{self, Session};
 use crate::migration::{pause, reverse, verbosity};
 use crate::msg;
-use crate::peer::{PeerFault, RemoteHost};
+use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::{Console, SleepEnd, To};
 use std::time::Duration;
 
@@ -105,6 +113,7 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
             }
         }
     }
+    // Problems with the replicas of domUs that `status` does not list are only reported.
     let strays = status.stray_replica_problems(context.system);
     let mut exits = match report_disconnected(context, &host_state.host, &strays) {
         Exit::Done => vec![],
@@ -152,8 +161,9 @@ fn wait_for_xl(context: Context<'_>, domu: &DomuName) {
     {}
 }
 
-/// The exit code for several domUs: [`Exit::PartlyFailed`] if some succeeded, else the worst. The order
-/// is not that of the numbers: a failure that changed nothing is better than one that did.
+/// The exit code for several domUs: [`Exit::PartlyFailed`] if only some succeeded, else the worst.
+/// The order is not that of the numbers: a failure that changed nothing is better than one that
+/// did.
 pub(crate) fn combined_exit(exits: &[Exit]) -> Exit {
     let rank = |exit: &Exit| match exit {
         Exit::Done => 0,
@@ -217,6 +227,7 @@ fn recover(context: Context<'_>, domu: &DomuName, scope: RecoveryScope) -> Comma
         .inspect_here()
         .and_then(|here| recover_with_replicas(session, here, scope));
     // A guest that reboots takes its cap along, and may have had no domain a moment ago.
+    // So a cap that is still recorded is lifted again, under a new lock.
     if cap_lifted.is_ok()
         && matches!(caps::read(context.system, domu), Ok(Some(_)))
         && let Ok(_locked) = Session::start(context, &us, domu, &purpose)
@@ -263,23 +274,7 @@ fn recover_in_session(
         return hosts::correct_state_entry(&mut session, &correction);
     }
     let Some(peer) = domu_on_hosts.recovery_peer() else {
-        if is_in_order(&here, None) {
-            let is_disconnected = !split_brain::standalone_problems(&here, None).is_empty();
-            if is_disconnected
-                && scope == RecoveryScope::Everything
-                && reconnect::try_reconnect(&mut session)?
-            {
-                let here = session.inspect_here()?;
-                return nothing_to_recover(&session, &here, None);
-            }
-            return nothing_to_recover(&session, &here, None);
-        }
-        let domains = here.describe_domains();
-        let text = msg!("{}: {}, and its peer is unknown.", here.host, domains);
-        let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
-        return Err(Failure::new(Exit::Undecided, text)
-            .with_advice(Advice::Do(add))
-            .with_advice(Advice::recover(domu)));
+        return recover_without_peer(&mut session, &here, scope);
     };
     match lost_peer::end_migration(&mut session, &here, scope)? {
         Some(PeerLoss::Dead) => return Ok(Exit::Done),
@@ -295,7 +290,34 @@ fn recover_in_session(
         None => Migration::to(&peer, now),
     };
     HistoryRecorder::begin(context, Operation::Recover, domu)
-        .end_with(settle(session, &here, migration, scope))
+        .end_with(settling::settle(session, &here, migration, scope))
+}
+
+/// The recovery if no other host is known to work with. It can only reconnect DRBD. What a
+/// migration has left needs a peer, so the operator is asked to name one in the table.
+fn recover_without_peer(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    scope: RecoveryScope,
+) -> CommandResult {
+    let domu = &here.domu;
+    if is_in_order(here, None) {
+        let is_disconnected = !split_brain::standalone_problems(here, None).is_empty();
+        if is_disconnected
+            && scope == RecoveryScope::Everything
+            && reconnect::try_reconnect(session)?
+        {
+            let here_now = session.inspect_here()?;
+            return nothing_to_recover(session, &here_now, None);
+        }
+        return nothing_to_recover(session, here, None);
+    }
+    let domains = here.describe_domains();
+    let text = msg!("{}: {}, and its peer is unknown.", here.host, domains);
+    let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
+    Err(Failure::new(Exit::Undecided, text)
+        .with_advice(Advice::Do(add))
+        .with_advice(Advice::recover(domu)))
 }
 
 /// Recovers the domU once more after a migration was ended without a retired host, unless it still
@@ -321,40 +343,23 @@ fn recover_unless_source(
     let there = match session.inspect_peer().transpose() {
         Ok(there) => there,
         Err(error) if is_in_order(here, None) && here.running_domain().is_some() => {
-            let again = Advice::recover(domu).when(msg!("{} is reachable again", peer));
-            let advice: Vec<Advice> = error.advice.clone().into_iter().chain([again]).collect();
-            let text = msg!("{} is running on {}. {}", domu, us, error.message());
-            context
-                .console
-                .print_with_advice(To::Err, &text, &advice, 2);
-            let exit = match error.fault {
-                PeerFault::Unreachable(_) => Exit::Unreachable,
-                _ => Exit::Undecided,
-            };
-            let disconnected = split_brain::standalone_problems(here, None);
-            return Ok(Some(exit.max(report_disconnected(
-                context,
-                us,
-                &disconnected,
-            ))));
+            return Ok(Some(report_uninspected_peer(context, here, peer, &error)));
         }
         Err(_) => return Ok(None),
     };
     if let Some(there) = &there {
-        if let Some(holder) = there
-            .locked_by
-            .as_ref()
-            .filter(|holder| !holder.waits_for_peer())
+        if let Some(holder) = &there.locked_by
+            && !holder.waits_for_peer()
         {
             return Err(session::locked_failure(domu, holder));
         }
-        // Only the host of a domain can lift its cap, and only a host in its state file may ask for
-        // that.
+        // A cap that is left on the peer can only be lifted there, and the peer does that only for
+        // the host that its state entry names.
         let has_come_from_here = there
             .state_entry
             .as_ref()
             .is_some_and(|entry| entry.host.same_host(us));
-        if must_peer_recover(there, here) || there.has_migration_cap() && has_come_from_here {
+        if must_peer_recover(there, here) || (there.has_migration_cap() && has_come_from_here) {
             return recover_on_source(session, peer).map(Some);
         }
         // This host only forwarded the domU, for a home that is retired, and the peer no longer has
@@ -368,11 +373,12 @@ fn recover_unless_source(
         }
         // Disconnected replicas are reconnected, at most once, and then the recovery begins again.
         // That is not done after an unfinished migration, whose options have to be restored first.
+        let is_unfinished = here
+            .state_entry
+            .as_ref()
+            .is_some_and(StateEntry::is_unfinished);
         if scope == RecoveryScope::Everything
-            && !here
-                .state_entry
-                .as_ref()
-                .is_some_and(StateEntry::is_unfinished)
+            && !is_unfinished
             && !session.may_have_changed.get()
             && !split_brain::standalone_problems(here, Some(there)).is_empty()
             && reconnect::try_reconnect(session)?
@@ -381,28 +387,56 @@ fn recover_unless_source(
             return recover_unless_source(session, &here, peer, scope);
         }
         if reverse::has_ended_away(here, there) {
-            context.err(reverse::not_running_failure(here, there).text());
-            report_disconnected(
-                context,
-                us,
-                &split_brain::standalone_problems(here, Some(there)),
-            );
-            // It may have been paused on purpose.
-            let is_paused = there
-                .domains
-                .iter()
-                .any(|snapshot| snapshot.domain.state.paused);
-            return Ok(Some(if is_paused {
-                Exit::Done
-            } else {
-                Exit::Undecided
-            }));
+            return Ok(Some(report_not_running_on_peer(context, here, there)));
         }
     }
     if is_in_order(here, there.as_ref()) {
         nothing_to_recover(session, here, there.as_ref()).map(Some)
     } else {
         Ok(None)
+    }
+}
+
+/// Reports that the domU runs here and is in order, but that the peer could not be inspected.
+fn report_uninspected_peer(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    peer: &HostName,
+    error: &PeerError,
+) -> Exit {
+    let (domu, us) = (&here.domu, &here.host);
+    let again = Advice::recover(domu).when(msg!("{} is reachable again", peer));
+    let advice: Vec<Advice> = error.advice.clone().into_iter().chain([again]).collect();
+    let text = msg!("{} is running on {}. {}", domu, us, error.message());
+    context
+        .console
+        .print_with_advice(To::Err, &text, &advice, 2);
+    let exit = match error.fault {
+        PeerFault::Unreachable(_) => Exit::Unreachable,
+        _ => Exit::Undecided,
+    };
+    let disconnected = split_brain::standalone_problems(here, None);
+    exit.max(report_disconnected(context, us, &disconnected))
+}
+
+/// Reports that the domU has migrated to the peer, and does not run there any more.
+fn report_not_running_on_peer(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> Exit {
+    context.err(reverse::not_running_failure(here, there).text());
+    let disconnected = split_brain::standalone_problems(here, Some(there));
+    report_disconnected(context, &here.host, &disconnected);
+    // A paused domU is no failure: it may have been paused on purpose.
+    let is_paused = there
+        .domains
+        .iter()
+        .any(|snapshot| snapshot.domain.state.paused);
+    if is_paused {
+        Exit::Done
+    } else {
+        Exit::Undecided
     }
 }
 
@@ -426,8 +460,8 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
         && (is_leaving || (expects_domu && has_options_to_restore))
 }
 
-/// Whether the domU was started there while `host` was dead, and the state file there still has
-/// that.
+/// Whether the domU was started there while `host` was dead, and the state file there still waits
+/// for `host` to clean up its side.
 fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
     let waits =
         |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
@@ -448,8 +482,9 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
             MigrationState::Visiting => here.running_domain().is_some(),
             _ => false,
         });
+    // A plain domain has the domU's own name, not one that a migration gives.
     let is_plain = |domain: &DomainSnapshot| domain.name_kind == DomainNameKind::Plain;
-    let expects =
+    let is_migrating_with_us =
         |entry: &StateEntry| entry.state.is_in_flight() && entry.host.same_host(&here.host);
     // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
@@ -457,7 +492,9 @@ fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
         let is_on_both = here.domains.iter().any(is_plain) && there.domains.iter().any(is_plain);
         let has_leftover_there =
             here.running_domain().is_some() && !there.domains.iter().all(is_plain);
-        !is_on_both && !has_leftover_there && !there.state_entry.as_ref().is_some_and(expects)
+        !is_on_both
+            && !has_leftover_there
+            && !there.state_entry.as_ref().is_some_and(is_migrating_with_us)
     };
     entry_is_true && here.domains.iter().all(is_plain) && there.is_none_or(peer_is_clean)
 }
@@ -552,138 +589,6 @@ fn sole_paused_domain<'a>(
         Some((snapshot, domain_snapshot))
     } else {
         None
-    }
-}
-
-/// Inspects both hosts, and finishes the migration or rolls it back.
-fn settle(
-    mut session: Session<'_>,
-    here: &DomuSnapshot,
-    mut migration: Migration,
-    scope: RecoveryScope,
-) -> CommandResult {
-    let (context, domu, us) = (session.context, &here.domu, &here.host);
-    if let Some(entry) = &here.state_entry {
-        context.step(msg!("{}: {}", domu, describe_unfinished(entry)));
-    }
-    let mut outcome = session.settle(&migration, false)?;
-    // The two hosts do not show where the domU is, so it is searched for on the others.
-    if matches!(outcome.0.outcome, Outcome::Undecided(_))
-        && session.peer.is_some()
-        && let Ok(found) = search::find(context, here, std::slice::from_ref(&migration.to), None)
-    {
-        if !found.peer.host.same_host(&migration.to) && found.there.running_domain().is_some() {
-            // The target has forwarded the domU since, or a third host has started it.
-            release_target(&session, &migration.to);
-            migration.to = found.peer.host.clone();
-            session.connect_peer(&migration.to);
-            outcome = session.settle(&migration, false)?;
-        } else if let Some(error) = &found.first_peer_error {
-            context.err(search::unreachable_failure(context, us, error).text());
-        }
-    }
-    // Once the options are restored, DRBD can be reconnected: first the third replicas, then any
-    // other. Each attempt changes the facts, so the migration is settled again after it.
-    let has_thirds = here
-        .replicas
-        .iter()
-        .any(|resource| resource.replica.peers.len() > 1);
-    if has_thirds && is_cleaned_up(&outcome) && third_replicas::connect(&mut session, &migration)? {
-        outcome = session.settle(&migration, false)?;
-    }
-    // A host that has replaced the peer knows nothing of the migration. So nothing is pending for
-    // it, even if DRBD is disconnected, and that case is looked for here.
-    let is_disconnected = scope == RecoveryScope::Everything
-        && session.last_peer_snapshot.as_ref().is_some_and(|there| {
-            there.state_entry.is_none()
-                && !split_brain::standalone_problems(here, Some(there)).is_empty()
-        });
-    let needs_reconnect = is_disconnected || !outcome.0.pending.is_empty();
-    if needs_reconnect && is_cleaned_up(&outcome) && reconnect::try_reconnect(&mut session)? {
-        outcome = session.settle(&migration, false)?;
-    }
-    if let Some(exit) = on_neither_host::end_migration(&mut session, &migration, &mut outcome)? {
-        return Ok(exit);
-    }
-    let has_stayed = matches!(outcome.0.outcome, Outcome::Stayed(None));
-    // The domU runs here, although the state file had it on another host.
-    if has_stayed && here.migrated_to().is_some() {
-        let text = msg!("{} is running on {}; state file corrected.", domu, us);
-        outcome.0.outcome = Outcome::Stayed(Some(text));
-    }
-    let mut exit = session.report(&migration, &outcome, None);
-    let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
-    // If the domU was started on the target while this host was dead, the target still waits for
-    // this host. It is told that the migration is over.
-    if here.state_entry.as_ref().is_some_and(is_source)
-        && matches!(outcome.0.outcome, Outcome::Arrived(_))
-        && !outcome.0.needs_later_recover
-        && let Some(Ok(there)) = session.inspect_peer()
-        && waits_since_failover_for(&there, us)
-    {
-        let arrived = Step::there(Action::RecordArrival);
-        session.execute(&migration.to, &[arrived]).map_err(failed)?;
-    }
-    if has_stayed {
-        session::warn_if_unwatched(context, &session.inspect_here()?);
-    }
-    // Replicas that are StandAlone for another reason are reported, too. A failed inspection does
-    // not matter here.
-    let is_undecided = matches!(outcome.0.outcome, Outcome::Undecided(_));
-    let is_empty =
-        |snapshot: &DomuSnapshot| snapshot.domains.is_empty() && !snapshot.is_in_migration();
-    let has_left_nothing =
-        is_empty(here) && session.last_peer_snapshot.as_ref().is_some_and(is_empty);
-    if outcome.0.pending.is_empty()
-        && (!is_undecided || has_left_nothing)
-        && let Ok(here) = session.inspect_here()
-        && here
-            .replicas
-            .iter()
-            .any(|resource| !resource.replica.is_connected())
-    {
-        let there = session.inspect_peer().and_then(Result::ok);
-        let disconnected = split_brain::standalone_problems(&here, there.as_ref());
-        exit = exit.max(report_disconnected(context, us, &disconnected));
-    }
-    // The exit code is "unreachable" if nothing was changed and the peer's silence is the reason:
-    // only its part of the cleanup is left, or only it knows where the domU is.
-    let is_elsewhere = here.domains.is_empty() && !here.state_entry.as_ref().is_some_and(is_source);
-    let is_peer_unreachable = session.is_unreachable_and_unchanged();
-    Ok(match exit {
-        Exit::Failed if is_peer_unreachable => Exit::Unreachable,
-        Exit::Undecided if is_peer_unreachable && is_elsewhere => Exit::Unreachable,
-        exit => exit,
-    })
-}
-
-/// Whether both hosts of the migration have their options back.
-fn is_cleaned_up((settlement, _): &SettlementAndError) -> bool {
-    let is_known = matches!(
-        settlement.outcome,
-        Outcome::Arrived(_) | Outcome::Stayed(_) | Outcome::RunsNowhere(_)
-    );
-    is_known && !settlement.needs_later_recover
-}
-
-/// Ends the migration on a target that still waits for a domU which runs on a third host. If that
-/// fails, its own `recover` does it.
-fn release_target(session: &Session<'_>, target: &HostName) {
-    let Some(Ok(there)) = session.inspect_peer() else {
-        return;
-    };
-    let Some(entry) = &there.state_entry else {
-        return;
-    };
-    if there.domains.is_empty() && entry.state.is_incoming() && entry.host.same_host(&session.us) {
-        let restore = entry
-            .resources_to_restore
-            .iter()
-            .cloned()
-            .map(Action::RestoreOptions);
-        let actions = restore.chain([Action::CancelIncoming]);
-        let steps: Vec<Step> = actions.map(Step::there).collect();
-        let _ = session.execute(target, &steps);
     }
 }
 
