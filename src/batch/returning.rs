@@ -1,5 +1,9 @@
 //! For `reverse` with several domUs: finds the host that has each domU, and checks whether it can
 //! migrate back to this host.
+//!
+//! A domU that has left may have been passed on since, so the search follows its [`Trail`]: each
+//! host's state file names the next host to ask. The result is [`Candidates`], in which each domU
+//! is planned, needs nothing done, or is listed with the objection that keeps it from returning.
 
 use crate::batch::candidates::{Candidates, blocked_by};
 use crate::batch::run::BatchRun;
@@ -24,13 +28,14 @@ use crate::msg;
 struct DomuSearch {
     domu: DomuName,
     trail: Trail,
-    /// The last host that does not have it.
+    /// The last host that has answered without having the domU. At first, the one it was sent to.
     last_host: HostName,
     /// The first host that could not be asked.
     first_silent_host: Option<(HostName, Objection)>,
 }
 
 impl DomuSearch {
+    /// Records why the domU was not found, when there is no host left to ask.
     fn give_up(self, us: &HostName, candidates: &mut Candidates) {
         let domu = &self.domu;
         if let Some((host, objection)) = self.first_silent_host {
@@ -43,8 +48,16 @@ impl DomuSearch {
     }
 }
 
+/// What is known of a domU of the table that is neither here nor in the state file.
+enum AbsentDomu {
+    RunsElsewhere,
+    RunsNowhere,
+    /// A host on which it may run cannot be reached.
+    Unknown,
+}
+
 impl BatchRun<'_> {
-    /// Finds these domUs, which have migrated from here.
+    /// Finds these domUs, which should have migrated from here, and plans their way back.
     pub(crate) fn inspect_returning(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         let (system, here, us) = (self.context.system, &self.here, &self.here.host);
         let mut candidates = Candidates {
@@ -68,9 +81,10 @@ impl BatchRun<'_> {
                         first_silent_host: None,
                     });
                 }
+                // The state file says that it is away, and yet it has a domain here.
                 Some(entry) => {
-                    let copies = snapshot.describe_domains();
-                    let what = msg!("{}, but saved as away on {}", copies, entry.host);
+                    let domains = snapshot.describe_domains();
+                    let what = msg!("{}, but saved as away on {}", domains, entry.host);
                     let objection = Objection::new(Check::Domu, what, Advice::recover(domu));
                     candidates.skipped.push(blocked_by(domu, us, objection));
                 }
@@ -95,8 +109,8 @@ impl BatchRun<'_> {
         Ok(candidates)
     }
 
-    /// The host that has each domU, and what it shows. Each round asks each host once, for all
-    /// domUs.
+    /// Follows the trails, and returns the host that has each domU, with its snapshot. All searches
+    /// advance together, so that one request asks a host about all domUs whose trail is at it.
     fn find_sources(
         &self,
         mut searches: Vec<DomuSearch>,
@@ -155,12 +169,14 @@ impl BatchRun<'_> {
             inquiries.add(&source, &here, &peer);
             migrations.push((source, here));
         }
-        let answers = inquiries.ask(system, us, None);
+        let connected_peer = None;
+        let answers = inquiries.ask(system, us, connected_peer);
         let (transfer, now) = (self.request.flags().transfer(), Moment::from(system.now()));
         let mut checked = Vec::new();
         for (mut source, mut here) in migrations {
             answers.add_to_snapshots(&mut source, &mut here);
-            let migration = Migration::planned(&source, us, true, transfer, now);
+            let is_reverse = true;
+            let migration = Migration::planned(&source, us, is_reverse, transfer, now);
             let mut choice = planner.check_target(&source, &here, &migration);
             // It is no drawback if this host was emptied: the command is typed here, so the domUs
             // are wanted here.
@@ -173,9 +189,10 @@ impl BatchRun<'_> {
         Ok(checked)
     }
 
-    /// Adds the domUs of the table that are neither here nor in the state file, and that run on
-    /// another host by what DRBD shows, or may run there: a failover or a person has started them
-    /// there, or the state file was lost.
+    /// Adds the domUs of the table that run on another host although the state file does not say
+    /// so: a failover or a person has started them there, or the state file was lost. Those that
+    /// were taken over are planned. The others are listed as skipped, and so are those of which it
+    /// is unknown whether they run.
     pub(crate) fn add_not_in_state_file(
         &self,
         candidates: &mut Candidates,
@@ -196,30 +213,13 @@ impl BatchRun<'_> {
             }
             let snapshot =
                 here.snapshot(self.context.system, domu, &[], SnapshotPurpose::General)?;
-            let is_connected = snapshot.all_replicas().all(|r| r.replica.is_connected());
-            if snapshot
-                .replicas
-                .iter()
-                .any(|r| r.replica.peer_is_primary())
-            {
-                elsewhere.push(domu);
-            } else if snapshot.is_shared_only() && is_connected {
-                // The roles of a shared resource do not show where a domU runs, so ask the hosts.
-                let fleet = fleet::ask_for_snapshots(self.context, here, &snapshot);
-                let hosts = snapshot.hosts_with_all_disks();
-                match fleet {
-                    Ok(fleet) if fleet.domu(domu).current_host().is_some() => elsewhere.push(domu),
-                    Ok(fleet) if hosts.iter().all(|host| fleet.has_answered(host)) => {}
-                    _ => candidates.skipped.push(blocked_by(
-                        domu,
-                        us,
-                        peer_unreachable_objection(domu),
-                    )),
+            match self.whereabouts(&snapshot) {
+                AbsentDomu::RunsElsewhere => elsewhere.push(domu),
+                AbsentDomu::RunsNowhere => {}
+                AbsentDomu::Unknown => {
+                    let objection = peer_unreachable_objection(domu);
+                    candidates.skipped.push(blocked_by(domu, us, objection));
                 }
-            } else if !is_connected {
-                candidates
-                    .skipped
-                    .push(blocked_by(domu, us, peer_unreachable_objection(domu)));
             }
         }
         let taken_over = self.add_taken_over(&elsewhere, candidates)?;
@@ -237,8 +237,39 @@ impl BatchRun<'_> {
         Ok(())
     }
 
-    /// Adds those of these domUs that another host keeps in place of this one, and returns them.
-    /// One that cannot come back yet does not hold up those that have migrated from here.
+    /// Whether the domU of this snapshot, which has no domain here, runs on another host.
+    fn whereabouts(&self, snapshot: &DomuSnapshot) -> AbsentDomu {
+        let is_connected = snapshot.all_replicas().all(|r| r.replica.is_connected());
+        if snapshot
+            .replicas
+            .iter()
+            .any(|r| r.replica.peer_is_primary())
+        {
+            return AbsentDomu::RunsElsewhere;
+        }
+        if !is_connected {
+            return AbsentDomu::Unknown;
+        }
+        if !snapshot.is_shared_only() {
+            return AbsentDomu::RunsNowhere;
+        }
+        // The roles of a shared resource do not show where a domU runs, so ask the hosts.
+        let Ok(fleet) = fleet::ask_for_snapshots(self.context, &self.here, snapshot) else {
+            return AbsentDomu::Unknown;
+        };
+        let hosts = snapshot.hosts_with_all_disks();
+        if fleet.domu(&snapshot.domu).current_host().is_some() {
+            AbsentDomu::RunsElsewhere
+        } else if hosts.iter().all(|host| fleet.has_answered(host)) {
+            AbsentDomu::RunsNowhere
+        } else {
+            AbsentDomu::Unknown
+        }
+    }
+
+    /// Plans the way back for those of these domUs that another host has taken over from this one,
+    /// and returns their names. One that cannot come back yet is only skipped, so that it does not
+    /// hold up the domUs that have migrated from here.
     fn add_taken_over(
         &self,
         domus: &[&DomuName],

@@ -1,8 +1,9 @@
-//! The options of a table entry for `xl migrate` and `xm migrate`.
+//! Checks the options for `xl migrate` or `xm migrate` that a table entry gives, or that a peer
+//! sends. The words go in, and [`CheckedOptions`] or the first [`BadOption`] comes out.
 //!
-//! Both programs share letters with other meanings (`-p` is the port in `xm` and "leave it paused"
-//! in `xl`), `xl` up to 4.6 ignores unknown options, and both take a surplus word for the domU. So
-//! every word is checked before anything is done.
+//! Every word is checked before anything is done, because the programs would misread a wrong one.
+//! The same letter can have two meanings: `-p` is the port in `xm`, and "leave it paused" in `xl`.
+//! `xl` up to 4.6 ignores unknown options. And both mistake a surplus word for the domU's name.
 //!
 //! Two options are our own, and are not passed on: `--ignore CHECK` and `--max-pause TIME`.
 
@@ -19,6 +20,7 @@ const MAX_PAUSE: &str = "--max-pause";
 /// Options that the toolstack understands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CheckedOptions {
+    /// The words to pass on to the toolstack.
     pub words: Vec<String>,
     /// `xl -p`: the domU is left paused at the target.
     pub leave_paused: bool,
@@ -44,9 +46,13 @@ pub(crate) struct BadOption {
     pub text: Message,
 }
 
-/// The value that an option takes: a function that describes it for messages, and one that checks a
-/// word.
-type OptionValue = (fn() -> Message, fn(&str) -> bool);
+/// The value that an option takes.
+#[derive(Clone, Copy)]
+struct OptionValue {
+    /// Says what is expected, for a message.
+    describe: fn() -> Message,
+    is_valid: fn(&str) -> bool,
+}
 
 /// An option of `xl migrate` or `xm migrate`.
 struct KnownOption {
@@ -57,42 +63,52 @@ struct KnownOption {
     is_for_peers: bool,
 }
 
-const fn flag(names: &'static [&'static str], is_for_peers: bool) -> KnownOption {
+/// Options without a value that a peer may send.
+const fn flags_for_peers(names: &'static [&'static str]) -> KnownOption {
     KnownOption {
         names,
         value: None,
-        is_for_peers,
+        is_for_peers: true,
     }
 }
 
-const NUMBER: Option<OptionValue> = Some((
-    || msg!("a number"),
-    |word| !word.starts_with('+') && word.parse::<u16>().is_ok(),
-));
+/// Options without a value that only the table here may give.
+const fn local_flags(names: &'static [&'static str]) -> KnownOption {
+    KnownOption {
+        names,
+        value: None,
+        is_for_peers: false,
+    }
+}
+
+const NUMBER: Option<OptionValue> = Some(OptionValue {
+    describe: || msg!("a number"),
+    is_valid: |word| !word.starts_with('+') && word.parse::<u16>().is_ok(),
+});
 
 /// The options of `xl migrate`, from `xl_migrate.c`, `main_migrate`, of 4.20. (`-p` since 4.8, `-D`
 /// since 4.14.)
 const XL: &[KnownOption] = &[
-    flag(&["--live"], true),
-    flag(&["--debug", "-D"], true),
-    flag(&["-p", "-e", "-F"], false),
+    flags_for_peers(&["--live"]),
+    flags_for_peers(&["--debug", "-D"]),
+    local_flags(&["-p", "-e", "-F"]),
     KnownOption {
         names: &["-C"],
-        value: Some((
-            || msg!("the full path of a file"),
-            |word| word.starts_with('/'),
-        )),
+        value: Some(OptionValue {
+            describe: || msg!("the full path of a file"),
+            is_valid: |word| word.starts_with('/'),
+        }),
         is_for_peers: false,
     },
     KnownOption {
         names: &["-s"],
         // With an empty command `xl` runs the host's name as a shell command.
-        value: Some((
-            || msg!("a command of one word that stands in for ssh"),
-            |word| {
+        value: Some(OptionValue {
+            describe: || msg!("a command of one word that stands in for ssh"),
+            is_valid: |word| {
                 !word.is_empty() && !word.starts_with('-') && !word.contains(char::is_whitespace)
             },
-        )),
+        }),
         is_for_peers: false,
     },
 ];
@@ -100,9 +116,9 @@ const XL: &[KnownOption] = &[
 /// The options of `xm migrate`, from `migrate.py` of 3.0 to 4.4. (`-r` up to 3.2, `-n` and `-s`
 /// since 3.3, `-c` since 4.0.)
 const XM: &[KnownOption] = &[
-    flag(&["-l", "--live"], true),
-    flag(&["-s", "--ssl"], true),
-    flag(&["-c", "--change_home_server"], false),
+    flags_for_peers(&["-l", "--live"]),
+    flags_for_peers(&["-s", "--ssl"]),
+    local_flags(&["-c", "--change_home_server"]),
     KnownOption {
         names: &["-p", "--port", "-n", "--node"],
         value: NUMBER,
@@ -126,7 +142,8 @@ pub(crate) fn default_options(toolstack: Toolstack) -> Vec<String> {
 
 /// Checks the options of a table entry.
 pub(crate) fn check(toolstack: Toolstack, words: &[String]) -> Result<CheckedOptions, BadOption> {
-    read(toolstack, words, false)
+    let is_from_peer = false;
+    read(toolstack, words, is_from_peer)
 }
 
 /// Checks options that a peer has sent.
@@ -134,7 +151,8 @@ pub(crate) fn check_from_peer(
     toolstack: Toolstack,
     words: &[String],
 ) -> Result<CheckedOptions, BadOption> {
-    read(toolstack, words, true)
+    let is_from_peer = true;
+    read(toolstack, words, is_from_peer)
 }
 
 /// Checks and reads the options. With `is_from_peer`, only those that a peer may send are accepted.
@@ -172,6 +190,7 @@ fn read(
             word_index: place,
             text: msg!("invalid value for {}: {}", shown, why),
         };
+        // Our own two options. Their value follows a `=`, or is the next word.
         if let Some(inline_value) = own_option(MAX_PAUSE, word) {
             let time = inline_value.or_else(|| rest.next().map(|(_, next)| next.as_str()));
             let time = time.unwrap_or_default().parse::<MaxPause>();
@@ -187,33 +206,15 @@ fn read(
             }
             continue;
         }
+        // The options of the toolstack. One word can hold several.
         for (name, inline_value) in options_in(known_options, word) {
             let Some(option) = find(known_options, &name) else {
-                let names = known_options.iter().flat_map(|option| option.names);
-                let names: Vec<&str> = names.copied().collect();
-                let own = format!("{IGNORE} {MAX_PAUSE}");
-                return Err(bad_option(msg!(
-                    "its options are {}, and ours {}",
-                    names.join(" "),
-                    own
-                )));
+                return Err(bad_option(list_of_options(known_options)));
             };
             if is_from_peer && !option.is_for_peers {
                 return Err(bad_option(msg!("a peer may not ask for it")));
             }
-            let value = match (option.value, inline_value) {
-                (None, None) => None,
-                (None, Some(_)) => return Err(bad_option(msg!("it takes no value"))),
-                (Some((what, is_good)), inline_value) => {
-                    let next = || rest.next().map(|(place, next)| (next.clone(), place));
-                    let value = inline_value
-                        .map(|inline_value| (inline_value, place))
-                        .or_else(next);
-                    let is_plain = |word: &str| !word.contains(char::is_control) && is_good(word);
-                    let value = value.filter(|(value, _)| is_plain(value));
-                    Some(value.ok_or_else(|| bad_option(msg!("it needs {}", what())))?)
-                }
-            };
+            let value = take_value(option, inline_value, place, &mut rest).map_err(bad_option)?;
             match (toolstack, name.as_str()) {
                 (Toolstack::Xl, "-p") => checked.leave_paused = true,
                 (Toolstack::Xl, "-s") => checked.own_transport = true,
@@ -222,11 +223,45 @@ fn read(
                 _ => {}
             }
         }
-        // The option, and its value if that is the next word.
+        // Pass on this word, and the next one too if that was taken as a value.
         let end = words.len() - rest.len();
         checked.words.extend_from_slice(&words[place..end]);
     }
     Ok(checked)
+}
+
+/// Takes the value of an option from its own word, which has the index `place`, or else from the
+/// next word of `rest`. Returns it with the index of its word, or `None` if the option takes none.
+fn take_value<'a>(
+    option: &KnownOption,
+    inline_value: Option<String>,
+    place: usize,
+    rest: &mut impl Iterator<Item = (usize, &'a String)>,
+) -> Result<Option<(String, usize)>, Message> {
+    let Some(OptionValue { describe, is_valid }) = option.value else {
+        return match inline_value {
+            Some(_) => Err(msg!("it takes no value")),
+            None => Ok(None),
+        };
+    };
+    let given = match inline_value {
+        Some(value) => Some((value, place)),
+        None => rest.next().map(|(place, next)| (next.clone(), place)),
+    };
+    match given {
+        Some((value, place)) if !value.contains(char::is_control) && is_valid(&value) => {
+            Ok(Some((value, place)))
+        }
+        _ => Err(msg!("it needs {}", describe())),
+    }
+}
+
+/// Names all options, for the message about an unknown one.
+fn list_of_options(known_options: &[KnownOption]) -> Message {
+    let names = known_options.iter().flat_map(|option| option.names);
+    let names: Vec<&str> = names.copied().collect();
+    let own = format!("{IGNORE} {MAX_PAUSE}");
+    msg!("its options are {}, and ours {}", names.join(" "), own)
 }
 
 /// Matches a word against one of our own options. `None`: it is not that option. Otherwise the
@@ -238,8 +273,8 @@ fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
     }
 }
 
-/// The last value of `--max-pause` as it is written, whatever is wrong with it or the other
-/// options.
+/// The last value of `--max-pause` as it is written. It is found even if it is invalid, or another
+/// option is.
 pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
     let mut written = None;
     for (place, word) in words.iter().enumerate() {

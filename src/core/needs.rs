@@ -1,8 +1,10 @@
 //! What a running domU needs on another host, and what a host offers.
 //!
-//! Every snapshot has the part that can be read without running another program. The rest is asked
-//! for only if it matters: an [`Inquiry`], answered by [`Details`]. Older versions send none of
-//! this, and what is not known never refuses a migration.
+//! The checks before a migration compare the two: [`Needs`] and [`Offers`]. Every snapshot has the
+//! part of them that can be read without running another program. The rest costs more, so a host is
+//! asked for it only if it matters: the question is an [`Inquiry`], and the answer is [`Details`].
+//!
+//! Older versions send none of this, and what is not known never refuses a migration.
 
 use crate::core::contact::Ability;
 use crate::core::cpu::{Cpuid, HostCpuid};
@@ -36,7 +38,7 @@ pub struct Needs {
     pub qemu: bool,
     /// The guest's CPU pool, if that is not the default one.
     pub pool: Option<String>,
-    /// The CPU number that a host must reach: one of the vCPUs is pinned to no CPU below this one.
+    /// A host must have a CPU with this number, because a vCPU is pinned to it or to higher ones.
     #[serde(rename = "pinned_from")]
     pub needed_cpu_number: u32,
     /// The addresses of the host's PCI devices that it owns.
@@ -77,19 +79,21 @@ pub struct Offers {
 /// What to ask one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inquiry {
+    /// Ask for the CPUID that the host can give to its guests.
     pub cpuid: bool,
+    /// Ask for the names of its CPU pools.
     pub pools: bool,
     /// Whether root can log in to the host that asks, without a migration key.
     pub root_ssh: bool,
     /// The domUs whose CPUID is wanted.
     pub domus: BTreeSet<DomuName>,
-    /// The files of which it is asked whether they exist.
+    /// Ask whether these files exist.
     pub files: BTreeSet<String>,
-    /// The disks of which it is asked what lies below them.
+    /// Ask which block devices lie below the disks with these paths.
     pub disks: BTreeSet<String>,
 }
 
-/// The answer to an [`Inquiry`]. What could not be found out is missing.
+/// The answer to an [`Inquiry`], field by field. What could not be found out is missing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Details {
@@ -129,7 +133,7 @@ impl Inquiry {
         *self == Inquiry::default()
     }
 
-    /// Adds what the source of a migration has to tell.
+    /// Adds the questions for the source of a migration.
     pub(crate) fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         self.root_ssh |= needs_root_ssh(source);
         if source.running_domain().is_some() && known_to_differ_in_cpu(source, target) {
@@ -142,7 +146,7 @@ impl Inquiry {
         }
     }
 
-    /// Adds what the target of a migration has to tell.
+    /// Adds the questions for the target of a migration.
     pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         if source.running_domain().is_none()
             || !target.capabilities().supports(Ability::DetailsRequest)
@@ -155,7 +159,9 @@ impl Inquiry {
         let of_configs = [source, target]
             .into_iter()
             .filter_map(DomuSnapshot::config_requirements);
-        let mut all_needs = of_configs.map(|boot| &boot.needs).chain([&source.needs]);
+        let mut all_needs = of_configs
+            .map(|config| &config.needs)
+            .chain([&source.needs]);
         self.pools |= all_needs.any(|needs| needs.pool.is_some());
         self.files.extend(source.needs.all_files().cloned());
         if target.capabilities().supports(Ability::SharedDisks) {
@@ -181,7 +187,8 @@ impl Details {
         self.replicas.extend(other.replicas);
     }
 
-    /// What concerns a migration from `source` to the host of these details.
+    /// The part of these answers that concerns the domU of `source`, which is to migrate to the
+    /// host that gave them. One inquiry can cover several domUs.
     pub(crate) fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
         let mut replicas = self.replicas.clone();
         replicas.retain(|resource| source.shared_replica(&resource.replica.resource).is_some());
@@ -210,12 +217,13 @@ impl Details {
     }
 }
 
-/// Whether it has to be asked if the sender can log in as root. xend sends a domU without ssh, and
-/// an older version does not answer an inquiry.
+/// Whether to ask this host if it can log in as root, which it must to send a domU without a
+/// migration key. xend is not asked, because it sends a domU without ssh. Nor is an older version,
+/// which does not answer an inquiry.
 fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
-    let contact = sender.capabilities();
-    contact.is_keyless()
-        && contact.supports(Ability::DetailsRequest)
+    let capabilities = sender.capabilities();
+    capabilities.is_keyless()
+        && capabilities.supports(Ability::DetailsRequest)
         && sender.toolstack == Toolstack::Xl
 }
 
@@ -231,11 +239,12 @@ pub(crate) fn known_to_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -
 }
 
 impl DomuSnapshot {
-    /// What a cold move needs on a host to which it copies this config.
+    /// The files that the domU's config names. A host must have them if a cold move copies the
+    /// config there.
     fn files_of_config(&self) -> impl Iterator<Item = &String> {
         self.config_requirements()
             .into_iter()
-            .flat_map(|boot| boot.needs.all_files())
+            .flat_map(|config| config.needs.all_files())
     }
 
     /// The disks, in use or in the config, that are given by a path which does not name a DRBD
@@ -245,7 +254,7 @@ impl DomuSnapshot {
         let of_config = self
             .config_requirements()
             .into_iter()
-            .flat_map(|boot| &boot.disks);
+            .flat_map(|config| &config.disks);
         self.disks.iter().chain(of_config).filter(|disk| {
             let names_drbd = disk.resource.is_some() && disk.stack.is_none();
             let is_wanted = disk.is_writable_disk() || disk.stack.is_some();

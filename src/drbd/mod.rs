@@ -1,8 +1,11 @@
 //! Runs `drbdadm` and `drbdsetup` of DRBD 8.3, 8.4 and 9, and reads `/proc/drbd`.
 //!
 //! * [`argv`]: the commands with their time limits.
-//! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what the
-//!   programs print, each from text to the types of `core/drbd.rs`.
+//! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what
+//!   the programs print, each from text to the types of `core/drbd.rs`.
+//!
+//! This file has the queries first, and then the commands that change roles, options and
+//! connections.
 //!
 //! The syntax depends on the version of the kernel module, not of the tools, so callers ask for
 //! [`major_version`] first. A query that takes longer than 10 s is an error, and so is incomplete
@@ -74,7 +77,7 @@ pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdErr
 
 /// The progress of a resync in percent, of the volume that is least complete.
 pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Option<u8> {
-    // Since 8.4.6.
+    // `drbdsetup status` exists since 8.4.6. It prints `done:14.07` for each volume in a resync.
     let status = query(&["status", resource.as_str()]);
     let output = system.run(&status).ok()?;
     let words = output.stdout.split_whitespace();
@@ -92,15 +95,15 @@ fn parse_percent_in_hundredths(percent: &str) -> Option<u16> {
 
 /// Every resource that is up.
 ///
-/// On 8.x they come from `/proc/drbd`, so no program has to be run. It has only minors;
-/// `configured` tells to which resource a minor belongs.
+/// On 8.x they come from `/proc/drbd`, so no program has to be run. That file names devices only
+/// by their minor numbers, and `configured` tells to which resource each belongs.
 pub fn replicas(
     system: &dyn System,
     version: DrbdVersion,
     configured: &[ResourceConfig],
 ) -> Result<Vec<Replica>, DrbdError> {
     if version == DrbdVersion::V9 {
-        // Without the statistics it does not show what an online verify has found.
+        // Without the statistics, `events2` does not show what an online verify has found.
         return replicas_by_events(system, &["events2", "--now", "--statistics"]);
     }
     let text = proc_drbd(system)?;
@@ -187,15 +190,15 @@ pub(crate) fn running_options(
         return options_in(shown, configured);
     }
     if version == DrbdVersion::V83 {
-        let minors = configured.volumes.iter().map(|volume| volume.minor);
-        let show = |minor: u32| query(&[&minor.to_string(), "show"]);
-        let texts = minors.map(|minor| run_query(system, &show(minor)).ok());
+        // 8.3 shows the options of one device at a time.
+        let mut texts = Vec::new();
+        for volume in &configured.volumes {
+            let show = query(&[&volume.minor.to_string(), "show"]);
+            texts.push(run_query(system, &show).ok()?);
+        }
         let two_primaries_in_file = configured.options.two_primaries;
         return Some(RunningOptions {
-            options: show::options_of_minors(
-                &texts.collect::<Option<Vec<_>>>()?,
-                two_primaries_in_file,
-            )?,
+            options: show::options_of_minors(&texts, two_primaries_in_file)?,
             connections: BTreeMap::new(),
             policies: Vec::new(),
         });
@@ -204,6 +207,7 @@ pub(crate) fn running_options(
     options_in(&ShowOutput::parse(&text)?, configured)
 }
 
+/// The options of one resource in the output of `drbdsetup show`.
 fn options_in(shown: &ShowOutput, configured: &ResourceConfig) -> Option<RunningOptions> {
     let name = configured.resource.as_str();
     let peers = &configured.peers;
@@ -268,13 +272,17 @@ pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCo
 pub fn outdate(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> Result<(), DrbdCommandError> {
     if version != Some(DrbdVersion::V9) {
-        return run_drbdadm(system, &["outdate", file.resource.as_str()], CHANGE_TIMEOUT);
+        return run_drbdadm(
+            system,
+            &["outdate", configured.resource.as_str()],
+            CHANGE_TIMEOUT,
+        );
     }
     // The drbdadm of 9 runs `drbdsetup outdate RESOURCE MINOR`, but drbdsetup takes only a minor.
-    for volume in &file.volumes {
+    for volume in &configured.volumes {
         let call = Call::new("drbdsetup", ["outdate", &volume.minor.to_string()]);
         run(
             system,
@@ -287,8 +295,10 @@ pub fn outdate(
 /// Changes the options from `present` to `wanted`, if they differ.
 ///
 /// On 8.4 this may take two calls, and when the second fails, the first is in force: check the
-/// options again. On 8.3 it fails with the lines for drbd.conf. `fencing` must be set on both
-/// hosts; DRBD applies `allow-two-primaries` to a connected peer itself.
+/// options again. On 8.3 it fails, and the error has the lines to put in drbd.conf.
+///
+/// `fencing` must be set on both hosts. DRBD applies `allow-two-primaries` to a connected peer
+/// itself.
 fn set_options(
     system: &dyn System,
     version: DrbdVersion,
@@ -304,14 +314,14 @@ fn set_options(
 pub(crate) fn change_options(
     system: &dyn System,
     version: DrbdVersion,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     changes: &[OptionChange],
 ) -> Result<(), DrbdCommandError> {
-    let resource = &file.resource;
+    let resource = &configured.resource;
     for change in changes {
         match &change.connection {
             Some(name) => {
-                let target = file.connection_operand(name);
+                let target = configured.connection_operand(name);
                 run(system, &argv::net_options(&target, &change.wanted))?;
             }
             None => set_options(system, version, resource, &change.wanted, &change.current)?,
@@ -322,6 +332,7 @@ pub(crate) fn change_options(
 
 /// One connection of a resource.
 pub(crate) struct PeerConnection<'a> {
+    /// The resource as drbd.conf has it.
     pub file: &'a ResourceConfig,
     pub peer: &'a Peer,
 }
@@ -342,7 +353,8 @@ impl PeerConnection<'_> {
 
     /// Disconnects from the peer. On 8.4 that fails if it is StandAlone already.
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        // Even with `floating` sections, this must not end the other connections.
+        // With `floating` sections, `target` can be the whole resource. A disconnect must not end
+        // the other connections, so it names this one whenever that has a name.
         let target = if self.peer.is_named() {
             self.file.connection_operand(&self.peer.name)
         } else {
@@ -376,6 +388,7 @@ impl PeerConnection<'_> {
         run_drbdadm(system, &[words, &[&self.target()]].concat(), CHANGE_TIMEOUT)
     }
 
+    /// The operand with which `drbdadm connect` is told this connection.
     fn target(&self) -> String {
         self.file.connect_operand(self.peer)
     }
@@ -404,6 +417,7 @@ fn proc_drbd(system: &dyn System) -> Result<Option<String>, DrbdError> {
     }
 }
 
+/// The call of `drbdsetup` with these arguments.
 fn query(words: &[&str]) -> Call {
     Call::new("drbdsetup", words.iter().copied()).with_time_limit(QUERY_TIMEOUT)
 }

@@ -21,13 +21,19 @@ pub(super) fn local_facts(
     args: &FailoverArgs,
 ) -> LocalFacts {
     let disks = check.wanted.own_resources();
-    let mut ahead = disks.clone();
-    let is_for_cluster = check.wanted.cause.is_for_cluster();
-    // For a start by the cluster, no disk counts as ahead.
-    ahead.retain(|name| !is_for_cluster && check.host_state.drbd.has_newest_data(system, name));
+    // A disk is ahead if no absent host can have newer data. That is not used for a start by
+    // Pacemaker, which has its own rules for absent hosts.
+    let mut disks_ahead_of_absent_hosts = Vec::new();
+    if !check.wanted.cause.is_for_cluster() {
+        for name in &disks {
+            if check.host_state.drbd.has_newest_data(system, name) {
+                disks_ahead_of_absent_hosts.push(name.clone());
+            }
+        }
+    }
     LocalFacts {
         disks,
-        disks_ahead_of_absent_hosts: ahead,
+        disks_ahead_of_absent_hosts,
         accepts_old_data: args.accept_old_data,
         permit: check.permit.clone(),
     }
@@ -43,34 +49,7 @@ pub(super) fn ask_hosts_and_plan(
 ) -> CommandResult<(FailoverPlan, Fleet)> {
     let local = local_facts(context.system, check, args);
     let name = &snapshot.domu;
-    let shared = snapshot.shared_replicas.iter();
-    let mut resources = local.disks.clone();
-    for resource in &snapshot.shared_replicas {
-        resources.push(resource.replica.resource.clone());
-    }
-    let mut here = own_inventory::for_start(context, check.host_state.clone(), &resources)?;
-    here.snapshots = vec![snapshot.clone()];
-    let request = FleetRequest {
-        scopes: vec![InventoryScope {
-            domus: vec![(name.clone(), resources)],
-            health: false,
-        }],
-        without_key: WithoutKey::ConnectAnyway,
-        earlier_failures: Vec::new(),
-    };
-    let mut to_ask = args.dead.clone();
-    for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
-        // A tiebreaker may have no xen-drbd, and DRBD shows that it does not run the domU.
-        if !(link.is_diskless && link.is_secondary()) {
-            to_ask.extend(link.hosts);
-        }
-    }
-    // A tiebreaker that sees the dead host prevents a promotion. A shared resource needs no
-    // promotion, so its tiebreakers are asked as witnesses instead.
-    let links = shared.flat_map(ResourceSnapshot::links);
-    let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
-    let mut fleet =
-        fleet::ask_with_optional_hosts(context.system, here, &request, &to_ask, &witnesses);
+    let mut fleet = ask_hosts(context, check, snapshot, &local, args)?;
     // The decision may first ask for witnesses. It is then made again with their answers.
     loop {
         silence::share_responses(context.system, &fleet, &args.dead);
@@ -87,4 +66,53 @@ pub(super) fn ask_hosts_and_plan(
             }
         }
     }
+}
+
+/// Gathers what this host shows of the domU, and asks the same of the hosts that are named as dead
+/// and of those that have its resources.
+fn ask_hosts(
+    context: Context<'_>,
+    check: &StartCheck<'_>,
+    snapshot: &DomuSnapshot,
+    local: &LocalFacts,
+    args: &FailoverArgs,
+) -> CommandResult<Fleet> {
+    let mut resources = local.disks.clone();
+    for resource in &snapshot.shared_replicas {
+        resources.push(resource.replica.resource.clone());
+    }
+    let mut here = own_inventory::for_start(context, check.host_state.clone(), &resources)?;
+    here.snapshots = vec![snapshot.clone()];
+    let request = FleetRequest {
+        scopes: vec![InventoryScope {
+            domus: vec![(snapshot.domu.clone(), resources)],
+            health: false,
+        }],
+        without_key: WithoutKey::ConnectAnyway,
+        earlier_failures: Vec::new(),
+    };
+    let mut to_ask = args.dead.clone();
+    for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
+        // A tiebreaker need not answer: it may have no xen-drbd, and DRBD shows that it does not
+        // run the domU.
+        let is_tiebreaker = link.is_diskless && link.is_secondary();
+        if !is_tiebreaker {
+            to_ask.extend(link.hosts);
+        }
+    }
+    // If a tiebreaker still sees the dead host, DRBD refuses to promote here. A shared resource
+    // needs no promotion and so lacks that protection. Its hosts, including the tiebreakers, are
+    // asked as witnesses instead.
+    let links = snapshot
+        .shared_replicas
+        .iter()
+        .flat_map(ResourceSnapshot::links);
+    let witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
+    Ok(fleet::ask_with_optional_hosts(
+        context.system,
+        here,
+        &request,
+        &to_ask,
+        &witnesses,
+    ))
 }

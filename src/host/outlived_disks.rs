@@ -1,5 +1,8 @@
 //! Records and finds the [`OutlivedDisk`]s of this host: failed disks of peers, without which a
 //! guest here has gone on running. The record shows a later start that the newest data is here.
+//!
+//! A note is a file in `/run` with DRBD's bitmap UUIDs for that peer, which tell since when this
+//! disk has been ahead of it. The note counts only while DRBD still shows the same UUIDs.
 
 use crate::core::dead_host::BitmapUuids;
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig, Role};
@@ -19,15 +22,16 @@ fn path(name: &ResourceName) -> PathBuf {
 pub(crate) fn record_failed_peer_disk(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     replica: &Replica,
 ) {
     if replica.role != Role::Primary {
         return;
     }
-    let Some(Ok(text)) =
-        inspect(system, version, file, replica).map(|disk| serde_json::to_vec(&disk))
-    else {
+    let Some(disk) = inspect(system, version, configured, replica) else {
+        return;
+    };
+    let Ok(text) = serde_json::to_vec(&disk) else {
         return;
     };
     let path = path(&replica.resource);
@@ -59,19 +63,19 @@ pub(crate) fn find(
     names.iter().filter_map(valid_note).collect()
 }
 
-/// The peer's failed disk. `None` unless the peer has lost its disk, and the one here has gone on
-/// without it.
+/// The peer's failed disk, as DRBD shows it now. `None` unless DRBD is 8.4 or 9, the peer has lost
+/// its disk, and the disk here has gone on without it.
 fn inspect(
     system: &dyn System,
     version: Option<DrbdVersion>,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     replica: &Replica,
 ) -> Option<OutlivedDisk> {
     let peer = peer_without_disk(replica)?;
     if !matches!(version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
         return None;
     }
-    let volumes = get_gi::uuids(system, file, peer);
+    let volumes = get_gi::uuids(system, configured, peer);
     let volumes = volumes.inspect_err(|why| system.log(&why.to_string()));
     Some(OutlivedDisk {
         resource: replica.resource.clone(),

@@ -5,7 +5,7 @@ use crate::cli::lifecycle::StartArgs;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{Domu, Fleet, Problem};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet, Problem};
 use crate::core::names::DomuName;
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::start::StartCause;
@@ -31,6 +31,8 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
     })
 }
 
+/// Starts the domU unless it runs already, here or elsewhere. In both cases it then records that
+/// the domU should run.
 fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let locked = LockedDomu::lock_known_and_not_migrating(context, name, "start")?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
@@ -38,13 +40,13 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     if let Some(domain) = domu.here().running_domain() {
         login_scope::move_domu_out_of_login_session(context.system, name, domain);
     }
-    let runner = domu
-        .current_host()
-        .filter(|on_host| on_host.running_domain().is_some() || on_host.is_rebooting());
-    // If this host has a domain of the domU that is not rebooting, the start below reports on it.
-    if let Some(on_host) =
-        runner.filter(|on_host| on_host.is_rebooting() || domu.here().domains.is_empty())
-    {
+    // The start is skipped for a domU that is rebooting, or that runs elsewhere and has no domain
+    // here. If it has a domain here, the start is tried, and reports on that domain itself.
+    let running_on = domu.current_host().filter(|on_host| {
+        on_host.is_rebooting()
+            || (on_host.running_domain().is_some() && domu.here().domains.is_empty())
+    });
+    if let Some(on_host) = running_on {
         context.out(msg!("{} is already running on {}.", name, on_host.host));
     } else {
         let change = changes(&domu, PlacementEvent::Starting);
@@ -53,7 +55,7 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         }
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        let answering: Vec<_> = domu.hosts[1..]
+        let answering: Vec<_> = other_hosts(&domu)
             .iter()
             .map(|on_host| on_host.host.clone())
             .collect();
@@ -69,8 +71,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         warn_if_not_at_home(context, &domu);
     }
 
-    // The mark is changed last: a start that was refused leaves the domU off.
     send_config(context, &fleet, &domu);
+    // The mark is changed last, so that a start that was refused leaves the domU off.
     let order = placement::stop_or_start_order(context, domu.here().host);
     let change = changes(&domu, PlacementEvent::Started(&order));
     let unsaved = placement::save(context.system, &change)?;
@@ -78,6 +80,11 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         marks::warn_of_unnotified(context, &domu, MarkingCommand::Start, &unsaved);
     }
     Ok(Exit::Done)
+}
+
+/// What the other hosts that have answered show of the domU. This host is the first of `hosts`.
+fn other_hosts<'a, 'fleet>(domu: &'a Domu<'fleet>) -> &'a [DomuOnHost<'fleet>] {
+    &domu.hosts[1..]
 }
 
 /// A better failure for a refused start, if another domain uses the domU's disk, as after a rename.
@@ -95,7 +102,7 @@ fn disk_in_use(context: Context<'_>, name: &DomuName, failure: &Failure) -> Opti
 }
 
 /// Warns if the domU was started on its standby. It has no entry there, so `migrate ALL` does not
-/// move it.
+/// move it. `domu` is from before the start.
 fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
     if let Some(home) = domu.home().filter(|home| !home.same_host(here.host))
@@ -111,9 +118,10 @@ fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
             Some(home) => home.how_to_receive(reverse),
             None => reverse.on(home),
         };
+        let indent = 2;
         context
             .console
-            .print_with_advice(To::Warning, &text, &[reverse], 2);
+            .print_with_advice(To::Warning, &text, &[reverse], indent);
     }
 }
 
@@ -123,17 +131,19 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;
     };
-    for there in domu.hosts[1..]
+    for there in other_hosts(domu)
         .iter()
         .filter_map(|on_host| on_host.snapshot)
     {
         let address = fleet.address_of(&there.host);
-        if !there.capabilities().supports(Ability::Lists)
-            && domu
-                .here()
-                .disks
-                .iter()
-                .all(|disk| disk.may_be_on(&there.host))
+        let takes_lists = there.capabilities().supports(Ability::Lists);
+        let is_standby = domu
+            .here()
+            .disks
+            .iter()
+            .all(|disk| disk.may_be_on(&there.host));
+        if !takes_lists
+            && is_standby
             && let Err(error) =
                 standby::configs::send_to(context.system, here, &mut there.clone(), address)
         {

@@ -82,7 +82,8 @@ pub(super) fn disconnect_for_move(
     Ok(())
 }
 
-/// Reconnects the third hosts, once the domU runs. `RestoreOptions` does that as well.
+/// Reconnects the third hosts, once the domU runs. It uses the action `RestoreOptions`, which
+/// includes that reconnect.
 pub(super) fn reconnect_after_move(
     context: Context<'_>,
     domu: &DomuName,
@@ -159,14 +160,14 @@ fn act(
     peer: &HostName,
     action: &Action,
 ) -> Result<(), Message> {
-    let cause = ActionContext {
+    let action_context = ActionContext {
         domu: domu.clone(),
         peer: peer.clone(),
         toolstack: context.toolstack,
         drbd: None,
         replicas: vec![],
     };
-    actions::perform_action(context.system, &cause, action)
+    actions::perform_action(context.system, &action_context, action)
 }
 
 /// Replaces the domU's entry in the state file. `None` removes it.
@@ -234,14 +235,14 @@ fn start(
     write_state_entry(context, domu, Some(claiming))?;
     let claim = starter.claim(check);
     let StartResult {
-        outcome: result,
+        outcome,
         save_error,
         ..
     } = starter.finish(wanted, claim);
     if let Some(why) = save_error {
         system.log(&why.english());
     }
-    match result {
+    match outcome {
         StartOutcome::Started(_) => Ok(entry),
         other => Err(other.evidence().to_message()),
     }

@@ -14,26 +14,26 @@ use std::time::Duration;
 /// rare that no migration waits for it.
 const WATCHING_TIME: Duration = Duration::from_secs(3);
 
-/// How long there may be no domain after a crash, with `on_crash="restart"`.
+/// How long `xl` may take to create a new domain for a crashed guest with `on_crash="restart"`.
 pub(crate) const RESTART_TIME: Duration = Duration::from_secs(5);
 
-/// Whether the domU has crashed on the target. `source` and `before` are the two hosts before the
-/// migration, `after` is the target after it, and `inspect` takes a new snapshot of the target.
+/// Whether the domU has crashed on the target. If the hosts differ in CPU or Xen, it waits for
+/// [`WATCHING_TIME`] and looks again. `source` is the source before the migration.
 pub(super) fn watch(
     context: Context<'_>,
     source: &DomuSnapshot,
-    before: &DomuSnapshot,
-    after: &DomuSnapshot,
-    inspect: impl FnOnce() -> Option<DomuSnapshot>,
+    target_before: &DomuSnapshot,
+    target_after: &DomuSnapshot,
+    inspect_target: impl FnOnce() -> Option<DomuSnapshot>,
 ) -> bool {
-    if has_crashed(before, after) {
+    if has_crashed(target_before, target_after) {
         return true;
     }
-    if after.running_domain().is_none() || !known_to_differ_in_cpu(source, before) {
+    if target_after.running_domain().is_none() || !known_to_differ_in_cpu(source, target_before) {
         return false;
     }
     context.sleep(WATCHING_TIME);
-    inspect().is_some_and(|later| has_crashed(before, &later))
+    inspect_target().is_some_and(|later| has_crashed(target_before, &later))
 }
 
 /// Reports the crash to a `migrate ALL` at once, so that it sends no more domUs there.
@@ -46,14 +46,14 @@ pub(crate) fn announce(context: Context<'_>, target: &DomuSnapshot) {
     }
 }
 
-/// Prints the crash, with advice for a person on `us`.
-pub(super) fn report(context: Context<'_>, target: &DomuSnapshot, us: &DomuSnapshot) {
+/// Prints the crash, with advice for a person on this host.
+pub(super) fn report(context: Context<'_>, target: &DomuSnapshot, here: &DomuSnapshot) {
     let (domu, to) = (&target.domu, &target.host);
     let see = Advice::See(format!("{} dmesg", target.toolstack)).on(to);
     context.err(msg!(
         "Migration failed: {} crashed when it arrived on {}.\n  {}",
         domu,
         to,
-        context.advice(&see, &us.host)
+        context.advice(&see, &here.host)
     ));
 }

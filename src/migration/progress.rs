@@ -25,10 +25,11 @@ pub(crate) struct Progress<'a> {
     pub pause: Option<Duration>,
     /// What went over the network, if the transport has reported it.
     pub wire_mib: Option<u64>,
-    /// Bytes of the last report.
+    /// How many bytes were sent by the last report. `None` before the first.
     sent: Option<u64>,
     meter: RateMeter,
     bar: ProgressBar,
+    /// Draws `bar`, which is added to it at the first report.
     bars: MultiProgress,
 }
 
@@ -58,7 +59,7 @@ impl<'a> Progress<'a> {
         let now = self.context.system.clock();
         let before = self.sent.unwrap_or(0);
         let bytes = bytes.max(before);
-        // In steps of 5 %, because each writes a file.
+        // The percentage is rounded down to steps of 5 %, because each change writes a file.
         let percent = |bytes: u64| bytes * 20 / memory.max(1) * 5;
         if percent(bytes) != percent(before) {
             last_migration::note_percent(self.context.system, &self.domu, percent(bytes).min(100));
@@ -121,8 +122,9 @@ pub(crate) fn format_pause(milliseconds: u32) -> Message {
     msg!("paused {}", pause::format_seconds(milliseconds))
 }
 
-/// Measures the copy from its first tenth to its last. That leaves out the waits before and after
-/// it, and is all that `reverse` learns from its peer: so both directions show the same rate.
+/// Measures the rate of the memory copy, from the first completed tenth of the memory to the last.
+/// That leaves out the waits before and after the copy. It counts whole tenths because `reverse`
+/// learns no more from its peer, and both directions should show the same rate.
 #[derive(Default)]
 struct RateMeter {
     first: Option<Reading>,
@@ -158,6 +160,7 @@ impl RateMeter {
 /// Formats a rate in MiB/s.
 pub(crate) fn format_rate(bytes: u64, seconds: f64) -> String {
     let rate = bytes as f64 / seconds.max(0.001) / 1_048_576.0;
+    // One decimal for a rate that would be printed as less than 10, and none otherwise.
     let digits = usize::from(rate < 9.95);
     format!("{rate:.digits$}")
 }

@@ -1,4 +1,13 @@
 //! `xen-migrate reverse DOMU`: asks the host that has the domU to send it back.
+//!
+//! [`run`] goes through these steps:
+//!
+//! 1. It inspects this host, and ends early if the domU is here already.
+//! 2. It finds the host that has the domU, which is then called the peer, or `there`.
+//! 3. It fetches the domU: [`fetch_live`], or [`fetch_cold`] with `--cold`.
+//! 4. It updates the files on this host and on the others: [`finish_arrival`].
+//!
+//! The functions at the end of the file explain why a domU cannot be fetched.
 
 use crate::cli::common::Verbosity;
 use crate::cli::xen_migrate::MigrateFlags;
@@ -45,8 +54,8 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
     conflicts::refuse_if_externally_managed(context.system, domu)?;
     let us = &hostname::host(context.system)?;
     let mut session = Session::start(context, us, domu, &format!("xen-migrate reverse {domu}"))?;
-    // The peer makes the checks. Only a dry run, a cold move and the plan of `--json` need their
-    // facts here.
+    // Usually the peer checks the migration, so brief snapshots are enough here. Only a dry run, a
+    // cold move and the plan of `--json` need full ones.
     let depth = if flags.dry_run || flags.cold || context.events.is_some() {
         SnapshotDepth::Full
     } else {
@@ -63,10 +72,9 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
     let hosts = hosts_to_ask(context, &host_state, &here)?;
     let found = find(context, &here, &hosts, early_answer)?;
     let there = &found.there;
-    // The first snapshot may have left out the disks, which matter only in these cases. Without a
-    // migration key the peer cannot look at this host, so both are checked from here.
-    let is_checked_here = flags.dry_run || there.capabilities().is_keyless();
-    if there.running_domain().is_none() || is_checked_here {
+    // The first snapshot may have left out the disks. They are needed to explain why the domU does
+    // not run, and to check the migration from here.
+    if there.running_domain().is_none() || is_checked_here(flags, there) {
         here = session.snapshot_from(&host_state)?;
     }
     if there.running_domain().is_none() {
@@ -81,46 +89,103 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
         return Err(Failure::new(Exit::Refused, objection.what).with_advice(objection.advice));
     }
     let ignored = precheck::ignored_checks(&here, Some(there), &flags.ignore);
-    let exit = if flags.cold {
-        let (source, target) = source_and_target(context, &host_state, &found)?;
-        let migration = migration_to_this_host(context, &source, us, Transfer::Cold);
-        if flags.dry_run {
-            return checks::dry_run(context, &source, Some(&target), &migration, &ignored);
-        }
-        checks::check(context, &source, Some(&target), &migration, &ignored)?;
-        let exit = cold::fetch(&session, &found.peer, &source, &target, &migration, flags)?;
-        replicas::renew_absence_proofs(context.system, &target);
-        exit
-    } else {
-        let options = options_for_peer(context, &host_state, there, &ignored, flags.max_pause);
-        if is_checked_here {
-            let options = migrate_options::check_from_peer(there.toolstack, &options)
-                .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
-            let (source, target) = source_and_target(context, &host_state, &found)?;
-            let migration =
-                migration_to_this_host(context, &source, us, Transfer::Live).with_options(&options);
-            let (target, ignored) = (Some(&target), &options.ignored_checks);
-            if flags.dry_run {
-                return checks::dry_run(context, &source, target, &migration, ignored);
-            }
-            checks::check(context, &source, target, &migration, ignored)?;
-        } else {
-            events::emit_plan(context, there, us, &[]);
-        }
-        migration::fail_if_move_cancelled(context, domu)?;
-        let mut recording = HistoryRecorder::begin(context, Operation::Reverse, domu)
-            .with_source(&there.host)
-            .with_target(us);
-        let request = FetchRequest {
-            options: &options,
-            timeout: flags.live_timeout(),
-        };
-        let fetched = fetch::fetch_live(&mut session, &here, &found, request, &mut recording);
-        recording.end_with(fetched)?
+    let facts = ReverseFacts {
+        us,
+        host_state: &host_state,
+        here: &here,
+        flags,
+        ignored: &ignored,
     };
-    if exit != Exit::Done {
-        return Ok(exit);
+    let exit = if flags.cold {
+        fetch_cold(context, &session, &found, &facts)?
+    } else {
+        fetch_live(context, &mut session, &found, &facts)?
+    };
+    if exit == Exit::Done && !flags.dry_run {
+        finish_arrival(context, &mut session, &found, &here);
     }
+    Ok(exit)
+}
+
+/// What this host knows when it begins to fetch the domU.
+struct ReverseFacts<'a> {
+    us: &'a HostName,
+    host_state: &'a HostState,
+    here: &'a DomuSnapshot,
+    flags: &'a MigrateFlags,
+    /// The checks that are not to prevent the migration.
+    ignored: &'a [Check],
+}
+
+/// Whether this host checks a live migration itself: for a dry run, and for a peer without a
+/// migration key, which cannot look at this host.
+fn is_checked_here(flags: &MigrateFlags, there: &DomuSnapshot) -> bool {
+    flags.dry_run || there.capabilities().is_keyless()
+}
+
+/// Checks the cold move to this host and does it. With `--dry-run` it only prints the steps.
+fn fetch_cold(
+    context: Context<'_>,
+    session: &Session<'_>,
+    found: &DomuSearchResult<'_>,
+    facts: &ReverseFacts<'_>,
+) -> CommandResult {
+    let (flags, ignored) = (facts.flags, facts.ignored);
+    let (source, target) = source_and_target(context, facts.host_state, found)?;
+    let migration = migration_to_this_host(context, &source, facts.us, Transfer::Cold);
+    if flags.dry_run {
+        return checks::dry_run(context, &source, Some(&target), &migration, ignored);
+    }
+    checks::check(context, &source, Some(&target), &migration, ignored)?;
+    let exit = cold::fetch(session, &found.peer, &source, &target, &migration, flags)?;
+    replicas::renew_absence_proofs(context.system, &target);
+    Ok(exit)
+}
+
+/// Has the peer migrate the domU live to this host. With `--dry-run` it only prints the steps.
+fn fetch_live(
+    context: Context<'_>,
+    session: &mut Session<'_>,
+    found: &DomuSearchResult<'_>,
+    facts: &ReverseFacts<'_>,
+) -> CommandResult {
+    let (us, host_state, flags) = (facts.us, facts.host_state, facts.flags);
+    let (domu, there) = (&facts.here.domu, &found.there);
+    let options = options_for_peer(context, host_state, there, facts.ignored, flags.max_pause);
+    if is_checked_here(flags, there) {
+        let checked = migrate_options::check_from_peer(there.toolstack, &options)
+            .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
+        let (source, target) = source_and_target(context, host_state, found)?;
+        let migration =
+            migration_to_this_host(context, &source, us, Transfer::Live).with_options(&checked);
+        let ignored = &checked.ignored_checks;
+        if flags.dry_run {
+            return checks::dry_run(context, &source, Some(&target), &migration, ignored);
+        }
+        checks::check(context, &source, Some(&target), &migration, ignored)?;
+    } else {
+        events::emit_plan(context, there, us, &[]);
+    }
+    migration::fail_if_move_cancelled(context, domu)?;
+    let mut recording = HistoryRecorder::begin(context, Operation::Reverse, domu)
+        .with_source(&there.host)
+        .with_target(us);
+    let request = FetchRequest {
+        options: &options,
+        timeout: flags.live_timeout(),
+    };
+    let fetched = fetch::fetch_live(session, facts.here, found, request, &mut recording);
+    recording.end_with(fetched)
+}
+
+/// Updates the files once the domU has arrived. `before` is this host before the migration.
+fn finish_arrival(
+    context: Context<'_>,
+    session: &mut Session<'_>,
+    found: &DomuSearchResult<'_>,
+    before: &DomuSnapshot,
+) {
+    let (domu, there) = (&before.domu, &found.there);
     // This host has a domU again, so it no longer counts as emptied. That also holds if `rebalance`
     // has asked for the migration.
     shutdown_mark::clear_emptied(context.system);
@@ -132,8 +197,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
     {
         context.warn(msg!("Warning: {}", why));
     }
-    clear_forwarding_entries(&mut session, &here, &found);
-    Ok(exit)
+    clear_forwarding_entries(session, before, found);
 }
 
 /// Runs `reverse DOMU` without options, as a part of another command.
@@ -143,15 +207,17 @@ pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandR
     })
 }
 
-/// Refuses if this host shuts down or is in maintenance.
+/// Refuses if this host shuts down or is in maintenance, unless this is a dry run.
 pub(crate) fn refuse_in_maintenance_or_shutdown(
     context: Context<'_>,
     flags: &MigrateFlags,
 ) -> Result<(), Failure> {
-    let Some(why) = maintenance::why_host_refuses_domus(context.system).filter(|_| !flags.dry_run)
-    else {
+    let Some(why) = maintenance::why_host_refuses_domus(context.system) else {
         return Ok(());
     };
+    if flags.dry_run {
+        return Ok(());
+    }
     let (condition, command) = match maintenance::description(context.system) {
         Some(_) => (msg!("it is over"), OwnCommand::EndMaintenance),
         None => (msg!("this host stays up"), OwnCommand::ReverseEvacuated),
@@ -161,7 +227,7 @@ pub(crate) fn refuse_in_maintenance_or_shutdown(
     if context.asked_by.is_none() {
         return Err(Failure::of_note(Exit::Refused, note));
     }
-    // The person reads this on another host.
+    // Another host has asked, and the person reads this there. So the advice names this host.
     let us = hostname::host(context.system)?;
     let advice = note.advice.into_iter().map(|advice| advice.on(&us));
     Err(Failure::with_subject(
@@ -211,7 +277,8 @@ fn clear_forwarding_entries(
     }
 }
 
-/// Inspects this host. If the state file has the domU on another one, that is asked meanwhile.
+/// Inspects this host. If the state file says that the domU is away, and there is a migration key,
+/// the host that has it is asked at the same time. Returns the inspection, and that host's answer.
 fn inspect_while_asking<'a>(
     session: &mut Session<'a>,
     depth: SnapshotDepth,
@@ -236,6 +303,8 @@ fn inspect_while_asking<'a>(
     (inspected, early_answer)
 }
 
+/// Reads the state of this host, and takes its snapshot of the domU. A brief one leaves out the
+/// disks if the domU is not here and DRBD has only one peer.
 fn inspect_here(
     session: &mut Session<'_>,
     depth: SnapshotDepth,
@@ -258,10 +327,11 @@ fn migration_to_this_host(
     us: &HostName,
     transfer: Transfer,
 ) -> Migration {
+    let is_reverse = true;
     Migration::planned(
         source,
         us,
-        true,
+        is_reverse,
         transfer,
         Moment::from(context.system.now()),
     )
@@ -277,7 +347,7 @@ fn source_and_target(
     let resources: Vec<_> = source.resources().cloned().collect();
     let mut target =
         host_state.snapshot(system, &source.domu, &resources, SnapshotPurpose::General)?;
-    // The lock is that of this process.
+    // This process holds the domU's lock itself, which must not count as an objection.
     target.locked_by = None;
     details::add_to_snapshots(
         system,
@@ -308,11 +378,13 @@ fn options_for_peer(
             checked.words
         }
         Some(Err(bad)) => {
-            let own = entry.map(|entry| migrate_options::check(toolstack, &entry.options));
+            let checked_as_own =
+                entry.map(|entry| migrate_options::check(toolstack, &entry.options));
             let written =
                 entry.and_then(|entry| migrate_options::written_max_pause(&entry.options));
             max_pause = max_pause.or(written.and_then(|time| time.parse().ok()));
-            if let Some(Ok(_)) = own {
+            // Options that are valid, but not for a peer, are no mistake and get no warning.
+            if let Some(Ok(_)) = checked_as_own {
                 context.step(msg!("options of the entry are ignored: {}", bad));
             } else {
                 context.warn(msg!("Warning: options of the entry are ignored: {}", bad));

@@ -14,8 +14,9 @@ pub(crate) enum SourceAddressError {
     Other(String),
 }
 
-/// The address that the ssh config binds to, or else the source of the route to each address of the
-/// peer. ssh tries them all, and takes the first at which an sshd listens.
+/// The addresses from which ssh may connect to the peer. If the ssh config binds to an address, it
+/// is that one. Otherwise there is one for each address of the peer, taken from the route to it:
+/// ssh tries all of the peer's addresses, and uses the first at which an sshd listens.
 pub(crate) fn source_addresses(
     system: &dyn System,
     peer: &HostName,
@@ -54,6 +55,7 @@ fn resolve(system: &dyn System, name: &str) -> Result<Vec<IpAddr>, SourceAddress
     Ok(unique(addresses))
 }
 
+/// The address from which this host reaches `address`: the word after `src` in `ip route get`.
 fn source_towards(system: &dyn System, address: IpAddr) -> Result<IpAddr, String> {
     let call = Call::new("ip", ["-o", "route", "get", &address.to_string()]);
     let route = system.run(&call).map_err(|error| error.to_string())?;

@@ -1,6 +1,10 @@
 //! Tells what kind of line a peer has printed during a long command, such as a step or progress. A
 //! peer tags its lines if it is asked to. Those of an older release are recognised by their English
 //! text.
+//!
+//! The kind is a [`To`], which says where the line is to be shown here. A **tag** is a word before
+//! the text, with its figures after commas: `@progress,1024,4096 TEXT`. [`add_tags`] writes it on
+//! the peer, and [`split_tag`] reads it here. [`classify_untagged`] is for the older releases.
 
 use crate::core::names::join;
 use crate::core::names::{DomuName, HostName};
@@ -23,7 +27,7 @@ pub(crate) fn add_tags(to: To, text: &str) -> String {
     join(text.lines().map(|line| format!("{tag} {line}")), "\n")
 }
 
-/// What a line of a peer with tags is, and its text.
+/// Splits a line into its kind and its text. A line without a known tag counts as an error message.
 pub(super) fn split_tag(line: &str) -> (To, &str) {
     let read = line
         .split_once(' ')
@@ -32,7 +36,7 @@ pub(super) fn split_tag(line: &str) -> (To, &str) {
 }
 
 fn of_tag(tag: &str) -> Option<To> {
-    // Far above any memory, and small enough to calculate with.
+    // The limit is far above any size of memory, and keeps later calculations from overflowing.
     let number = |word: &str| word.parse::<u64>().ok().filter(|n| *n < 1 << 56);
     Some(match tag.split(',').collect::<Vec<_>>()[..] {
         ["@step"] => To::Step,
@@ -53,7 +57,7 @@ fn of_tag(tag: &str) -> Option<To> {
     })
 }
 
-/// What a line of an older peer is. `hosts`: source and target.
+/// The kind of a line from an older peer, by its text. `hosts` are the source and the target.
 pub(super) fn classify_untagged(line: &str, domu: &DomuName, hosts: &[&HostName]) -> To {
     if let Some((sent_mib, wire_mib)) = totals(line) {
         return To::CopyTotals { sent_mib, wire_mib };
@@ -68,7 +72,7 @@ pub(super) fn classify_untagged(line: &str, domu: &DomuName, hosts: &[&HostName]
         word.parse()
             .is_ok_and(|named: HostName| hosts.iter().any(|host| host.same_host(&named)))
     };
-    // `web: dom0-beta -> dom0-alpha`, `  dom0-beta: copying memory`
+    // A step looks like `web: dom0-beta -> dom0-alpha` or `  dom0-beta: copying memory`.
     let is_step = match line.split_once(": ") {
         Some((word, rest)) if word == domu.as_str() => rest
             .split_once(" -> ")
@@ -94,11 +98,13 @@ fn progress(text: &str, domu: &DomuName) -> Option<(u64, u64)> {
         .strip_prefix(": ")?;
     let (percent, rest) = rest.split_once(" % of ")?;
     let (mib, _) = rest.split_once(" MiB")?;
+    // The limits keep the figures of a faulty peer from overflowing below.
     let (percent, mib) = (
         percent.parse::<u64>().ok().filter(|p| *p <= 100)?,
         mib.parse::<u64>().ok().filter(|m| *m < 1 << 40)?,
     );
-    Some(((mib << 20) / 100 * percent, mib << 20))
+    let memory_bytes = mib << 20;
+    Some((memory_bytes / 100 * percent, memory_bytes))
 }
 
 #[cfg(test)]

@@ -1,5 +1,15 @@
-//! Runs a receiving `xl` between the standard streams of this process, see
-//! [`System::relay`].
+//! Runs the receiving `xl` on the target of a live migration, and passes on all that it exchanges
+//! with the source (see [`System::relay`]). There are two directions, and [`relay`] serves both in
+//! one thread:
+//!
+//! * [`MemoryStream`], from the source to xl: the guest's memory, and then the permission to run
+//!   the domU here.
+//! * [`Answers`], from xl to the source: a banner, a message that xl is ready, and a report whether
+//!   the domU runs. Receipts may be added, which tell the source how much has reached xl.
+//!
+//! At each [`StreamStage`] the relay waits for the **gate**, a callback in which the caller can act
+//! or stop the migration. To stop, the relay drops the `MemoryStream`. That closes xl's standard
+//! input, and xl destroys its domain.
 //!
 //! Only the headers of the memory stream are read. The kernel moves the memory itself from one pipe
 //! to the other (splice(2)).
@@ -36,6 +46,7 @@ pub(crate) fn standard_streams(call: &Call) -> Result<(File, File), CallError> {
     streams.map_err(|why| process::not_started(call, &why))
 }
 
+/// Relays a plain memory stream. `input` comes from the source, and `answers` goes to it.
 pub(crate) fn relay_between(
     real: &RealSystem,
     call: &Call,
@@ -46,6 +57,8 @@ pub(crate) fn relay_between(
     relay(real, call, input, Answers::to(answers), gate)
 }
 
+/// Relays a memory stream that comes in frames: decodes them, and sends receipts. If a frame is
+/// bad, the `stderr` of the result says so.
 pub(crate) fn relay_frames_between(
     real: &RealSystem,
     call: &Call,
@@ -77,14 +90,14 @@ fn relay(
     let mut command = process::command(real, call)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = process::spawn(real, call, &mut command)?;
-    let exit = process::exit_fd(&child);
+    let exit_fd = process::exit_fd(&child);
     let mut memory = child.stdin.take().map(|xl| MemoryStream::new(input, xl));
     answers.from = child.stdout.take();
     let mut last_heard = now();
     let mut is_cancelled = false;
     let status = loop {
-        // The sender's silence counts only while xl takes data. Otherwise, as when xl receives
-        // another domU first, the sender has to wait.
+        // The source's silence counts only while xl takes data. While the pipe to xl is full, as
+        // when xl receives another domU first, the source cannot send.
         let is_senders_turn = memory
             .as_ref()
             .is_some_and(|stream| stream.room != PipeRoom::Awaited);
@@ -98,7 +111,7 @@ fn relay(
                 .from
                 .as_ref()
                 .map(|from| (from.as_fd(), PollFlags::IN)),
-            exit.as_ref().map(|exit| (exit.as_fd(), PollFlags::IN)),
+            exit_fd.as_ref().map(|fd| (fd.as_fd(), PollFlags::IN)),
         ];
         let [has_memory, has_answer, has_ended] =
             wait_for(fds, is_senders_turn.then_some(silence_left));
@@ -119,8 +132,8 @@ fn relay(
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
         }
-        // SIGINT and SIGTERM cancel the migration only until the memory is complete. Until then,
-        // the source goes on with the domU if the stream ends.
+        // SIGINT and SIGTERM cancel the migration only while the memory is being copied and xl has
+        // not said that it is ready. Until then, the source keeps the domU if the stream ends.
         let is_copying = memory
             .as_ref()
             .is_some_and(|stream| stream.progress == StreamProgress::Copying);
@@ -132,22 +145,13 @@ fn relay(
         if let Some(memory) = &memory {
             answers.send_due_receipts(memory.bytes_to_xl);
         }
-        if (has_ended || exit.is_none())
+        if (has_ended || exit_fd.is_none())
             && let Some(status) = process::exit_status(call, &mut child)?
         {
             break status;
         }
     };
-    // The last answers may still be in the pipe; xl's monitor has other outputs, and does not keep
-    // it open. As xl has ended, it is not ready, whatever it has said, so the gate here is always
-    // `Stop`.
-    let until = now() + real.timeouts.late_output;
-    while let Some(from) = &answers.from
-        && now() < until
-        && is_readable(iter::once(from.as_fd()), until.duration_since(now())) == Ok(true)
-    {
-        answers.copy(&mut |_| Flow::Stop);
-    }
+    copy_last_answers(real, &mut answers);
     let mut output = process::output(status, Vec::new(), Vec::new());
     if is_cancelled {
         output.stderr = STOPPED_AS_ASKED.to_string();
@@ -155,7 +159,21 @@ fn relay(
     Ok(output)
 }
 
-/// Waits for one of these, and tells which are ready or closed.
+/// Copies the answers that are still in the pipe when xl has ended. The monitor process that xl
+/// leaves behind has other outputs, so it does not keep the pipe open.
+fn copy_last_answers(real: &RealSystem, answers: &mut Answers) {
+    let until = now() + real.timeouts.late_output;
+    while let Some(from) = &answers.from
+        && now() < until
+        && is_readable(iter::once(from.as_fd()), until.duration_since(now())) == Ok(true)
+    {
+        // An xl that has ended is not ready, whatever it has said, so this gate always stops.
+        answers.copy(&mut |_| Flow::Stop);
+    }
+}
+
+/// Waits until one of these descriptors is ready or closed, and tells for each whether it is. An
+/// entry that is `None` is never ready.
 fn wait_for<const N: usize>(
     fds: [Option<(BorrowedFd<'_>, PollFlags)>; N],
     limit: Option<Duration>,
@@ -185,7 +203,7 @@ fn wait_for<const N: usize>(
 struct MemoryStream {
     from: File,
     xl: ChildStdin,
-    stream: StreamParser,
+    parser: StreamParser,
     progress: StreamProgress,
     room: PipeRoom,
     /// How many bytes have gone to xl.
@@ -224,13 +242,14 @@ impl MemoryStream {
         MemoryStream {
             from,
             xl,
-            stream: StreamParser::default(),
+            parser: StreamParser::default(),
             progress: StreamProgress::Copying,
             room: PipeRoom::Unknown,
             bytes_to_xl: 0,
         }
     }
 
+    /// What to wait for next: room in the pipe to xl, or else bytes from the source.
     fn poll_target(&self) -> (BorrowedFd<'_>, PollFlags) {
         match self.room {
             PipeRoom::Awaited => (self.xl.as_fd(), PollFlags::OUT),
@@ -239,7 +258,7 @@ impl MemoryStream {
     }
 
     /// Moves the next part of the stream, once the descriptor of [`MemoryStream::poll_target`] is
-    /// ready. `None`: the stream ends here.
+    /// ready. Returns `Some(())` if the stream goes on, and `None` if it ends here.
     fn copy(&mut self, gate: &mut Gate<'_>) -> Option<()> {
         if self.room == PipeRoom::Awaited {
             self.room = PipeRoom::Available;
@@ -247,7 +266,8 @@ impl MemoryStream {
         }
         let mut buffer = [0; 4096];
         let mut max_length = buffer.len();
-        let body = self.stream.bytes_until_header();
+        // The bytes up to the next header need not be read, so they are spliced.
+        let body = self.parser.bytes_until_header();
         if self.progress == StreamProgress::Copying && body > 0 {
             let count = usize::try_from(body).map_or(PIPE_SIZE, |body| body.min(PIPE_SIZE));
             max_length = max_length.min(count);
@@ -256,7 +276,7 @@ impl MemoryStream {
                 Ok(0) => return None,
                 Ok(count) => {
                     self.room = PipeRoom::Unknown;
-                    self.stream.skip(count as u64);
+                    self.parser.skip(count as u64);
                     self.bytes_to_xl += count as u64;
                     return Some(());
                 }
@@ -271,6 +291,7 @@ impl MemoryStream {
                 Err(_) => return None,
             }
         }
+        // Anything else is read and then written, once the pipe to xl is known to have room.
         if self.room == PipeRoom::Unknown {
             self.room = PipeRoom::Awaited;
             return Some(());
@@ -292,12 +313,13 @@ impl MemoryStream {
                 self.progress = StreamProgress::Permitted;
                 may_go_on(StreamStage::PermissionToRun)?;
             }
+            // The parser takes the bytes up to the next point at which the gate has to be asked.
             let (length, mark) = match self.progress {
                 StreamProgress::LastByte => (1, None),
-                _ => self.stream.feed(rest),
+                _ => self.parser.feed(rest),
             };
-            let (now, later) = rest.split_at(length);
-            self.xl.write_all(now).ok()?;
+            let (part, later) = rest.split_at(length);
+            self.xl.write_all(part).ok()?;
             self.bytes_to_xl += length as u64;
             match mark {
                 Some(StreamMark::UnknownFormat) => may_go_on(StreamStage::UnknownFormat)?,
@@ -349,11 +371,12 @@ impl Answers {
         }
     }
 
-    /// Sends the receipts that are due when so many bytes have gone to xl.
-    fn send_due_receipts(&mut self, passed: u64) {
+    /// Sends the receipts that are due when `bytes_to_xl` have gone to xl. They are sent only
+    /// between the banner and the message that xl is ready.
+    fn send_due_receipts(&mut self, bytes_to_xl: u64) {
         while let Some(sent) = &mut self.receipts_sent
             && self.next == ReceiverAnswer::Ready
-            && *sent < passed / BYTES_PER_RECEIPT
+            && *sent < bytes_to_xl / BYTES_PER_RECEIPT
         {
             *sent += 1;
             if self.to.write_all(&[RECEIPT]).is_err() {
@@ -362,7 +385,8 @@ impl Answers {
         }
     }
 
-    /// Copies what is there. [`Flow::Stop`]: the source must not hear that xl is ready.
+    /// Copies what xl has written to the source, and asks the gate before it passes on that xl is
+    /// ready. Returns [`Flow::Stop`] if the gate has refused that.
     fn copy(&mut self, gate: &mut Gate<'_>) -> Flow {
         let mut buffer = [0; 4096];
         let count = match self.from.as_mut().map(|from| from.read(&mut buffer)) {

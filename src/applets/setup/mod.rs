@@ -1,5 +1,10 @@
 //! `xen-migrate setup HOST`: creates the migration key, shows or installs the line for the peer's
 //! authorized_keys, and tests the connection.
+//!
+//! The **line** is the entry of authorized_keys that admits this host's key, only from its
+//! addresses and only to run `migrate2`. Without `--install` it is printed for the operator to add.
+//! With `--install` it is added over root's own ssh login ([`on_peer`]), and the peer's key is
+//! installed here as well ([`way_back`]).
 
 mod key;
 mod on_peer;
@@ -30,16 +35,21 @@ fn program_on_peer(args: &SetupArgs) -> String {
     args.program.clone().unwrap_or_else(program_here)
 }
 
-/// The path of `xen-migrate` on this host: the link beside this executable if that is in a `bin` or
-/// `sbin` folder, and otherwise [`PROGRAM`].
+/// The path of `xen-migrate` on this host: the link beside this executable, or else [`PROGRAM`].
 fn program_here() -> String {
-    let here = || {
-        let executable = std::env::current_exe().ok()?;
-        let folder = executable.parent().filter(|path| path.ends_with("bin"))?;
-        let link = folder.join("xen-migrate");
-        plain_path(link.to_str().filter(|_| link.exists())?).ok()
-    };
-    here().unwrap_or_else(|| PROGRAM.to_string())
+    link_beside_executable().unwrap_or_else(|| PROGRAM.to_string())
+}
+
+/// The path of `xen-migrate` in the folder of this executable. `None` unless that folder is named
+/// `bin`, the link exists, and its path needs no quotes in a shell.
+fn link_beside_executable() -> Option<String> {
+    let executable = std::env::current_exe().ok()?;
+    let folder = executable.parent()?;
+    let link = folder.join("xen-migrate");
+    if !folder.ends_with("bin") || !link.exists() {
+        return None;
+    }
+    plain_path(link.to_str()?).ok()
 }
 
 /// This command, for a person to repeat it.
@@ -53,6 +63,8 @@ fn command_to_repeat(args: &SetupArgs) -> String {
     command
 }
 
+/// Makes sure that there is a key and tries it on the peer. What follows depends on the answer.
+/// With `--renamed-from`, it handles the renaming of a host instead.
 pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     if let Some(old) = &args.renamed_from {
         return rename::run(
@@ -66,21 +78,21 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     let (system, peer) = (context.system, &args.host);
     let us = ping::own_name_unless_peer(system, peer)?;
     status_file::ensure_duplicate(system).map_err(failed)?;
-    let public = key::ensure_public_key(context, &us, &args.key_type)?;
+    let public_key = key::ensure_public_key(context, &us, &args.key_type)?;
     let answer = RemoteHost::new(system, &us, peer).ping();
     // With --from or --program the operator wants a certain line, so the one on the peer is
     // compared with it even if the key works already.
-    let is_new_line = args.install && (args.from.is_some() || args.program.is_some());
+    let wants_certain_line = args.install && (args.from.is_some() || args.program.is_some());
     match answer {
-        Ok(_) if !is_new_line => report_working_key(context, args, &us),
+        Ok(_) if !wants_certain_line => report_working_key(context, args, &us),
         Err(error) if error.fault == PeerFault::Unreachable(ssh::SshFailure::NoSuchHost) => {
             Err(ping::failure_with_name_suggestion(system, peer, error))
         }
         Err(error) if !args.install => {
-            let line = line_for_peer(context, args, &us, &public)?;
+            let line = line_for_peer(context, args, &us, &public_key)?;
             Err(print_manual_steps(context, args, &us, &line, &error))
         }
-        _ => install(context, args, &us, &public),
+        _ => install(context, args, &us, &public_key),
     }
 }
 
@@ -103,11 +115,16 @@ fn report_working_key(context: Context<'_>, args: &SetupArgs, us: &HostName) -> 
 }
 
 /// Installs and tests the keys for both directions.
-fn install(context: Context<'_>, args: &SetupArgs, us: &HostName, public: &str) -> CommandResult {
+fn install(
+    context: Context<'_>,
+    args: &SetupArgs,
+    us: &HostName,
+    public_key: &str,
+) -> CommandResult {
     let peer = &args.host;
-    let line = line_for_peer(context, args, us, public)?;
+    let line = line_for_peer(context, args, us, public_key)?;
     let root = RootLogin::find_route(context.system, peer);
-    on_peer::install(context, args, &root, &line, public)?;
+    on_peer::install(context, args, &root, &line, public_key)?;
     ping::print_ping_line(context, us);
     let answer = RemoteHost::new(context.system, us, peer).ping();
     if let Err(error) = &answer
@@ -125,7 +142,7 @@ fn line_for_peer(
     context: Context<'_>,
     args: &SetupArgs,
     us: &HostName,
-    public: &str,
+    public_key: &str,
 ) -> CommandResult<String> {
     let from = match &args.from {
         Some(addresses) => addresses.clone(),
@@ -133,7 +150,7 @@ fn line_for_peer(
     };
     let command = format!("{} migrate2 --peer {us}", program_on_peer(args));
     Ok(format!(
-        "from=\"{from}\",restrict,command=\"{command}\" {public}"
+        "from=\"{from}\",restrict,command=\"{command}\" {public_key}"
     ))
 }
 
@@ -153,7 +170,8 @@ fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String>
     }
 }
 
-/// Shows what the operator has to do for a key that does not work, without `--install`.
+/// Shows what the operator has to do for a key that does not work, without `--install`. Returns the
+/// failure with which the command ends.
 fn print_manual_steps(
     context: Context<'_>,
     args: &SetupArgs,
@@ -185,9 +203,11 @@ fn print_manual_steps(
         OwnCommand::Setup(us.as_str())
     );
     context.console.print_message(To::Out, &others);
-    cause
-        .into_iter()
-        .fold(not_accepted(peer, error), Failure::with_cause)
+    let failure = not_accepted(peer, error);
+    match cause {
+        Some(cause) => failure.with_cause(cause),
+        None => failure,
+    }
 }
 
 fn not_accepted(peer: &HostName, error: &PeerError) -> Failure {

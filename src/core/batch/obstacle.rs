@@ -1,5 +1,5 @@
-//! Whether what keeps a domU from migrating can end without a person. Only that is worth holding up
-//! a shutdown for.
+//! Decides whether an objection to a migration may go away without a person's help, as a resync or
+//! a reboot of the guest does. A host that is evacuated delays its shutdown only for those.
 
 use crate::core::fleet::is_resyncing;
 use crate::core::migration::precheck::{Check, Objection};
@@ -12,8 +12,8 @@ pub(crate) fn is_temporary(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
 ) -> bool {
-    // Never wait for a target that shuts down or is in maintenance. This is read from the snapshot,
-    // because a lock or an interrupted migration hides the objection that says so.
+    // Never wait for a target that shuts down or is in maintenance. The snapshot is asked
+    // instead of the objection, because the checks report a lock or an interrupted migration first.
     if target.shutting_down || target.maintenance.is_some() {
         return false;
     }
@@ -38,10 +38,13 @@ fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
     recovers
 }
 
+/// Whether the guest has shut down for a reboot, and the `xl` process that will restart it is still
+/// there.
 fn is_rebooting(source: &DomuSnapshot) -> bool {
     source
         .domain_named(DomainNameKind::Plain)
-        .is_some_and(|copy| {
-            copy.domain.state.shutdown == Some(ShutdownReason::Reboot) && !copy.has_lost_xl_monitor
+        .is_some_and(|guest| {
+            guest.domain.state.shutdown == Some(ShutdownReason::Reboot)
+                && !guest.has_lost_xl_monitor
         })
 }

@@ -29,8 +29,9 @@ pub struct DomuConfig {
     /// The disks, in the order of the file.
     pub disks: Vec<DomainDisk>,
     pub settings: Settings,
-    /// The bridges of the network cards. Only `xl` reports this field and the next.
+    /// The bridges of the network cards. Only `xl` reports them.
     pub bridges: Vec<String>,
+    /// What else the domU needs on a host. Only `xl` reports it.
     pub needs: Needs,
 }
 
@@ -45,35 +46,45 @@ pub struct DomuConfig {
 /// xendomains takes every file of its directory, so a domU is disabled there by moving its file
 /// away. Here renaming it is enough.
 pub(crate) fn is_config_file_name(name: &str) -> bool {
-    const ENDS: &str = "~ # .bak .backup .bck .bkp .orig .old .prev .copy .new .rej .save .sav \
-        .swp .swo .swn .swx .tmp .temp .part .disabled .disable .hidden .off .sxp .xml .lock .pid \
-        .gz .bz2 .xz .zst .zip .tar";
-    const CONFIGS: [&str; 2] = [".cfg", ".conf"];
-    const MIDDLES: [&str; 3] = [".dpkg-", ".ucf-", ".rpm"];
+    const REFUSED_ENDINGS: &str = "~ # .bak .backup .bck .bkp .orig .old .prev .copy .new .rej \
+        .save .sav .swp .swo .swn .swx .tmp .temp .part .disabled .disable .hidden .off .sxp .xml \
+        .lock .pid .gz .bz2 .xz .zst .zip .tar";
     let lower = name.to_ascii_lowercase();
-    let packaged = MIDDLES.iter().any(|middle| {
-        lower.rsplit_once(middle).is_some_and(|(_, rest)| {
-            !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_lowercase())
-        })
-    });
-    !name.is_empty()
+    let is_plain_name = !name.is_empty()
         && !name.starts_with(['.', '#', '~'])
         && !name.contains('/')
-        && !name.chars().any(char::is_control)
-        && !ENDS.split(' ').any(|end| lower.ends_with(end))
-        && !packaged
-        && !CONFIGS.iter().any(|end| {
-            lower
-                .match_indices(end)
-                .any(|(at, end)| continues_after_extension(&lower[at + end.len()..]))
-        })
-        && lower != "readme"
-        && !lower.starts_with("readme.")
+        && !name.chars().any(char::is_control);
+    let has_refused_ending = REFUSED_ENDINGS.split(' ').any(|end| lower.ends_with(end));
+    let is_readme = lower == "readme" || lower.starts_with("readme.");
+    is_plain_name
+        && !has_refused_ending
+        && !is_left_by_package_manager(&lower)
+        && !continues_after_extension(&lower)
+        && !is_readme
 }
 
-/// Whether the name continues after `.cfg` or `.conf`, and not only with letters (`.config`).
-fn continues_after_extension(rest: &str) -> bool {
-    rest.starts_with(|c: char| !c.is_alphanumeric()) && rest != ".cfg" && rest != ".conf"
+/// Whether the name ends like `web.dpkg-old`, `web.ucf-dist` or `web.rpmsave`.
+fn is_left_by_package_manager(name: &str) -> bool {
+    [".dpkg-", ".ucf-", ".rpm"].iter().any(|marker| {
+        name.rsplit_once(marker).is_some_and(|(_, rest)| {
+            !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_lowercase())
+        })
+    })
+}
+
+/// Whether the name continues after `.cfg` or `.conf`, as `web.cfg.1` does. A longer word
+/// (`web.config`) does not count, and neither does a second extension (`web.conf.cfg`).
+fn continues_after_extension(name: &str) -> bool {
+    const EXTENSIONS: [&str; 2] = [".cfg", ".conf"];
+    for extension in EXTENSIONS {
+        for (at, _) in name.match_indices(extension) {
+            let rest = &name[at + extension.len()..];
+            if rest.starts_with(|c: char| !c.is_alphanumeric()) && !EXTENSIONS.contains(&rest) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 #[cfg(test)]

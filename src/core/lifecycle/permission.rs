@@ -1,5 +1,12 @@
 //! Decides which [`LifecycleRequest`] a peer may make on this host. A request is judged by what
 //! this host shows, and not by what the peer says.
+//!
+//! These are the requests behind `stop`, `start`, `forget`, a takeover and a cold move. The usual
+//! rule is that a peer may act only on a domU that [`belongs_to`] it.
+//!
+//! [`permit`] and [`permit_config`] run on the host that gets the request. [`refusal_to_boot`] and
+//! [`refusal_to_halt`] apply the same rules on the host that will ask, so that a cold move is
+//! refused before the domU is shut down.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -21,11 +28,12 @@ pub(crate) fn permit(
     here: &DomuSnapshot,
     peer: &HostName,
 ) -> Result<(), Message> {
-    let moves_with_peer = |state: fn(MigrationState) -> bool| {
-        let entry = here.state_entry.as_ref();
-        entry.is_some_and(|entry| state(entry.state) && entry.host.same_host(peer))
-    };
-    let is_leaving = moves_with_peer(|state| state == MigrationState::Leaving);
+    let entry_with_peer = here
+        .state_entry
+        .as_ref()
+        .filter(|entry| entry.host.same_host(peer));
+    let state_with_peer = entry_with_peer.map(|entry| entry.state);
+    let is_leaving = state_with_peer == Some(MigrationState::Leaving);
     let is_permitted = match request {
         // Any host with the disks may note a `start` of a domU that is not stopped, because that
         // changes nothing.
@@ -49,18 +57,20 @@ pub(crate) fn permit(
                 && !here.is_at_home();
             (is_gone && here.read_errors.is_empty()) || belongs_to(here, peer)
         }
-        // The source may be asked to start it again. On the target the state entry is not enough,
-        // because any peer can announce a migration.
+        // The source of a failed move may be asked to start the domU again. On the target, an entry
+        // that announces the move is not enough, because any peer can have such an entry written.
         LifecycleRequest::BootForColdMove(_) => {
-            let is_announced = moves_with_peer(MigrationState::is_incoming);
+            let is_announced = state_with_peer.is_some_and(MigrationState::is_incoming);
             is_leaving || (is_announced && may_come_from(here, peer))
         }
+        // The domU must have gone from here, and DRBD must show that the peer has its disks in use.
         LifecycleRequest::ConfirmColdMove => {
             is_leaving && here.domains.is_empty() && is_used_by(here, peer)
         }
         LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
             here.domains.is_empty() && peer_has_all_resources(here, peer)
         }
+        // Only a host that has the domU, and is not its home, can keep it in place of the home.
         LifecycleRequest::TakeOver(_) => {
             let is_away_from_home =
                 here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
@@ -104,9 +114,10 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
 }
 
-/// Whether the domU may come from the peer, which must have its resources. Unless the domU is a
-/// visitor or was asked back, an own entry in the table here must also list that peer. A visitor's
-/// entry does not count, because it only says where to forward it.
+/// Whether the domU may come from the peer in a cold move. It must not be off, and the peer must
+/// have all of its resources. If the table here has the domU as its own, that entry must also list
+/// the peer, with two exceptions: the domU was asked back, or it comes as a visitor. For a visitor,
+/// an entry only says where to forward it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
     let entry = here.state_entry.as_ref();
     let returns = entry.map(|entry| entry.state) == Some(MigrationState::Returning);
@@ -117,7 +128,7 @@ fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
         && (returns || is_visitor || !own_entry_excludes(here, peer))
 }
 
-/// Why the peer would refuse its part of a cold move that `source` sends to `target`.
+/// Why `target` would refuse to start the domU in a cold move from `source`.
 pub(crate) fn refusal_to_boot(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -135,6 +146,7 @@ pub(crate) fn refusal_to_boot(
         home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
         ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
     });
+    // An older release makes no exception for a visitor.
     let is_too_old = !target.capabilities().supports(Ability::ColdVisitWithEntry)
         && own_entry_excludes(target, from);
     if may_come_from(&announced, from) && !is_too_old {
@@ -149,7 +161,7 @@ pub(crate) fn refusal_to_boot(
     Some(Objection::new(Check::Host, what, Advice::Do(advice)))
 }
 
-/// Why the source would refuse its part of a cold move that `target` asks for.
+/// Why `source` would refuse to shut the domU down for a cold move that `target` asks for.
 pub(crate) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
     if belongs_to(source, target) {
         return None;
@@ -182,14 +194,15 @@ fn peer_has_all_disks(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// Whether the peer has all resources of the domU, with or without a disk of its own.
 fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let mut files = here
+    let mut configs = here
         .all_replicas()
         .map(|resource| &resource.configured)
         .peekable();
-    files.peek().is_some() && files.all(|file| file.has_host(peer))
+    configs.peek().is_some() && configs.all(|config| config.has_host(peer))
 }
 
-/// Whether DRBD shows that the peer is Primary. On a shared resource it can show no more than that.
+/// Whether DRBD shows the peer as Primary on a resource of the domU. A shared resource is Primary
+/// whether or not the domU runs there, so it counts only if the domU has no other kind.
 fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
     let replicas = if here.is_shared_only() {
         &here.shared_replicas

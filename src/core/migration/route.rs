@@ -1,5 +1,9 @@
 //! Decides to which hosts a domU may migrate from here, with which options, and where its home is
 //! then.
+//!
+//! A domU normally goes to the hosts of its entry in the table. One that is not at home, because it
+//! is visiting or was taken over, also has a **way back**. That is its route if it has no entry
+//! here, and it may always be sent there by name.
 
 use crate::core::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::migrate_tab::TableEntry;
@@ -21,9 +25,9 @@ pub(crate) struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// The route by the domU's entry in the table; a visitor without one goes back. `None`: it has
-    /// nowhere to go. A domU that was taken over may go to the `fallback_hosts`: its home, and
-    /// then the other hosts with its disks.
+    /// The route of a domU, from its entries in the table and in the state file. `None`: it has
+    /// nowhere to go. `fallback_hosts` are for a domU that was taken over: its home, and then the
+    /// other hosts with its disks.
     pub(crate) fn of(
         us: &HostName,
         entry: Option<&'a TableEntry>,
@@ -46,7 +50,7 @@ impl<'a> Route<'a> {
             |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
         let entry = entry.filter(|entry| way_back.is_empty() || !names_this_host(entry));
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
-        // The host that has the domU already is asked first.
+        // If the domU is away already, the host that it went to comes first.
         if let Some(away) =
             state_entry.filter(|state_entry| state_entry.state == MigrationState::Away)
         {
@@ -72,7 +76,8 @@ impl<'a> Route<'a> {
         })
     }
 
-    /// The options of `xl migrate`. A cold move does not run that, so a wrong one does not matter.
+    /// The checked options for `xl migrate`: those of the entry, or else the defaults. A cold move
+    /// does not run that command, so it gets the defaults instead of an error.
     pub(crate) fn options(
         &self,
         toolstack: Toolstack,
@@ -100,19 +105,21 @@ impl Migration {
         now: Moment,
     ) -> Migration {
         let visit = source.state_entry.as_ref().filter(|_| source.is_visiting());
-        // The home is that of the visit, else the host that asks for the domU, else that of a
-        // takeover. A host that asks is the home even if the state file here has no entry that says
-        // so: the domU may have been started here at boot or by hand.
+        // The domU's home is the first of these three that applies.
+        // 1. The home that the entry of a visitor names.
         let home_by_visit = visit.map(|entry| entry.home_for(&source.host));
-        // If a takeover does not name the home, the target counts as the home and the domU leaves
-        // no entry, because a state file cannot say that a home is unknown.
+        // 2. The host that asks for the domU, even if the state file here does not say so: the domU
+        //    may have been started here at boot or by hand.
+        let home_by_request = is_reverse.then_some(to);
+        // 3. The home that a takeover names. If it names none, the target counts as the home and
+        //    the domU leaves no entry, because a state file cannot say that a home is unknown.
         let takeover = source.takeover().filter(|_| !source.is_at_home());
         let home_by_takeover = takeover.map(|takeover| takeover.home.as_ref().unwrap_or(to));
         Migration {
             transfer,
             is_reverse,
             home: home_by_visit
-                .or(is_reverse.then_some(to))
+                .or(home_by_request)
                 .or(home_by_takeover)
                 .cloned(),
             came_from: visit.map(|entry| entry.host.clone()),

@@ -1,14 +1,25 @@
-//! Resources that are StandAlone, and possible split brains: which host has the domU's changes, if
-//! that is known, and what to type.
+//! Describes resources that are StandAlone, which may be split brains, and advises what to type.
+//! The input is the snapshots of the two hosts of a migration, or of this host alone. The result is
+//! a [`ResourceProblem`] for each resource.
 //!
-//! DRBD 9 can have more than two replicas. If one of the two hosts of a migration is StandAlone
-//! towards a third host, that is no split brain of the two. It is reported separately, without
-//! commands that discard data, unless the third host shows changes of its own.
+//! The two hosts are the **ends** of the connection. A split brain is resolved by discarding the
+//! changes of one end, the **loser**, which then gets the data of the other, the **keeper**.
+//!
+//! * [`standalone_problems`] goes through the resources of a domU.
+//! * [`split_between_two`] advises on one resource that is StandAlone between the two ends.
+//! * [`discard_on`] spells out the commands that discard the loser's changes.
+//! * [`third_hosts`] advises on a resource that is StandAlone towards a third host (DRBD 9).
+
+mod third_hosts;
+
+pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replica_problem};
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
-use crate::core::drbd::connect::{self, ConnectIntent, LinkEnd, guard_connect_advice, may_connect};
-use crate::core::drbd::{Connection, DrbdVersion, Peer, ResourceConfig, Role};
+use crate::core::drbd::connect::{
+    self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
+};
+use crate::core::drbd::{Connection, DrbdVersion, Peer, ResourceConfig};
 use crate::core::fleet::{DiskOnHost, DomuOnHost, DrbdLink, is_useless_migration_domain};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::recover_afterwards;
@@ -66,25 +77,6 @@ pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool
     !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
 }
 
-/// The problem and the advice if one of the two hosts is StandAlone towards a third host.
-///
-/// Earlier versions allow two Primaries towards every connected host. A host that is disconnected
-/// before the option is restored keeps it, and DRBD does not connect until `drbdadm adjust` has
-/// restored it there.
-pub(crate) fn disconnected_third_problem(
-    name: &ResourceName,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
-) -> Option<ResourceProblem> {
-    let mut ends = [(here, there), (there, here)].into_iter();
-    ends.find_map(|(end, other)| {
-        let resource = end.replica(name)?;
-        let thirds = resource.standalone_thirds(&other.host);
-        let split = disconnected_from(resource, &end.host, thirds.into_iter())?;
-        Some(as_shared_split(name, &[here, there]).unwrap_or(split))
-    })
-}
-
 /// The domU's resources that are StandAlone without an unfinished migration. They were disconnected
 /// by hand, or an earlier migration has left a split brain. Only connecting them tells which.
 pub(crate) fn standalone_problems(
@@ -92,6 +84,7 @@ pub(crate) fn standalone_problems(
     there: Option<&DomuSnapshot>,
 ) -> Vec<ResourceProblem> {
     let (mut found, mut destroyed) = (Vec::new(), Vec::new());
+    let no_migration = None;
     for resource in &here.replicas {
         let name = &resource.replica.resource;
         let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
@@ -103,20 +96,21 @@ pub(crate) fn standalone_problems(
                     resource,
                     here,
                     Some(there),
-                    None,
+                    no_migration,
                     &mut destroyed,
                 ));
             }
             found.extend(disconnected_third_problem(name, here, there));
         } else if resource.replica.peers.len() > 1 {
-            // It is unknown which of them the domU migrates to.
+            // There is no other end, and it is unknown to which of the peers the domU migrates.
             found.extend(standalone_replica_problem(resource, &here.host));
         } else if is_standalone(resource, &here.host) {
+            // No connection leads to this host itself, so that has tested the only one there is.
             found.push(split_between_two(
                 resource,
                 here,
-                None,
-                None,
+                there,
+                no_migration,
                 &mut destroyed,
             ));
         }
@@ -156,144 +150,6 @@ impl From<SharedSplitBrain> for ResourceProblem {
     }
 }
 
-/// A replica with several peers that is StandAlone, as seen from its own host. It may still have
-/// the options of a migration between other hosts.
-pub(crate) fn standalone_replica_problem(
-    resource: &ResourceSnapshot,
-    host: &HostName,
-) -> Option<ResourceProblem> {
-    let peers = &resource.replica.peers;
-    let standalone = peers
-        .iter()
-        .filter(|p| p.connection == Connection::StandAlone);
-    disconnected_from(resource, host, standalone.filter(|_| peers.len() > 1))
-}
-
-/// The advice for a replica that is not connected to these peers. `None` if there are none.
-fn disconnected_from<'a>(
-    resource: &ResourceSnapshot,
-    host: &HostName,
-    peers: impl Iterator<Item = &'a Peer>,
-) -> Option<ResourceProblem> {
-    let name = &resource.replica.resource;
-    let peers: Vec<&Peer> = peers.collect();
-    let state = &peers.first()?.connection;
-    let names: Vec<String> = peers
-        .iter()
-        .map(|peer| DrbdLink::of(peer, Some(&resource.configured)).display_name())
-        .collect();
-    let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
-    let mut commands: Vec<Advice> = names
-        .iter()
-        .map(|third| advice_on(third, adjust.clone()))
-        .collect();
-    if resource.has_changed_options() {
-        commands.push(adjust.on(host));
-    } else {
-        for peer in &peers {
-            commands.push(Advice::Fix(connect::command(&resource.configured, peer)).on(host));
-        }
-    }
-    // On a third host, `adjust` connects to every other one, and none of them was inspected. So the
-    // advice has to be safe towards any host.
-    let any_host = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
-    let refusal = peers.iter().find_map(|peer| {
-        let local_end = LinkEnd::from_snapshot(host, resource, Some(peer));
-        let third = LinkEnd::far_end_of(name, &DrbdLink::of(peer, Some(&resource.configured)));
-        may_connect(&any_host, &third, ConnectIntent::KeepBothSides)
-            .and(may_connect(
-                &local_end,
-                &third,
-                ConnectIntent::KeepBothSides,
-            ))
-            .err()
-    });
-    commands = guard_connect_advice(commands, refusal.as_ref());
-    if may_connect(&any_host, &any_host, ConnectIntent::GiveUpChanges).is_ok() {
-        commands.extend(if_standalone_again(
-            resource, host, &peers, &names, &any_host,
-        ));
-    }
-    Some(ResourceProblem {
-        resource: name.clone(),
-        what: msg!(
-            "{} on {} is not connected to {} ({})",
-            name,
-            host,
-            names.join(" and "),
-            state
-        ),
-        advice: commands,
-    })
-}
-
-/// The advice for a third replica that is StandAlone again after a connect. It may have changes of
-/// its own, which only its own host shows.
-fn if_standalone_again(
-    resource: &ResourceSnapshot,
-    host: &HostName,
-    peers: &[&Peer],
-    names: &[String],
-    any_host: &LinkEnd,
-) -> Vec<Advice> {
-    let name = &resource.replica.resource;
-    let is_alone = !resource.links().iter().any(DrbdLink::is_connected);
-    let is_primary = resource.replica.role != Role::Secondary;
-    let mut commands = Vec::new();
-    if !is_alone || is_primary {
-        let recover = Advice::If(
-            msg!("it is StandAlone again"),
-            OwnCommand::RecoverAll.to_string(),
-        );
-        commands.extend(names.iter().map(|third| advice_on(third, recover.clone())));
-    }
-    // DRBD compares two disks only when they connect. So this one may have other data than a host
-    // that it is connected to, if that has resynced from both sides of a split brain.
-    if !is_primary && resource.replica.peer_is_primary() {
-        let all = connect::commands(name, Some(&resource.configured), &resource.links());
-        let again = format!("drbdadm disconnect {name}; {all}");
-        let again = Advice::If(msg!("that does not help"), again);
-        if may_connect(any_host, any_host, ConnectIntent::KeepBothSides).is_ok() {
-            commands.push(advice_on(host.as_str(), again));
-        }
-    }
-    // Discarding is advised only if this replica is connected to no host, and has changes that
-    // these peers lack.
-    let mut volumes = peers.iter().flat_map(|peer| &peer.volumes);
-    if !is_alone || !volumes.any(|volume| volume.out_of_sync_kib.is_some_and(|kib| kib > 0)) {
-        return commands;
-    }
-    let discard_on = |host: &str, keeper: &str| {
-        let can_go = msg!("the changes of {} can be discarded", host);
-        advice_on(
-            host,
-            Advice::If(can_go, discard_command_on_standby(resource, keeper)),
-        )
-    };
-    let connect_on =
-        |host: &str, to: &str| advice_on(host, Advice::Then(connect_command(resource, to)));
-    commands.push(Advice::Do(msg!(
-        "If it is StandAlone again, decide whose changes to discard for good."
-    )));
-    commands.push(warning_about_other_domus(name));
-    let mut with_disks = resource.links();
-    with_disks.retain(|link| !link.is_diskless);
-    if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
-        commands.push(discard_on(host.as_str(), &keeper.display_name()));
-        commands.extend(names.iter().map(|other| connect_on(other, host.as_str())));
-        // This host cannot see whether one of the others is Primary.
-        commands.push(Advice::Do(msg!(
-            "To keep the data of {} instead, first shut the domU down wherever it runs.",
-            host
-        )));
-    }
-    for link in with_disks {
-        commands.push(discard_on(&link.display_name(), host.as_str()));
-        commands.push(connect_on(host.as_str(), &link.display_name()));
-    }
-    commands
-}
-
 /// A resource that is Primary here although its domU is not here. No other host can start the domU
 /// until it is demoted.
 pub(crate) fn unused_primary_problem(
@@ -330,73 +186,145 @@ pub(crate) fn split_between_two(
     if let Some(split) = as_shared_split(&resource.replica.resource, &ends) {
         return split;
     }
-    let (name, domu) = (&resource.replica.resource, &here.domu);
-    // It is certainly a split brain if the cleanup has connected it, and it is StandAlone again.
-    let is_certain =
-        migration.is_some_and(|migration| migration.reconnected_resources.contains(name));
+    let name = &resource.replica.resource;
     let [local_end, peer_end] = link_ends(resource, here, there);
-    let refusal = may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err();
-    let mut what = match there {
-        Some(_) if is_certain => msg!("{} is a split brain", name),
-        Some(_) => msg!("{} is disconnected, perhaps by a split brain", name),
-        None if here.running_domain().is_none() => {
-            msg!("{} is StandAlone, and its peer is unreachable", name)
-        }
-        None => msg!(
-            "{} is StandAlone; {} may be RUNNING on its peer as well",
-            name,
-            domu
-        ),
+    let (with_domain, without_domain): (Vec<&DomuSnapshot>, Vec<&DomuSnapshot>) =
+        ends.iter().copied().partition(|end| has_live_domain(end));
+    let split = SplitOfTwo {
+        resource,
+        here,
+        there,
+        migration,
+        ends,
+        with_domain,
+        without_domain,
+        is_certain: migration
+            .is_some_and(|migration| migration.reconnected_resources.contains(name)),
+        refusal: may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err(),
     };
-    if let Some(refusal) = refusal.as_ref().filter(|_| !is_certain) {
-        what = Message::join([what, refusal.message()], "; ");
+    let what = split.describe();
+    let mut advice = split.advice_to_resolve(destroyed);
+    advice.extend(split.advice_to_recover());
+    ResourceProblem {
+        resource: name.clone(),
+        what,
+        advice,
     }
-    let has_domain = |end: &DomuSnapshot| {
-        let state = end
-            .domain_named(DomainNameKind::Plain)
-            .map(|domain| &domain.domain.state);
-        state.is_some_and(|state| state.shutdown.is_none() && !state.dying)
-    };
-    let (with_domain, without_domain): (Vec<&DomuSnapshot>, Vec<_>) =
-        ends.iter().copied().partition(|end| has_domain(end));
-    let source_wrote_nothing = is_certain
-        && with_domain.len() == 1
-        && migration
-            .is_some_and(|migration| migration.was_suspended && !migration.has_tried_resume)
-        && there.is_some_and(|there| target_had_all_writes(name, here, there));
-    // The host that loses nothing when it gets the data of the other, and why.
-    let loser = without_domain.iter().copied().find_map(|end| {
-        let other = ends.iter().find(|other| other.host != end.host)?;
-        if source_wrote_nothing && end.host == here.host {
-            let why = msg!(
-                "No data will be lost: {} was suspended on {} all the time.",
-                domu,
-                end.host
-            );
-            return Some((end, why));
+}
+
+/// What is known of a resource that is StandAlone between two hosts.
+struct SplitOfTwo<'a> {
+    resource: &'a ResourceSnapshot,
+    here: &'a DomuSnapshot,
+    /// `None`: the other host could not be inspected.
+    there: Option<&'a DomuSnapshot>,
+    /// The migration from `here` to `there`, if one is being recovered.
+    migration: Option<&'a Migration>,
+    /// `here`, and `there` if it was inspected.
+    ends: Vec<&'a DomuSnapshot>,
+    /// The ends where the domU is running or paused.
+    with_domain: Vec<&'a DomuSnapshot>,
+    without_domain: Vec<&'a DomuSnapshot>,
+    /// It is certainly a split brain: the cleanup has connected it, and it is StandAlone again.
+    is_certain: bool,
+    /// Why a plain connect could overwrite one side, if it could.
+    refusal: Option<ConnectRefusal>,
+}
+
+impl<'a> SplitOfTwo<'a> {
+    fn describe(&self) -> Message {
+        let (name, domu) = (&self.resource.replica.resource, &self.here.domu);
+        let what = match self.there {
+            Some(_) if self.is_certain => msg!("{} is a split brain", name),
+            Some(_) => msg!("{} is disconnected, perhaps by a split brain", name),
+            None if self.here.running_domain().is_none() => {
+                msg!("{} is StandAlone, and its peer is unreachable", name)
+            }
+            None => msg!(
+                "{} is StandAlone; {} may be RUNNING on its peer as well",
+                name,
+                domu
+            ),
+        };
+        match &self.refusal {
+            Some(refusal) if !self.is_certain => Message::join([what, refusal.message()], "; "),
+            _ => what,
         }
-        let why = msg!(
-            "No data will be lost: {} has written nothing since the two were last equal.",
-            end.host
-        );
-        has_written_nothing(name, end, other).then_some((end, why))
-    });
-    // Unless the split brain is certain, a plain connect is tried first.
-    let mut commands = vec![];
-    if !is_certain {
-        commands = guard_connect_advice(connect_both(name, &ends), refusal.as_ref());
     }
-    if let Some(end) = ends.iter().find(|end| has_failed_disk(end, name)) {
-        // The other side must not be discarded: it may be the only one that can be read.
-        commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
-        commands.push(stop_and_connect(&end.host));
-    } else if let Some(end) = with_domain.iter().find(|end| has_no_disk(end, name)) {
-        // The guest's data is on the other hosts, so none of them is to be discarded for it.
-        commands.push(stop_and_connect(&end.host));
-    } else if let Some((end, why)) = loser {
+
+    /// The advice that gets the two ends connected: a plain connect unless the split brain is
+    /// certain, and then what to do if DRBD disconnects them again.
+    fn advice_to_resolve(&self, destroyed: &mut Vec<HostName>) -> Vec<Advice> {
+        let name = &self.resource.replica.resource;
+        let loser = self.loser_without_changes();
+        let mut commands = vec![];
+        if !self.is_certain {
+            commands = guard_connect_advice(connect_both(name, &self.ends), self.refusal.as_ref());
+        }
+        if let Some(end) = self.ends.iter().find(|end| has_failed_disk(end, name)) {
+            // The other side must not be discarded: it may be the only one that can be read.
+            commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
+            commands.push(stop_and_connect(&end.host));
+        } else if let Some(end) = self.with_domain.iter().find(|end| has_no_disk(end, name)) {
+            // The guest's data is on the other hosts, so none of them is to be discarded for it.
+            commands.push(stop_and_connect(&end.host));
+        } else if let Some((loser, why)) = loser {
+            self.add_harmless_discard(&mut commands, loser, why, destroyed);
+        } else {
+            self.add_choice_of_loser(&mut commands, destroyed);
+        }
+        commands
+    }
+
+    /// The end that loses nothing when it gets the data of the other, and a sentence that says why.
+    fn loser_without_changes(&self) -> Option<(&'a DomuSnapshot, Message)> {
+        let (name, here) = (&self.resource.replica.resource, self.here);
+        let stayed_suspended = self
+            .migration
+            .is_some_and(|migration| migration.was_suspended && !migration.has_tried_resume);
+        let source_wrote_nothing = self.is_certain
+            && self.with_domain.len() == 1
+            && stayed_suspended
+            && self
+                .there
+                .is_some_and(|there| target_had_all_writes(name, here, there));
+        for &end in &self.without_domain {
+            let Some(other) = self.ends.iter().find(|other| other.host != end.host) else {
+                continue;
+            };
+            if source_wrote_nothing && end.host == here.host {
+                let why = msg!(
+                    "No data will be lost: {} was suspended on {} all the time.",
+                    here.domu,
+                    end.host
+                );
+                return Some((end, why));
+            }
+            if has_written_nothing(name, end, other) {
+                let why = msg!(
+                    "No data will be lost: {} has written nothing since the two were last equal.",
+                    end.host
+                );
+                return Some((end, why));
+            }
+        }
+        None
+    }
+
+    /// Adds the commands that discard on `loser`, which has no changes to lose. `commands` has the
+    /// plain connect so far.
+    fn add_harmless_discard(
+        &self,
+        commands: &mut Vec<Advice>,
+        loser: &DomuSnapshot,
+        why: Message,
+        destroyed: &mut Vec<HostName>,
+    ) {
+        let name = &self.resource.replica.resource;
         // If a plain connect could overwrite the other side, it is left out, and the discard is
         // advised at once.
-        let could_overwrite_keeper = refusal
+        let could_overwrite_keeper = self
+            .refusal
             .as_ref()
             .is_some_and(|refusal| !refusal.is_by_policy());
         if could_overwrite_keeper {
@@ -404,75 +332,91 @@ pub(crate) fn split_between_two(
         }
         commands.push(Advice::Do(why));
         let discard = |_: &DomuSnapshot, command| {
-            if is_certain || could_overwrite_keeper {
+            if self.is_certain || could_overwrite_keeper {
                 Advice::Fix(command)
             } else {
                 Advice::If(msg!("it is StandAlone again"), command)
             }
         };
-        commands.extend(discard_on(&[end], &ends, name, discard, destroyed));
-    } else {
-        // Both sides may have changes, so a person has to choose.
+        commands.extend(discard_on(&[loser], &self.ends, name, discard, destroyed));
+    }
+
+    /// Adds the advice for two ends that may both have changes, so that a person has to choose.
+    /// `commands` has the plain connect so far, and the warnings go before that.
+    fn add_choice_of_loser(&self, commands: &mut Vec<Advice>, destroyed: &mut Vec<HostName>) {
+        let (name, domu) = (&self.resource.replica.resource, &self.here.domu);
         let back_up = msg!("In doubt, first copy the volume below DRBD on both hosts.");
         commands.insert(0, Advice::Do(back_up));
-        // Other domUs may lie on such a resource unnoticed, because nothing shows what is on a
-        // volume group that is not active.
-        let file = &resource.configured;
-        if file.options.two_primaries || file.volumes.len() > 1 {
+        // Other domUs may lie on a resource with two Primaries or several volumes unnoticed,
+        // because nothing shows what is on a volume group that is not active.
+        let configured = &self.resource.configured;
+        if configured.options.two_primaries || configured.volumes.len() > 1 {
             commands.insert(0, warning_about_other_domus(name));
         }
-        if !is_certain {
+        if !self.is_certain {
             commands.push(Advice::Do(msg!(
                 "If it is StandAlone again, decide whose changes to discard for good."
             )));
         }
-        commands.extend(there.and_then(|there| diverged_writes(name, here, there)));
+        if let Some(there) = self.there {
+            commands.extend(diverged_writes(name, self.here, there));
+        }
         let discard = |end: &DomuSnapshot, command| {
             Advice::If(
                 msg!("the changes of {} can be discarded", end.host),
                 command,
             )
         };
-        match (&with_domain[..], &without_domain[..]) {
-            ([keeper], [end]) => {
-                // A paused guest on the host whose data stays can go on at once. It need not wait
-                // for the resync.
-                let domain = keeper.domain_named(DomainNameKind::Plain);
-                if domain.is_some_and(|domain| domain.domain.state.paused) {
-                    let unpause = format!("{} unpause {domu}", keeper.toolstack);
-                    let keep = msg!("{} has the data to keep", keeper.host);
-                    commands.push(Advice::If(keep, unpause).on(&keeper.host));
-                }
-                commands.extend(discard_on(&without_domain, &ends, name, discard, destroyed));
-                if !has_never_run(end) {
-                    commands.push(advice_to_keep_other_data(end, keeper));
-                }
-            }
-            _ => commands.extend(discard_on(&ends, &ends, name, discard, destroyed)),
+        // If just one of two ends has the domU, it is proposed as the keeper. Otherwise a discard
+        // is offered for each end.
+        let ([keeper], [loser]) = (&self.with_domain[..], &self.without_domain[..]) else {
+            commands.extend(discard_on(&self.ends, &self.ends, name, discard, destroyed));
+            return;
+        };
+        // A paused guest on the keeper can go on at once. It need not wait for the resync.
+        let domain = keeper.domain_named(DomainNameKind::Plain);
+        if domain.is_some_and(|domain| domain.domain.state.paused) {
+            let unpause = format!("{} unpause {domu}", keeper.toolstack);
+            let keep = msg!("{} has the data to keep", keeper.host);
+            commands.push(Advice::If(keep, unpause).on(&keeper.host));
+        }
+        commands.extend(discard_on(&[*loser], &self.ends, name, discard, destroyed));
+        if !has_never_run(loser) {
+            commands.push(advice_to_keep_other_data(loser, keeper));
         }
     }
-    if has_third_disk(resource) {
-        let is_over = msg!("the resync is over");
-        commands.push(Advice::recover(domu).when(is_over));
+
+    /// The advice to run `recover` afterwards, in the cases that leave it something to do.
+    fn advice_to_recover(&self) -> Vec<Advice> {
+        let (resource, domu) = (self.resource, &self.here.domu);
+        let mut commands = Vec::new();
+        if has_third_disk(resource) {
+            let is_over = msg!("the resync is over");
+            commands.push(Advice::recover(domu).when(is_over));
+        }
+        if self.there.is_none()
+            && let Some(peer) = resource.replica.peers.first()
+            && let Some(other_host) = DrbdLink::of(peer, Some(&resource.configured)).host()
+        {
+            let keep = msg!("{} has the data to keep", self.here.host);
+            commands.push(Advice::recover(domu).when(keep).on(other_host));
+        }
+        // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how
+        // the other can go on.
+        let mut domains = self.ends.iter().flat_map(|end| &end.domains);
+        if domains.any(|domain| domain.domain.state.paused) {
+            commands.push(recover_afterwards(domu));
+        }
+        commands
     }
-    if there.is_none()
-        && let Some(peer) = resource.replica.peers.first()
-        && let Some(peer) = DrbdLink::of(peer, Some(&resource.configured)).host()
-    {
-        let keep = msg!("{} has the data to keep", here.host);
-        commands.push(Advice::recover(domu).when(keep).on(peer));
-    }
-    // If the domU ran twice, both domains were paused and one was destroyed. `recover` says how the
-    // other can go on.
-    let domains_there = there.map(|there| &there.domains).into_iter().flatten();
-    let mut domains = here.domains.iter().chain(domains_there);
-    let is_paused = domains.any(|domain| domain.domain.state.paused);
-    commands.extend(is_paused.then(|| recover_afterwards(domu)));
-    ResourceProblem {
-        resource: name.clone(),
-        what,
-        advice: commands,
-    }
+}
+
+/// Whether the domU is running or paused on that host, under its own name.
+fn has_live_domain(end: &DomuSnapshot) -> bool {
+    let state = end
+        .domain_named(DomainNameKind::Plain)
+        .map(|domain| &domain.domain.state);
+    state.is_some_and(|state| state.shutdown.is_none() && !state.dying)
 }
 
 /// The two ends of the connection from `end` to the other host.
@@ -494,7 +438,7 @@ fn link_ends(
     }
 }
 
-/// The name of the other host. One that could not be inspected is the only peer.
+/// The name of the other host. If that could not be inspected, it is the resource's only peer.
 fn name_of_other(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> String {
     match other {
         Some(other) => other.host.to_string(),
@@ -561,13 +505,15 @@ fn warning_about_other_domus(name: &ResourceName) -> Advice {
 /// The split brain of a resource as a shared one, if one of these hosts knows of domUs with volumes
 /// on it.
 fn as_shared_split(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<ResourceProblem> {
-    ends.iter()
-        .find(|end| end.guests_while_disconnected.contains_key(name))?;
+    let knows_guests = |end: &&DomuSnapshot| end.guests_while_disconnected.contains_key(name);
+    if !ends.iter().any(knows_guests) {
+        return None;
+    }
     SharedSplitBrain::of(name, ends).map(ResourceProblem::from)
 }
 
 /// The commands that discard the same changes on third replicas, which may have them too.
-/// `resource` is from the host whose changes are discarded.
+/// `resource` is the loser's replica, and `kept` is the keeper's end of the connection.
 fn discard_on_thirds(
     resource: &ResourceSnapshot,
     keeper: &HostName,
@@ -634,7 +580,7 @@ fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuS
     !is_promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
 }
 
-/// Whether what is left of the domU there has no writes of its own.
+/// Whether `end` has a domain that a migration has left behind, and that has written nothing.
 fn has_never_run(end: &DomuSnapshot) -> bool {
     let entry = end.state_entry.as_ref();
     let mut domains = end.domains.iter();
@@ -698,19 +644,25 @@ fn discard_on(
                 recover_afterwards(&end.domu),
             ];
         }
-        let domains = end
-            .domains
-            .iter()
-            .filter(|_| !destroyed.contains(&end.host));
-        let destroy =
-            domains.map(|domain| format!("{} destroy {}", end.toolstack, domain.domain.name));
+        let mut steps = Vec::new();
+        if !destroyed.contains(&end.host) {
+            for domain in &end.domains {
+                steps.push(format!("{} destroy {}", end.toolstack, domain.domain.name));
+            }
+        }
         let keeper = name_of_other(resource, other);
-        let connect = connect_command(resource, end.host.as_str());
-        let mut steps = destroy.chain(discard_commands(end.major_version, resource, &keeper));
-        let first = steps.next().map(|command| make_advice(end, command));
-        let steps = first.into_iter().chain(steps.map(Advice::Then));
-        commands.extend(steps.map(|advice| advice.on(&end.host)));
+        steps.extend(discard_commands(end.major_version, resource, &keeper));
+        for (index, step) in steps.into_iter().enumerate() {
+            let advice = if index == 0 {
+                make_advice(end, step)
+            } else {
+                Advice::Then(step)
+            };
+            commands.push(advice.on(&end.host));
+        }
         destroyed.push(end.host.clone());
+        // The keeper has to connect as well.
+        let connect = connect_command(resource, end.host.as_str());
         commands.push(match other {
             Some(DomuSnapshot { host, .. }) => {
                 Advice::If(msg!("{} is StandAlone", host), connect).on(host)

@@ -1,7 +1,7 @@
 //! The advice for replicas that are disconnected.
 
 use super::*;
-use crate::core::drbd::{ConfiguredPeer, Disk};
+use crate::core::drbd::{ConfiguredPeer, Disk, Role};
 use crate::core::message::ToMessage;
 use crate::core::migration::testing::*;
 use crate::core::xen::Toolstack;

@@ -29,6 +29,7 @@ impl Scheduler {
     /// The lowest cap at which no vCPU stands still for longer than `limit`, even if all are busy.
     /// The measurements are in `tests/real/README.md`.
     pub(crate) fn lowest_cap(self, vcpus: u32, limit: Duration) -> u32 {
+        // A stall gets shorter in proportion as the cap gets higher.
         let under_credit = CREDIT_STALL_AT_ONE_PERCENT / limit.as_secs_f64();
         let per_vcpu = match self {
             Scheduler::Credit => under_credit,
@@ -44,9 +45,9 @@ impl Scheduler {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Slowdown {
     pub cap: u32,
-    /// The share of its speed that the guest keeps.
+    /// The share of its speed that the guest keeps with this cap, from 0 to 1.
     pub speed_share: f64,
-    /// The percent of its speed that it keeps at the lowest cap that it may get.
+    /// The speed that it would keep at the lowest cap allowed, in percent.
     pub least_percent: u32,
 }
 
@@ -73,9 +74,8 @@ impl CapRecord {
     /// keeps its cap when it reboots under a new id, so `is_lifted` counts only for the id that was
     /// slowed.
     pub(crate) fn is_leftover_cap(&self, id: u32, cap: u32) -> bool {
-        !(self.is_lifted && self.id == id)
-            && cap != self.original_cap
-            && self.migration_caps.contains(&cap)
+        let has_own_cap_back = self.is_lifted && self.id == id;
+        !has_own_cap_back && cap != self.original_cap && self.migration_caps.contains(&cap)
     }
 
     /// Notes a cap before it is set. The two before it are kept, because a guest that is rebooting
@@ -89,20 +89,20 @@ impl CapRecord {
     /// The cap that leaves the guest this percent of its speed, but not below `lowest_cap`, and
     /// never above its own.
     pub(crate) fn slowdown(&self, percent: u32, lowest_cap: u32) -> Slowdown {
-        let own = if self.original_cap == 0 {
+        let own_cap = if self.original_cap == 0 {
             u32::MAX
         } else {
             self.original_cap
         };
-        // Full speed counts as one processor at most. A cap of several processors may not hold back
-        // the one that writes.
-        let full = own.min(100);
-        let lowest_cap = lowest_cap.clamp(1, own);
-        let cap = (full * percent / 100).max(lowest_cap);
+        // Full speed counts as one processor at most. A cap above 100 might not slow the one vCPU
+        // that writes to the memory.
+        let full_speed = own_cap.min(100);
+        let lowest_cap = lowest_cap.clamp(1, own_cap);
+        let cap = (full_speed * percent / 100).max(lowest_cap);
         Slowdown {
             cap,
-            speed_share: f64::from(cap.min(full)) / f64::from(full),
-            least_percent: lowest_cap.min(full) * 100 / full,
+            speed_share: f64::from(cap.min(full_speed)) / f64::from(full_speed),
+            least_percent: lowest_cap.min(full_speed) * 100 / full_speed,
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Receipts: the target tells the source how much of the memory stream it has passed on to `xl`.
 //!
-//! ssh's window holds 2 MiB, which can be half a gigabyte of empty pages. Without receipts the
-//! source would suspend the domU while the target is that far behind.
+//! ssh buffers 2 MiB, which compressed can be half a gigabyte of empty pages. Without receipts the
+//! source would suspend the domU while the target is that far behind. With them, it limits the
+//! bytes that are sent but not yet confirmed. That limit is the **window** of this module.
 //!
 //! Receipts travel on the same channel as the answers of the target's `xl`. That prints a banner of
 //! one line, and then nothing until it reports that it is ready. The receipts go in between.
@@ -9,13 +10,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// One receipt. The answer that follows the banner never begins with it.
+/// The byte that is one receipt. What `xl` prints after its banner never begins with it.
 pub(crate) const RECEIPT: u8 = 0x06;
 
 /// How many bytes of the stream a receipt stands for.
 pub(crate) const BYTES_PER_RECEIPT: u64 = 256 * 1024;
 
-/// How long the link may have to work on what is on its way. That adds to the guest's pause.
+/// How long the link may need to deliver the unconfirmed bytes. This time adds to the guest's
+/// pause.
 const TIME_IN_FLIGHT: Duration = Duration::from_millis(250);
 
 /// The smallest window, which keeps the link busy until the next receipt.

@@ -4,7 +4,8 @@ use crate::system::System;
 use std::io;
 use std::path::Path;
 
-/// Appends the lines that the file does not have yet. `head`: the beginning of a new file.
+/// Appends those of the lines that the file does not have yet. If the file does not exist, it is
+/// created with `head` before them.
 pub(crate) fn add_lines(
     system: &dyn System,
     path: &str,
@@ -19,8 +20,8 @@ pub(crate) fn add_lines(
     if !text.is_empty() && !text.ends_with(b"\n") {
         text.push(b'\n');
     }
-    let known = String::from_utf8_lossy(&text).into_owned();
-    let is_new = |line: &&String| !known.lines().any(|known| known == *line);
+    let existing = String::from_utf8_lossy(&text).into_owned();
+    let is_new = |line: &&String| !existing.lines().any(|old| old == *line);
     let new: Vec<&String> = lines.iter().filter(is_new).collect();
     if new.is_empty() {
         return Ok(());

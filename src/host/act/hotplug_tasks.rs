@@ -15,15 +15,16 @@ pub(crate) fn spawn(
     context.system.spawn_daemon(&argv)
 }
 
-/// Starts a task that demotes the domU's `phy:` disks once it has left. `xl migrate` goes on if
-/// this process is killed, and no script would demote them then. If the task cannot be started,
-/// that is only logged, and the migration goes ahead.
+/// Starts a task that demotes the domU's `phy:` disks once the domU has migrated away. No hotplug
+/// script demotes such disks, so they would stay Primary if this process were killed while
+/// `xl migrate` goes on. If the task cannot be started, that is only logged, and the migration goes
+/// ahead.
 pub(crate) fn spawn_demote_after_migration(context: Context<'_>, here: &DomuSnapshot) {
-    let phy = here
+    let phy_disks = here
         .disks
         .iter()
         .filter(|disk| disk.promoter != Promoter::HotplugScript);
-    let resources = resources_of(phy);
+    let resources = resources_of(phy_disks);
     if resources.is_empty() {
         return;
     }

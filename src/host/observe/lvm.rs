@@ -1,6 +1,10 @@
 //! Checks that the kernel's mapping of a logical volume (`dmsetup table`) agrees with LVM's
 //! metadata on the disk (`pvs`). On a shared resource, another host may have changed the volume
 //! since it was activated here. This is checked before a start or a migration.
+//!
+//! Both outputs are read into sets of [`VolumeArea`]s, which say where on which device each part of
+//! the volume lies. A volume is identified by the uuid of its mapping: `LVM-`, then the uuid of its
+//! group, then its own, both without dashes.
 
 use crate::core::storage::{Layer, LayerKind, LogicalVolume, MappingFault, VolumeArea};
 use crate::system::{Call, System};
@@ -19,7 +23,7 @@ type VolumesByUuid = BTreeMap<String, LogicalVolume>;
 /// Compares mappings with the metadata, which it reads once.
 pub(crate) struct MappingCheck<'a> {
     system: &'a dyn System,
-    /// LVM's metadata, by the filter with which it was read.
+    /// LVM's metadata, by the device filter with which it was read. `None`: all devices.
     metadata: BTreeMap<Option<String>, Result<VolumesByUuid, String>>,
 }
 
@@ -43,6 +47,8 @@ impl<'a> MappingCheck<'a> {
             .unwrap_or_else(|why| Some(MappingFault::Unreadable { why }))
     }
 
+    /// Compares the mapping `name`, which lies on the devices `lower`, with the metadata. An error
+    /// says why one of the two could not be read.
     fn compare(
         &mut self,
         name: &str,
@@ -64,6 +70,7 @@ impl<'a> MappingCheck<'a> {
         Ok(MappingFault::of(name, &table, volumes.get(uuid)))
     }
 
+    /// The volumes that `pvs` shows with this device filter. It is run once for each filter.
     fn volumes(&mut self, filter: Option<String>) -> Result<&VolumesByUuid, String> {
         let read = self.metadata.entry(filter).or_insert_with_key(|filter| {
             let mut args: Vec<&str> = OPTIONS.split(' ').chain(["-o", COLUMNS]).collect();
@@ -77,8 +84,9 @@ impl<'a> MappingCheck<'a> {
     }
 }
 
-/// The filter that limits LVM to these devices, if all are DRBD's. A scan of other DRBD devices may
-/// hang, or keep them from changing their roles.
+/// The filter that limits LVM to these devices, if all are DRBD's: it accepts (`a`) each of them,
+/// and rejects (`r`) the rest. A scan of other DRBD devices may hang, or keep them from changing
+/// their roles.
 fn drbd_device_filter(devices: &[Layer]) -> Option<String> {
     let mut accepted = String::new();
     for device in devices {
@@ -93,10 +101,10 @@ fn drbd_device_filter(devices: &[Layer]) -> Option<String> {
 /// Whether one of the volumes is in the same volume group as the mapping `uuid`. Such a uuid begins
 /// with `LVM-` and the 32 characters of the group's uuid.
 fn has_group_of(volumes: &VolumesByUuid, uuid: &str) -> bool {
-    let group = .."LVM-".len() + 32;
+    let group_part = .."LVM-".len() + 32;
     volumes
         .keys()
-        .any(|other| other.get(group) == uuid.get(group))
+        .any(|other| other.get(group_part) == uuid.get(group_part))
 }
 
 fn output(system: &dyn System, call: &Call) -> Result<String, String> {
@@ -109,7 +117,12 @@ fn output(system: &dyn System, call: &Call) -> Result<String, String> {
 }
 
 /// Reads `dmsetup table NAME`. A plain volume has only linear and striped segments, so any other is
-/// left out, and shows as a difference.
+/// left out, and shows as a difference. The two kinds of line are:
+///
+/// ```text
+/// START LENGTH linear DEVICE OFFSET
+/// START LENGTH striped STRIPES CHUNK_SIZE DEVICE OFFSET DEVICE OFFSET …
+/// ```
 fn parse_dmsetup_table(text: &str) -> Option<BTreeSet<VolumeArea>> {
     let mut areas = BTreeSet::new();
     for line in text.lines() {
@@ -143,6 +156,7 @@ fn parse_pvs_output(text: &str) -> Option<VolumesByUuid> {
         let volume = LogicalVolume {
             group: word("vg_name")?.to_string(),
             name: word("lv_name")?.to_string(),
+            // `o` is for origin, and `O` for an origin into which a snapshot is being merged.
             has_snapshot: word("lv_attr")?.starts_with(['o', 'O']),
             areas: BTreeSet::new(),
         };
@@ -151,12 +165,13 @@ fn parse_pvs_output(text: &str) -> Option<VolumesByUuid> {
         if volume.name.is_empty() {
             continue;
         }
-        let skipped = number("pvseg_start")?.checked_mul(number("vg_extent_size")?)?;
+        // `pvseg_start` counts extents from the first one, which begins at the sector `pe_start`.
+        let sectors_before = number("pvseg_start")?.checked_mul(number("vg_extent_size")?)?;
         volume.areas.insert(VolumeArea {
             start: number("seg_start")?,
             length: number("seg_size")?,
             device: format!("{}:{}", word("pv_major")?, word("pv_minor")?),
-            offset: number("pe_start")?.checked_add(skipped)?,
+            offset: number("pe_start")?.checked_add(sectors_before)?,
         });
     }
     Some(volumes)

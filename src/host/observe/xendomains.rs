@@ -1,5 +1,9 @@
 //! Finds out which domUs Xen's own service `xendomains` saves, restores and starts on this host. It
 //! does not check DRBD, so this module also composes the advice for taking a domU away from it.
+//!
+//! At boot, xendomains starts every config in its **auto folder**, usually `/etc/xen/auto`. A domU
+//! on DRBD belongs in `/etc/xen/drbd-auto` instead. Below, `auto` is a domU's config in the first
+//! folder, and `boot` its config in the second.
 
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::inventory::ConfigSummary;
@@ -22,7 +26,9 @@ pub(super) struct Xendomains {
     pub configs: Vec<String>,
     /// The paths of the memory images that it restores.
     pub images: Vec<String>,
+    /// The setting that names the folder of the memory images.
     save: Option<Setting>,
+    /// The setting that names the auto folder.
     auto: Option<Setting>,
 }
 
@@ -68,16 +74,7 @@ impl Xendomains {
             ..XendomainsSnapshot::default()
         };
         for path in &self.configs {
-            let target = resolved(system, Path::new(path));
-            let is_in = |config: &&ConfigSummary| {
-                config.files().any(|file| file == path || *file == target)
-            };
-            let by_name = || {
-                configs
-                    .iter()
-                    .find(|config| is_named_after(path, &config.domu))
-            };
-            if let Some(config) = configs.iter().find(is_in).or_else(by_name) {
+            if let Some(config) = find_config(system, configs, path) {
                 let boot = config.is_for_boot().then_some(config.path.as_str());
                 let fix = self.how_to_stop_autostart(system, path, boot);
                 observed.starts.insert(config.domu.clone(), fix);
@@ -96,8 +93,8 @@ impl Xendomains {
     ) -> AutoFolderFix {
         let auto = ConfigFile::at(system, path);
         let is_auto_folder = |folder: &str| resolved(system, Path::new(folder)) == auto.folder;
-        // If xendomains reads one of the regular folders, the config must stay and the setting
-        // change.
+        // If the auto folder is drbd-auto or /etc/xen itself, the config is where it belongs. Then
+        // the setting has to be cleared instead.
         if is_auto_folder(BOOT_FOLDER) || is_auto_folder("/etc/xen") {
             let file = self
                 .auto
@@ -108,6 +105,24 @@ impl Xendomains {
         let boot = boot.map(|path| ConfigFile::at(system, path));
         AutoFolderFix::Command(command_to_take_out(&auto, boot.as_ref()))
     }
+}
+
+/// The config that the file `path` of the auto folder stands for: one that has this file or the
+/// target of this link, or else one after whose domU the file is named.
+fn find_config<'a>(
+    system: &dyn System,
+    configs: &'a [ConfigSummary],
+    path: &str,
+) -> Option<&'a ConfigSummary> {
+    let target = resolved(system, Path::new(path));
+    let by_file = configs
+        .iter()
+        .find(|config| config.files().any(|file| file == path || *file == target));
+    by_file.or_else(|| {
+        configs
+            .iter()
+            .find(|config| is_named_after(path, &config.domu))
+    })
 }
 
 /// A config, or a symbolic link to one.
@@ -162,6 +177,7 @@ fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> 
     }
 }
 
+/// The setting `name` from the settings files. If both have it, a value that is not empty wins.
 fn setting(system: &dyn System, name: &str) -> Option<Setting> {
     let mut found = Vec::new();
     for file in SETTINGS_FILES {
@@ -177,7 +193,8 @@ fn setting(system: &dyn System, name: &str) -> Option<Setting> {
         .min_by_key(|setting| setting.value.is_empty())
 }
 
-/// The paths in the folder that a setting names.
+/// The paths in the folder that a setting names, or in `usual` if it is not set. An empty value
+/// names no folder.
 fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<String> {
     let folder = setting
         .map_or(usual, |setting| &setting.value)
@@ -196,6 +213,7 @@ pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
+/// The path without symbolic links, or as it is if it cannot be resolved.
 fn resolved(system: &dyn System, path: &Path) -> String {
     system
         .resolve(path)

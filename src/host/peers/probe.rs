@@ -1,6 +1,8 @@
 //! Finds out whether a host that does not answer can be reached, from here or from a witness. That
 //! matters before it is treated as dead: a cut link looks like a dead peer from both sides, and
 //! only a third host can tell the difference.
+//!
+//! [`reachability`] tries the hosts from here. [`ask_witnesses`] has other hosts do the same.
 
 use super::{MAX_PARALLEL_HOSTS, signs_of_life};
 use crate::core::fleet::{ProbeResult, resource_connected_to};
@@ -12,8 +14,9 @@ use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
 use crate::system::System;
 
-/// Whether this host can reach each of these hosts, by its DRBD connections and by ssh. One that it
-/// reaches no longer counts as dead here.
+/// Whether this host can reach each of these hosts. A host is alive if DRBD is connected to it, if
+/// it responds to a ping over ssh, or if it responds at another of its addresses. A host that is
+/// alive no longer counts as dead here.
 pub(crate) fn reachability(
     system: &dyn System,
     us: &HostName,
@@ -25,19 +28,22 @@ pub(crate) fn reachability(
         .map(|host| RemoteHost::new(system, us, host))
         .collect();
     let calls: Vec<_> = peers.iter().map(RemoteHost::ping_call).collect();
-    let connection =
+    let connected_resource =
         |host: &HostName| resource_connected_to(&drbd.replicas, &drbd.conf.resources, host);
-    let knock = |host: &HostName| match connection(host) {
+    // The other addresses are tried in the background while the pings run.
+    let start_probes = |host: &HostName| match connected_resource(host) {
         Some(_) => OtherAddressProbes::default(),
         None => OtherAddressProbes::start(system, host, &drbd.conf.addresses),
     };
-    let knocks: Vec<_> = hosts.iter().map(knock).collect();
+    let address_probes: Vec<_> = hosts.iter().map(start_probes).collect();
     let answers = system.run_all(&calls, MAX_PARALLEL_HOSTS);
     let mut probed = Vec::new();
-    for ((peer, answer), knocks) in peers.iter().zip(answers).zip(knocks) {
-        let result = match connection(&peer.host) {
+    for ((peer, answer), address_probes) in peers.iter().zip(answers).zip(address_probes) {
+        let result = match connected_resource(&peer.host) {
             Some(name) => Reachability::Alive(format!("{name} is connected to it")),
-            None => reachability_from_ping(system, &peer.host, peer.parse_pong(answer), knocks),
+            None => {
+                reachability_from_ping(system, &peer.host, peer.parse_pong(answer), address_probes)
+            }
         };
         // If DRBD cannot be read, it may be connected to the host, so silence proves nothing.
         let result = if result == Reachability::Silent && !drbd.read_errors.is_empty() {
@@ -89,15 +95,15 @@ pub(crate) fn ask_witnesses(
 }
 
 /// Whether a host is up, judged by its answer to a ping over ssh, and by the attempts to connect to
-/// its addresses in drbd.conf (`knocks`).
+/// its addresses in drbd.conf.
 fn reachability_from_ping(
     system: &dyn System,
     host: &HostName,
     answer: Result<Pong, PeerError>,
-    knocks: OtherAddressProbes<'_>,
+    address_probes: OtherAddressProbes<'_>,
 ) -> Reachability {
     if answer.as_ref().is_err_and(PeerError::is_silence)
-        && let Some(address) = knocks.responding_address(system)
+        && let Some(address) = address_probes.responding_address(system)
     {
         return Reachability::Alive(format!("it responds at {address}"));
     }

@@ -1,5 +1,8 @@
-//! A resync can rewrite the bitmap UUIDs for an absent peer. This file remembers which earlier
-//! UUIDs the new ones stand for. See [`crate::core::absence`].
+//! Stores the notes about bitmap UUIDs that a resync has rewritten, one for each resource and peer.
+//!
+//! The bitmap UUID that DRBD keeps for a dead peer proves that the peer has stayed away. A resync
+//! between the surviving hosts can replace that UUID. The note says which earlier UUID the new one
+//! stands for, so that the proof still holds. See [`crate::core::absence`].
 
 use crate::core::absence::RewrittenUuids;
 use crate::core::damage::OwnFile;
@@ -14,6 +17,7 @@ use std::time::Duration;
 
 const PATH: &str = "/var/lib/xen-migrate/rewritten-uuids.json";
 
+/// The note for this resource and the absent peer `host`.
 pub(crate) fn find(
     system: &dyn System,
     resource: &ResourceName,

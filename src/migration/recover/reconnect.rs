@@ -25,28 +25,27 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
     if disconnected.is_empty() {
         return Ok(false);
     }
-    // The takers connect first, and a keeper follows only if its taker has done so. A keeper that
-    // called a taker which does not answer would no longer show the split brain.
-    disconnected.retain(|reconnect| {
-        let connect = Action::ConnectTo(reconnect.resource.clone(), reconnect.keeper.clone());
-        act(session, &reconnect.taker, connect)
-    });
+    // First a plain connect. A resource is dropped from the list if one of its hosts fails at that.
+    // The takers go first, and a keeper follows only if its taker has connected: a keeper that is
+    // left Connecting would no longer show the split brain.
+    disconnected.retain(|reconnect| connect_taker(session, reconnect));
     disconnected.retain(|reconnect| connect_keeper(session, reconnect));
+    // What is disconnected again after the handshake is a split brain.
     let mut snapshots = inspect_after_handshake(session)?;
-    let mut split_brains = reconnect::find(&snapshots);
-    split_brains.retain(|reconnect| {
-        disconnected.contains(reconnect) && resolve_split_brain(session, reconnect)
-    });
-    if !split_brains.is_empty() {
+    let mut resolved = Vec::new();
+    for split_brain in reconnect::find(&snapshots) {
+        if disconnected.contains(&split_brain) && resolve_split_brain(session, &split_brain) {
+            resolved.push(split_brain);
+        }
+    }
+    if !resolved.is_empty() {
         snapshots = inspect_after_handshake(session)?;
     }
-    for reconnected in disconnected
-        .iter()
-        .filter(|reconnect| has_worked(reconnect, &snapshots))
-    {
-        session
-            .context
-            .out(describe(reconnected, split_brains.contains(reconnected)));
+    for reconnect in &disconnected {
+        if has_worked(reconnect, &snapshots) {
+            let was_split = resolved.contains(reconnect);
+            session.context.out(describe(reconnect, was_split));
+        }
     }
     Ok(true)
 }
@@ -55,6 +54,11 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
 fn resolve_split_brain(session: &Session<'_>, reconnect: &Reconnect) -> bool {
     let take = Action::TakeDataOf(reconnect.resource.clone(), reconnect.keeper.clone());
     act(session, &reconnect.taker, take) && connect_keeper(session, reconnect)
+}
+
+fn connect_taker(session: &Session<'_>, reconnect: &Reconnect) -> bool {
+    let connect = Action::ConnectTo(reconnect.resource.clone(), reconnect.keeper.clone());
+    act(session, &reconnect.taker, connect)
 }
 
 fn connect_keeper(session: &Session<'_>, reconnect: &Reconnect) -> bool {
@@ -78,7 +82,8 @@ fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
     Ok([here].into_iter().chain(others).collect())
 }
 
-/// Does an action on a host, and returns whether it is done. An older version refuses these
+/// Does an action on this host, on the session's peer or on a third host, and returns whether it
+/// has succeeded. A failure is only printed as a step, since an older version refuses these
 /// actions.
 fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     let context = session.context;

@@ -1,4 +1,8 @@
 //! Reads from `xl list -l` what a domain needs on another host.
+//!
+//! The input is libxl's config of one domain as JSON. `c_info` in it is libxl's create info, and
+//! `b_info`, here called `build`, is its build info. `kind` is the guest type, such as `pv` or
+//! `hvm`. libxl leaves out most values that are at their default.
 
 use crate::core::needs::Needs;
 use crate::core::xen::DomainDisk;
@@ -27,8 +31,9 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
     files.extend(scripts(config));
     files.extend(own_qemu.clone());
     let pool = config["c_info"]["pool_name"].as_str();
-    // Each MiB costs a page for the P2M map and one for the shadow. A PV guest has no P2M map, and
-    // one with HAP no shadow. Up to Xen 4.16 both are always counted.
+    // For each MiB of the guest, Xen needs one page for the P2M map and one for shadow page tables.
+    // A PV guest has no P2M map, and a guest with hardware-assisted paging (HAP) has no shadow, so
+    // these need one page. Up to Xen 4.16, two are counted for every guest.
     let has_p2m_and_shadow = kind != Some("pv") && config["c_info"]["hap"] == "False";
     let pages_per_mib = if has_p2m_and_shadow { 2 } else { 1 };
     Needs {
@@ -65,8 +70,8 @@ pub(crate) fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
         .collect()
 }
 
-/// The paths of the writable disks in qemu's cache. libxl stops qemu at a suspend only for an HVM
-/// guest.
+/// The paths of the writable disks whose writes may still be in qemu's cache when the guest is
+/// suspended. An HVM guest has none, because only for such a guest does libxl stop qemu then.
 fn cached_disks(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Vec<String> {
     if kind == Some("hvm") {
         return Vec::new();
@@ -93,25 +98,30 @@ fn is_cached_by_qemu(disk: &Value) -> bool {
     }
 }
 
-/// Xen's own memory for a domain in MiB, as `libxl__domain_need_memory_calculate` has it. Defaults
-/// are not stored. `pages_per_mib` is the number of page tables for each MiB of the guest.
+/// Xen's own memory for a domain in MiB, as `libxl__domain_need_memory_calculate` has it. The
+/// config does not store libxl's defaults, so they are repeated here. `pages_per_mib` is how many
+/// pages of page tables each MiB of the guest needs.
 fn overhead(build: &Value, has_stub_domain: bool, pages_per_mib: u64) -> u64 {
-    let kib = |key: &str| build[key].as_u64().filter(|kib| *kib < u64::from(u32::MAX));
-    let vcpus = kib("max_vcpus").unwrap_or(1).max(1);
-    let most_memory = build["max_memkb"].as_u64().unwrap_or(0) / KIB_IN_MIB;
-    let page_tables = kib("shadow_memkb").filter(|kib| *kib > 0);
-    let page_tables =
-        page_tables.unwrap_or(vcpus * KIB_IN_MIB + KIB_IN_PAGE * pages_per_mib * most_memory);
-    let mut overhead = 2 * KIB_IN_MIB + page_tables + kib("iommu_memkb").unwrap_or(0);
+    // A huge number is libxl's marker for a value that is not set.
+    let number = |key: &str| build[key].as_u64().filter(|n| *n < u64::from(u32::MAX));
+    let vcpus = number("max_vcpus").unwrap_or(1).max(1);
+    let max_memory_mib = build["max_memkb"].as_u64().unwrap_or(0) / KIB_IN_MIB;
+    let default_page_tables = vcpus * KIB_IN_MIB + KIB_IN_PAGE * pages_per_mib * max_memory_mib;
+    let page_tables = number("shadow_memkb")
+        .filter(|kib| *kib > 0)
+        .unwrap_or(default_page_tables);
+    // The sum is in KiB, and begins with a fixed 2 MiB for every domain.
+    let mut overhead = 2 * KIB_IN_MIB + page_tables + number("iommu_memkb").unwrap_or(0);
     if has_stub_domain {
-        overhead += kib("stubdomain_memkb").unwrap_or(128 * KIB_IN_MIB);
-        overhead += kib("video_memkb").unwrap_or(0);
+        overhead += number("stubdomain_memkb").unwrap_or(128 * KIB_IN_MIB);
+        overhead += number("video_memkb").unwrap_or(0);
     }
     overhead.div_ceil(KIB_IN_MIB)
 }
 
+/// The files in Dom0 from which the guest boots: boot loader or kernel and ramdisk, and firmware.
 fn boot_files(build: &Value) -> Vec<String> {
-    // Before Xen 4.10 these belonged to the kind PV.
+    // Before Xen 4.10 these settings were in the part for PV guests, `type.pv` or `u`.
     let setting = |key: &str| {
         [&build[key], &build["type.pv"][key], &build["u"][key]]
             .into_iter()
@@ -134,7 +144,7 @@ fn boot_files(build: &Value) -> Vec<String> {
         .map(|key| setting(key))
         .chain(firmware.map(|key| &build["type.hvm"][key]))
         .filter_map(path)
-        // xl takes this for its own pygrub, wherever that is.
+        // xl replaces this path with that of its own pygrub, so it need not exist.
         .filter(|path| path != "/usr/bin/pygrub")
         .collect()
 }
@@ -158,8 +168,8 @@ fn scripts(config: &Value) -> Vec<String> {
     found
 }
 
-/// The CPU number that a host must reach to run every pinned vCPU. Each needs only the lowest of
-/// its CPUs.
+/// The highest CPU number that a host must have to run every pinned vCPU. A vCPU can run as soon as
+/// the lowest of the CPUs to which it is pinned exists.
 fn highest_required_cpu(build: &Value) -> u32 {
     items(&build["vcpu_hard_affinity"])
         .filter_map(|cpus| items(cpus).filter_map(Value::as_u64).min())
