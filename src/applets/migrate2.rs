@@ -4,6 +4,10 @@
 //! JSON on standard output; messages for a person go to standard error, which ssh forwards. The
 //! peer is identified by `--peer` in the `command=` line of its key, as `setup` writes it, or else
 //! by its address.
+//!
+//! [`serve`] parses the request, identifies the peer and prints the answer. [`answer`] has one arm
+//! for each kind of request, and the functions after it carry out the longer ones. An `Err` from
+//! them is sent to the peer as a refusal.
 
 use crate::cli::xen_migrate::Migrate2Args;
 use crate::core::action::Action;
@@ -41,6 +45,9 @@ use crate::system::console::RedirectedConsole;
 use crate::system::{Call, Console, To};
 use std::time::Duration;
 
+/// The exit code of a request that is refused.
+const EXIT_REFUSED: i32 = 3;
+
 /// Answers one request. Returns the exit code.
 pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
     let system = context.system;
@@ -50,11 +57,16 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
         Err(bad) => {
             let from = peer_address(context).unwrap_or_default();
             system.log(&format!("migrate2: refused: {bad} (from {from})"));
-            let is_peer = bad != BadRequest::Missing;
-            return refuse(context.console, &bad.to_string(), is_peer);
+            if bad == BadRequest::Missing {
+                // Without a request, no peer waits for an answer in JSON.
+                print_refusal(context.console, &bad.to_string());
+                return EXIT_REFUSED;
+            }
+            return refuse(context.console, &bad.to_string());
         }
     };
-    // All messages go to standard error, because standard output has only the answer.
+    // All messages go to standard error, because standard output has only the answer. A peer
+    // can ask for a tag on each line, which tells it where the line was meant to go.
     let answer_to = context.console;
     let wants_tags = request.wants_tags;
     let say = |to, line: &str| {
@@ -68,14 +80,15 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
         console: &RedirectedConsole::new(answer_to, &say),
         ..context
     };
-    // The standard error of a stream ends up in the log of `xl migrate`, so a refusal there has no
-    // extra line with the parts of its reason.
+    // A refusal normally has an extra line with the parts of its reason, for the peer to parse. The
+    // request that streams a domU's memory gets none: its standard error ends up in the log of
+    // `xl migrate`.
     let is_stream = matches!(request.kind, RequestKind::Receive { .. });
     let refuse_because = |why: &Message| {
         if !is_stream {
             answer_to.say(To::Err, &reason::line(why));
         }
-        refuse(answer_to, &why.english(), true)
+        refuse(answer_to, &why.english())
     };
     let peer = match identify_peer(context, args, request.from.as_ref()) {
         Ok(peer) => peer,
@@ -121,11 +134,16 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
     Ok(match (request, context.asked_by) {
         (
             RequestKind::Receive {
-                incoming: what,
-                xl_arguments: words,
+                incoming,
+                xl_arguments,
             },
             peer,
-        ) => Answer::Ended(receive::receive(context, peer.cloned(), what, &words)),
+        ) => Answer::Ended(receive::receive(
+            context,
+            peer.cloned(),
+            incoming,
+            &xl_arguments,
+        )),
         (_, None) => return Err(msg!("the request does not say who asks")),
         (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
         (RequestKind::Snapshot { domu, resources }, Some(_)) => {
@@ -199,14 +217,15 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
     })
 }
 
-/// Prints a refusal, and returns its exit code. With `as_json_too` it is also sent as the answer,
-/// for a peer to read.
-fn refuse(console: &dyn Console, why: &str, as_json_too: bool) -> i32 {
+/// Prints a refusal for a person, sends it to the peer as the answer, and returns the exit code.
+fn refuse(console: &dyn Console, why: &str) -> i32 {
+    print_refusal(console, why);
+    console.say(To::Machine, &Answer::Refused(why.to_string()).line());
+    EXIT_REFUSED
+}
+
+fn print_refusal(console: &dyn Console, why: &str) {
     console.say(To::Err, &format!("{REFUSAL_PREFIX}{why}"));
-    if as_json_too {
-        console.say(To::Machine, &Answer::Refused(why.to_string()).line());
-    }
-    3
 }
 
 /// The address of the peer, as sshd reports it.
@@ -242,18 +261,19 @@ fn identify_peer(
     // The key names no peer, so believe the name in the request only if it has this address.
     let address = peer_address(context)
         .ok_or_else(|| msg!("sshd does not say where the request comes from (SSH_CONNECTION)"))?;
-    let known =
+    let lookup =
         Call::new("getent", ["ahosts", from.as_str()]).with_time_limit(Duration::from_secs(10));
-    let known = context.system.run(&known)?;
-    if !known.is_success() {
+    let resolved = context.system.run(&lookup)?;
+    if !resolved.is_success() {
         return Err(msg!(
             "{} has no address here (getent ahosts {}), so it cannot be identified",
             from,
             from
         ));
     }
-    let mut known = known.stdout.lines();
-    if known.any(|line| line.split([' ', '\t', '%']).next() == Some(&address)) {
+    // Each line of `getent ahosts` begins with an address.
+    let mut lines = resolved.stdout.lines();
+    if lines.any(|line| line.split([' ', '\t', '%']).next() == Some(&address)) {
         return Ok(Some(from.clone()));
     }
     Err(msg!(
@@ -331,7 +351,7 @@ fn finish_arrival(
     let host_state = inspect::host_state(system, context.toolstack)?;
     let mut snapshot = host_state.snapshot(system, domu, resources, SnapshotPurpose::Arrival)?;
     for action in arrival::cleanup_steps(&snapshot, peer) {
-        let cause = ActionContext {
+        let action_context = ActionContext {
             domu: domu.clone(),
             peer: peer.clone(),
             toolstack: context.toolstack,
@@ -339,7 +359,7 @@ fn finish_arrival(
             replicas: snapshot.replicas.clone(),
         };
         let done = permit(&action, &snapshot, peer)
-            .and_then(|()| actions::perform_action(system, &cause, &action));
+            .and_then(|()| actions::perform_action(system, &action_context, &action));
         if log_action(context, domu, peer, &action, done).is_err() {
             return full_snapshot(context, domu, resources);
         }
@@ -362,8 +382,9 @@ fn finish_arrival(
     Ok(snapshot)
 }
 
-/// Like [`HostState::prefetch_for_many_domus`]. A host that boots asks about one domU after the other, and must
-/// not make the toolstack read all configs each time.
+/// Like [`HostState::prefetch_for_many_domus`], with the parsed configs cached between requests. A
+/// peer that boots asks about one domU after the other, and must not make the toolstack read all
+/// configs each time.
 fn with_cached_configs(context: Context<'_>, host_state: HostState) -> HostState {
     let system = context.system;
     let cached = parsed_configs::read(system, ConfigCache::Peers);
@@ -378,6 +399,7 @@ fn with_cached_configs(context: Context<'_>, host_state: HostState) -> HostState
 }
 
 /// The snapshots of several domUs. The state of this host is read only once for all of them.
+/// Each domU comes with the resources that the peer says it has.
 fn inspect_several(
     context: Context<'_>,
     domus: &[(DomuName, Vec<ResourceName>)],
@@ -422,29 +444,31 @@ fn run_actions(
         return Err(why);
     }
     let mut done = Vec::new();
-    // The state of this host that the next action may reuse, if `keeps_domains_and_roles` is true
-    // of that action.
+    // Reading the state of this host is slow, so it is kept from one action to the next as long as
+    // they change no domain and no role.
     let mut reusable_state: Option<HostState> = None;
+    // An arrival that is only to be recorded needs nothing from DRBD.
     if actions == [Action::RecordArrival] && has_no_options_to_restore(context, domu)? {
         reusable_state = Some(inspect::host_state_without_drbd(system, context.toolstack)?);
     }
     for action in actions {
-        let host_state =
-            match host_state_if_permitted(context, peer, domu, action, reusable_state.take()) {
-                // A refusal tells the peer that nothing has changed, so only the first action can be
-                // refused. For a later one the same error is reported as a failure.
-                Err(why) if done.is_empty() => return Err(why),
-                host_state => host_state,
-            };
-        let ended = host_state.and_then(|host_state| {
-            let cause = ActionContext {
+        let permitted = host_state_if_permitted(context, peer, domu, action, reusable_state.take());
+        // A refusal tells the peer that nothing has changed, so only the first action can be
+        // refused. For a later one the same error is reported as a failure.
+        if done.is_empty()
+            && let Err(why) = &permitted
+        {
+            return Err(why.clone());
+        }
+        let ended = permitted.and_then(|host_state| {
+            let action_context = ActionContext {
                 domu: domu.clone(),
                 peer: peer.clone(),
                 toolstack: context.toolstack,
                 drbd: keeps_domains_and_roles(action).then(|| host_state.drbd.clone()),
                 replicas: vec![],
             };
-            actions::perform_action(system, &cause, action)?;
+            actions::perform_action(system, &action_context, action)?;
             if *action == Action::RecordArrival {
                 record_arrival(
                     context,
@@ -537,19 +561,9 @@ fn host_state_if_permitted(
         Some(reusable_state) => reusable_state.with_state_file_reloaded(system)?,
         None => inspect::host_state(system, context.toolstack)?,
     };
-    // The short snapshot has no disks and no DRBD options. It is enough if the action is
-    // `ExpectIncoming`, if the domU has no state entry, or if that entry lists the action's
-    // resources among those whose options are to be restored. A promotion always needs the options
-    // in force.
     let known = resources_of_action(action);
     let entry = host_state.status_file.state_entry(domu);
-    let short_snapshot_suffices = matches!(action, Action::ExpectIncoming { .. })
-        || entry.is_none_or(|entry| {
-            known
-                .iter()
-                .all(|name| entry.resources_to_restore.contains(name))
-        });
-    let snapshot = if short_snapshot_suffices && !matches!(action, Action::Promote(_)) {
+    let snapshot = if minimal_snapshot_suffices(action, &known, entry) {
         host_state.minimal_snapshot(system, domu, &known)
     } else {
         host_state.snapshot(system, domu, &known, SnapshotPurpose::General)?
@@ -558,12 +572,30 @@ fn host_state_if_permitted(
     Ok(host_state)
 }
 
+/// Whether an action on these resources can be judged without the domU's disks and DRBD's options,
+/// which a minimal snapshot lacks. `entry` is the domU's entry in the state file.
+fn minimal_snapshot_suffices(
+    action: &Action,
+    resources: &[ResourceName],
+    entry: Option<&StateEntry>,
+) -> bool {
+    match (action, entry) {
+        // A promotion always needs the options in force.
+        (Action::Promote(_), _) => false,
+        (Action::ExpectIncoming { .. }, _) | (_, None) => true,
+        // A resource that the entry lists is known to be the domU's without a look at its disks.
+        (_, Some(entry)) => resources
+            .iter()
+            .all(|name| entry.resources_to_restore.contains(name)),
+    }
+}
+
 fn resources_of_action(action: &Action) -> Vec<ResourceName> {
     match action {
         Action::ExpectIncoming {
-            dual_primary_resources: open,
+            dual_primary_resources,
             ..
-        } => open.clone(),
+        } => dual_primary_resources.clone(),
         Action::AllowTwoPrimaries(r)
         | Action::DisconnectThirdHosts(r)
         | Action::RestoreOptions(r)
@@ -583,7 +615,7 @@ fn send_to_peer(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
-    words: &[String],
+    options: &[String],
 ) -> Result<Answer, Message> {
     let us = hostname::host(context.system)?;
     let table = migrate_tab::read(context.system)?;
@@ -601,6 +633,7 @@ fn send_to_peer(
     let table_hosts = table.entry(domu).map(|entry| &entry.hosts[..]);
     let may_fetch = match may_fetch_by_files(table_hosts, state_entry, peer) {
         Some(may_fetch) => may_fetch,
+        // Neither file has an entry for the domU, so its snapshot has to tell.
         None => full_snapshot(context, domu, &[])?.may_be_fetched_by(peer),
     };
     if !may_fetch {
@@ -610,9 +643,9 @@ fn send_to_peer(
             peer
         ));
     }
-    let (wire, words) = WireOptions::split_from_arguments(words);
+    let (wire, other_options) = WireOptions::split_from_arguments(options);
     let context = Context { wire, ..context };
-    let ended = send::send_on_request(context, &us, domu, peer, &words)?;
+    let ended = send::send_on_request(context, &us, domu, peer, &other_options)?;
     Ok(exit_code_answer(context, ended))
 }
 

@@ -1,5 +1,9 @@
 //! `xen-migrate setup NEW --renamed-from OLD`: changes the name of a host in the files of this
 //! program. It is typed on that host and on each of its peers, in any order, and may be repeated.
+//!
+//! Every host changes the name in its state file. The renamed host also renames the file of its
+//! migration key, and a peer changes the name in `authorized_keys`. The table belongs to the
+//! operator, so for that there is only advice.
 
 use crate::core::advice::{self, Advice};
 use crate::core::command::OwnCommand;
@@ -22,6 +26,9 @@ use std::path::Path;
 const KEY_FOLDER: &str = "/root/.ssh";
 const AUTHORIZED_KEYS: &str = "/root/.ssh/authorized_keys";
 
+/// By how many spaces advice is indented below its message.
+const ADVICE_INDENT: usize = 2;
+
 pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult {
     let system = context.system;
     let us = hostname::host(system)?;
@@ -33,11 +40,13 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     }
     if is_renamed_here {
         is_changed |= move_key(context, rename.old, &us)?;
-    } else if rename_in_authorized_keys(system, rename)
-        .map_err(|why| file_failure(AUTHORIZED_KEYS, &why))?
-    {
-        print_changed(context, AUTHORIZED_KEYS, rename);
-        is_changed = true;
+    } else {
+        let is_key_line_changed = rename_in_authorized_keys(system, rename)
+            .map_err(|why| file_failure(AUTHORIZED_KEYS, &why))?;
+        if is_key_line_changed {
+            print_changed(context, AUTHORIZED_KEYS, rename);
+            is_changed = true;
+        }
     }
     let has_old_key = is_renamed_here && key_path_of(system, rename.old).is_some();
     if !is_changed && !has_old_key {
@@ -75,13 +84,15 @@ fn refuse_if_two_hosts(
 fn peers_without_key(system: &dyn System, resources: &[ResourceConfig]) -> Vec<HostName> {
     let keys = system.read(Path::new(AUTHORIZED_KEYS)).unwrap_or_default();
     let keys = String::from_utf8_lossy(&keys);
-    let bound: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
-    let peers = resources.iter().flat_map(|file| &file.peers);
+    let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
+    let peers = resources.iter().flat_map(|resource| &resource.peers);
     let names = peers
         .filter(|peer| !peer.diskless)
         .flat_map(|peer| &peer.hosts);
     let hosts = names.filter_map(|name| name.parse().ok());
-    hosts.filter(|host| !has_host(&bound, host)).collect()
+    hosts
+        .filter(|host| !has_host(&peers_with_key, host))
+        .collect()
 }
 
 fn print_changed(context: Context<'_>, path: &str, rename: HostRename<'_>) {
@@ -101,6 +112,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
         return Ok(false);
     };
     if ssh::has_key(system, us) {
+        // The new name has a key already, so the operator has to choose between the two.
         let what = msg!(
             "There are two migration keys, and the older one is not used: {}",
             from
@@ -112,7 +124,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
         let advice = Advice::If(msg!("the peers accept only that one"), again);
         context
             .console
-            .print_with_advice(To::Err, &what, &[advice], 2);
+            .print_with_advice(To::Err, &what, &[advice], ADVICE_INDENT);
         return Ok(false);
     }
     // The private half comes last, so that a second run finishes an interrupted one.
@@ -161,7 +173,7 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
         let advice = Advice::If(msg!("this host was renamed"), command);
         context
             .console
-            .print_with_advice(To::Warning, &what, &[advice], 2);
+            .print_with_advice(To::Warning, &what, &[advice], ADVICE_INDENT);
     }
 }
 
@@ -206,7 +218,7 @@ fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
             let advice = Advice::Do(msg!("Write {} there.", rename.new));
             context
                 .console
-                .print_with_advice(To::Err, &what, &[advice], 2);
+                .print_with_advice(To::Err, &what, &[advice], ADVICE_INDENT);
         }
     }
 }

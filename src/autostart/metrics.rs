@@ -2,6 +2,10 @@
 //! textfile collector of the node exporter. `xen-drbd-metrics.timer` writes it every minute.
 //!
 //! It asks no other host, because it runs so often. An unknown value is left out: 0 would be wrong.
+//!
+//! [`print()`] gathers a [`MetricsInput`], whose `write_*` methods each add one group of metrics.
+//! The names and help texts of the metrics have words of their own: the "record" is the state file,
+//! and a "guard" is the DRBD options that a claim sets.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::diagnostic::Severity;
@@ -87,6 +91,7 @@ impl DomuLabels {
 struct MetricsInput {
     /// `None` if the file cannot be read.
     boot_state: Option<BootState>,
+    /// The daemon of `xen-drbd-auto`, which waits until domUs can be started. `None`: none runs.
     daemon: Option<LockHolder>,
     /// `None` if the file is damaged.
     status_file: Option<StateFile>,
@@ -106,7 +111,8 @@ const DECISIONS: [&str; 8] = [
 impl MetricsInput {
     fn text(&self) -> String {
         let mut output = MetricsText::default();
-        if self.daemon.as_ref().map(|who| who.state) != Some(LockHolderState::Unknown) {
+        let daemon_state = self.daemon.as_ref().map(|holder| holder.state);
+        if daemon_state != Some(LockHolderState::Unknown) {
             output.unlabelled_metric(
                 "xen_drbd_daemon_up",
                 "Whether the waiting daemon is there.",
@@ -125,29 +131,13 @@ impl MetricsInput {
             write_status_file(&mut output, status_file);
         }
         if let Some(latest_migration) = &self.latest_migration {
-            let migration_labels = labels(&[
-                ("domu", latest_migration.domu.as_str()),
-                ("host", latest_migration.host.as_str()),
-            ]);
-            output.metric(
-                "xen_drbd_last_migration_duration_seconds",
-                "How long the last migration from this host took.",
-                [(migration_labels.clone(), latest_migration.seconds)],
-            );
-            let pause = latest_migration
-                .pause_ms
-                .map(|time| f64::from(time) / 1000.0);
-            output.metric(
-                "xen_drbd_last_migration_pause_seconds",
-                "How long the guest stood still in the last migration from this host.",
-                pause.map(|seconds| (migration_labels.clone(), seconds)),
-            );
-            output.metric(
-                "xen_drbd_last_migration_timestamp_seconds",
-                "When the last migration from this host ended.",
-                [(migration_labels, latest_migration.ended.0)],
-            );
+            write_latest_migration(&mut output, latest_migration);
         }
+        self.write_domus(&mut output);
+        output.0
+    }
+
+    fn write_domus(&self, output: &mut MetricsText) {
         output.unlabelled_metric(
             "xen_drbd_xen_up",
             "Whether Xen has answered.",
@@ -178,24 +168,21 @@ impl MetricsInput {
                 )
             }),
         );
-        output.0
     }
 
     fn write_autostart(&self, output: &mut MetricsText, boot_state: &BootState) {
-        let last = || {
-            boot_state
-                .domus
-                .values()
+        let sample_of_decision = |decision| {
+            let domus = boot_state.domus.values();
+            let count = domus
                 .filter_map(|domu| domu.entries.last())
-        };
-        let count = |word| {
-            let count = last().filter(|e| e.outcome.json_name() == word).count();
-            (labels(&[("decision", word)]), count as u64)
+                .filter(|latest| latest.outcome.json_name() == decision)
+                .count();
+            (labels(&[("decision", decision)]), count as u64)
         };
         output.metric(
             "xen_drbd_domus",
             "DomUs of /etc/xen/drbd-auto, by the last decision.",
-            DECISIONS.map(count),
+            DECISIONS.map(sample_of_decision),
         );
         // If an admin has stopped the daemon, no domU is waiting, and there must be no alert.
         let waiting = boot_state
@@ -205,10 +192,11 @@ impl MetricsInput {
             "xen_drbd_waiting_seconds",
             "How long a domU has been waiting to be started.",
             waiting.map(|(file, domu)| {
-                // Since the first of the latest entries that are not final.
-                let entries = domu.entries.iter().rev();
-                let since = entries.take_while(|e| !e.is_final()).last();
-                let seconds = self.now.0.saturating_sub(since.map_or(0, |e| e.since.0));
+                // The wait began with the oldest entry after the last final decision.
+                let newest_first = domu.entries.iter().rev();
+                let first_wait = newest_first.take_while(|entry| !entry.is_final()).last();
+                let since = first_wait.map_or(0, |entry| entry.since.0);
+                let seconds = self.now.0.saturating_sub(since);
                 (
                     labels(&[("domu", domu.name(file)), ("file", file)]),
                     seconds,
@@ -233,6 +221,29 @@ impl MetricsInput {
             boot_state.options_to_restore.len() as u64,
         );
     }
+}
+
+fn write_latest_migration(output: &mut MetricsText, latest_migration: &LastMigration) {
+    let migration_labels = labels(&[
+        ("domu", latest_migration.domu.as_str()),
+        ("host", latest_migration.host.as_str()),
+    ]);
+    output.metric(
+        "xen_drbd_last_migration_duration_seconds",
+        "How long the last migration from this host took.",
+        [(migration_labels.clone(), latest_migration.seconds)],
+    );
+    let pause = latest_migration.pause_ms.map(|ms| f64::from(ms) / 1000.0);
+    output.metric(
+        "xen_drbd_last_migration_pause_seconds",
+        "How long the guest stood still in the last migration from this host.",
+        pause.map(|seconds| (migration_labels.clone(), seconds)),
+    );
+    output.metric(
+        "xen_drbd_last_migration_timestamp_seconds",
+        "When the last migration from this host ended.",
+        [(migration_labels, latest_migration.ended.0)],
+    );
 }
 
 fn write_status_file(output: &mut MetricsText, status_file: &StateFile) {
@@ -282,6 +293,7 @@ impl MetricsText {
     }
 }
 
+/// The labels of a sample as Prometheus writes them: `{name="value",name="value"}`.
 fn labels(labels: &[(&str, &str)]) -> String {
     let escaped = |value: &str| {
         let value = value.replace('\\', "\\\\").replace('"', "\\\"");

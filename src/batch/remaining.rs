@@ -1,4 +1,5 @@
-//! The domains that are on this host after `migrate ALL`, which a person may want to reboot now.
+//! Finds the domains that are still on this host. `migrate ALL` reports them, because the operator
+//! may be about to reboot the host. A domU that is on its way here counts too.
 
 use crate::core::migrate_tab;
 use crate::core::names::DomuName;
@@ -49,28 +50,32 @@ pub(super) fn remaining_domains(
 ) -> Vec<RemainingDomain> {
     let state_entries = &host_state.status_file.state_entries;
     let table = &host_state.table;
-    let entries = table.entries.iter().map(|entry| entry.domu.clone());
-    let mut known_domus: Vec<DomuName> = entries.chain(table.faulty_domus()).collect();
+    let table_domus = table.entries.iter().map(|entry| entry.domu.clone());
+    let mut known_domus: Vec<DomuName> = table_domus.chain(table.faulty_domus()).collect();
     known_domus.extend(host_state.taken_over(system).keys().cloned());
-    let domains = host_state.domains.iter();
-    let mut found: Vec<RemainingDomain> = domains
-        .filter(|d| d.id != 0 && !d.state.dying && d.name != "(null)")
-        .filter_map(|domain| remaining_domain(domain, state_entries, &known_domus))
-        .filter(|remaining| {
-            remaining.is_selected || !is_stub_domain(&remaining.name, &host_state.domains)
-        })
-        .collect();
+    let mut found: Vec<RemainingDomain> = Vec::new();
+    for domain in &host_state.domains {
+        let is_dom0 = domain.id == 0;
+        let is_being_destroyed = domain.state.dying || domain.name == "(null)";
+        if is_dom0 || is_being_destroyed {
+            continue;
+        }
+        let Some(remaining) = remaining_domain(domain, state_entries, &known_domus) else {
+            continue;
+        };
+        // A domU that `migrate ALL` includes is no stub domain, whatever it is called.
+        if remaining.is_selected || !is_stub_domain(&remaining.name, &host_state.domains) {
+            found.push(remaining);
+        }
+    }
     // A domU that is on its way here counts even before it has a domain.
     for state_entry in state_entries {
         let is_arriving = matches!(
             state_entry.state,
             MigrationState::Arriving | MigrationState::Returning
         );
-        if is_arriving
-            && !found
-                .iter()
-                .any(|remaining| remaining.name == state_entry.domu.as_str())
-        {
+        let name = state_entry.domu.as_str();
+        if is_arriving && !found.iter().any(|remaining| remaining.name == name) {
             found.push(RemainingDomain::arriving(&state_entry.domu));
         }
     }
@@ -79,20 +84,24 @@ pub(super) fn remaining_domains(
 }
 
 /// Describes a domain. `None` for the old domain of a domU that migrates or has migrated away.
+/// `known_domus` are those in the table, and those that this host has taken over.
 fn remaining_domain(
     domain: &Domain,
-    entries: &[StateEntry],
+    state_entries: &[StateEntry],
     known_domus: &[DomuName],
 ) -> Option<RemainingDomain> {
-    let mut known = entries.iter().map(|entry| &entry.domu).chain(known_domus);
-    let domu_and_name_kind =
-        known.find_map(|domu| Some((domu, domain_name_kind(domu, &domain.name)?)));
+    // Whose domain is it? A migration gives it a name such as `web--incoming`.
+    let domu_and_name_kind = state_entries
+        .iter()
+        .map(|entry| &entry.domu)
+        .chain(known_domus)
+        .find_map(|domu| domain_name_kind(domu, &domain.name).map(|kind| (domu, kind)));
     match domu_and_name_kind {
         Some((domu, DomainNameKind::Incoming)) => return Some(RemainingDomain::arriving(domu)),
         Some((_, DomainNameKind::MigratedAway | DomainNameKind::Migrating)) => return None,
         Some((_, DomainNameKind::Plain)) | None => {}
     }
-    let is_visiting = |entry: &StateEntry| {
+    let is_visiting_or_migrating = |entry: &StateEntry| {
         entry.domu.as_str() == domain.name
             && (entry.state == MigrationState::Visiting || entry.state.is_in_flight())
     };
@@ -100,12 +109,13 @@ fn remaining_domain(
         name: domain.name.clone(),
         abnormal_state: (!domain.state.is_executing()).then(|| domain.state.describe()),
         is_arriving: false,
-        is_selected: entries.iter().any(is_visiting)
+        is_selected: state_entries.iter().any(is_visiting_or_migrating)
             || known_domus.iter().any(|domu| domu.as_str() == domain.name),
     })
 }
 
-/// The domains that `migrate ALL` does not include, each with the reason.
+/// The domains that `migrate ALL` does not include: the name of each, and a sentence that says why
+/// it stays.
 pub(super) fn unselected_domains(
     system: &dyn System,
     host_state: &HostState,

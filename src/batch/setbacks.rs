@@ -1,8 +1,10 @@
-//! What `--wait` remembers from one attempt to the next.
+//! With `--wait`, a command for several domUs is attempted again and again. This is what it
+//! remembers from one attempt to the next, to give up on a domU that keeps failing, and to end with
+//! an exit code that covers all attempts.
 
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::Location;
+use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::names::{DomuName, join};
 use crate::host::context::Context;
 use crate::{fleet, msg};
@@ -14,6 +16,7 @@ const MAX_ATTEMPTS: u32 = 3;
 /// What has gone wrong in the attempts so far. A refusal does not count.
 #[derive(Default)]
 pub(crate) struct RetryHistory {
+    /// How often each domU's migration has failed. At [`MAX_ATTEMPTS`] the domU is given up.
     failures: BTreeMap<DomuName, u32>,
     /// The domUs whose last migration has ended badly. They are remembered because a later attempt
     /// skips a domU that has left this host, and would not report it again.
@@ -47,22 +50,15 @@ impl RetryHistory {
         }
     }
 
-    /// Fails if an earlier attempt has left a domU with a problem, or on another host that is about
-    /// to go down. It is called after an attempt that has succeeded.
+    /// Checks again, after an attempt that has succeeded, the domUs whose migration has ended badly
+    /// in an earlier one. Fails unless all of them are in order now.
     pub(super) fn check_earlier_failures(mut self, context: Context<'_>) -> CommandResult {
         let domus: Vec<DomuName> = self.failed_exits.keys().cloned().collect();
         if !domus.is_empty()
             && let Ok(fleet) = fleet::ask_all(context, &domus)
         {
             for domu in fleet.domus_named(&domus) {
-                let is_in_use = matches!(domu.location, Location::On(..) | Location::PrimaryOn(_));
-                let may_go_down = fleet.inventories()[1..]
-                    .iter()
-                    .any(|there| there.may_go_down && domu.location.host() == Some(&there.host));
-                if (is_in_use && !may_go_down || domu.is_kept_off())
-                    && !domu.has_silent_host()
-                    && domu.problems().is_empty()
-                {
+                if is_in_order(&fleet, &domu) {
                     self.failed_exits.remove(&domu.name);
                 }
             }
@@ -83,4 +79,16 @@ impl RetryHistory {
             .filter(|(_, count)| **count >= MAX_ATTEMPTS);
         exhausted.map(|(domu, _)| domu.clone()).collect()
     }
+}
+
+/// Whether a domU needs no more attention: it is on a host that stays up or is off on purpose, all
+/// hosts with its disks have answered, and it has no problem.
+fn is_in_order(fleet: &Fleet, domu: &Domu<'_>) -> bool {
+    let is_on_a_host = matches!(domu.location, Location::On(..) | Location::PrimaryOn(_));
+    // The first inventory is that of this host.
+    let is_on_peer_that_may_go_down = fleet.inventories()[1..]
+        .iter()
+        .any(|there| there.may_go_down && domu.location.host() == Some(&there.host));
+    let stays_up = is_on_a_host && !is_on_peer_that_may_go_down;
+    (stays_up || domu.is_kept_off()) && !domu.has_silent_host() && domu.problems().is_empty()
 }

@@ -1,4 +1,8 @@
-//! Runs a plan: one process for each migration, several at a time.
+//! Runs the plan of a command for several domUs. Each migration is done by a *worker*: another
+//! process of this program, which migrates one domU and reports its events as lines of JSON.
+//!
+//! Several workers run at a time. Each target has a queue of the migrations that wait for it, and a
+//! migration is known there by its index in `plan.moves`.
 
 use crate::batch::progress::BatchProgress;
 use crate::batch::request::BatchRequest;
@@ -30,10 +34,10 @@ impl BatchRun<'_> {
         let mut queues = plan.queues(request.jobs());
         let wire = self.wire_options(plan);
         let deadline = context.deadline.map(|until| (until, self.speeds()));
-        // The indices in `plan.moves`, in the order of the workers.
+        // For each worker, by its number, the index of its migration in `plan.moves`.
         let mut begun: Vec<usize> = Vec::new();
-        // The answer to `Free` is the command line of the next worker, or `None` if no migration
-        // may begin now. The other events always get `None`.
+        // The answer to `SlotFree` is the command line of the next worker, or `None` if no
+        // migration may begin now. The other events always get `None`.
         let mut on_event = |event: WorkerEvent<'_>| match event {
             WorkerEvent::SlotFree => {
                 if context.should_stop() {
@@ -43,10 +47,11 @@ impl BatchRun<'_> {
                 let next = match &deadline {
                     Some((until, speeds)) => {
                         let time_left = until.saturating_sub(context.system.clock());
-                        queues.begin_smallest(|next| {
-                            let planned = &plan.moves[next];
+                        let can_end_in_time = |index: usize| {
+                            let planned = &plan.moves[index];
                             speeds.estimated_duration(&planned.to, planned.copied_mib) <= time_left
-                        })?
+                        };
+                        queues.begin_smallest(can_end_in_time)?
                     }
                     None => queues.begin_next()?,
                 };
@@ -57,14 +62,11 @@ impl BatchRun<'_> {
                 words.extend(wire.arguments());
                 Some(words)
             }
-            WorkerEvent::Line {
-                worker: who,
-                to,
-                line,
-            } => {
-                let planned = &plan.moves[begun[who]];
+            WorkerEvent::Line { worker, to, line } => {
+                let planned = &plan.moves[begun[worker]];
                 match Event::parse_line(line) {
-                    Some(Event::HandedOver { .. }) => queues.mark_ended(begun[who]),
+                    // The memory is copied, so the link is free for the next migration.
+                    Some(Event::HandedOver { .. }) => queues.mark_ended(begun[worker]),
                     Some(Event::Crashed { domu, to }) => {
                         queues.drop_waiting_for(planned.target_index);
                         let others = begun.iter().map(|index| &plan.moves[*index]);
@@ -81,54 +83,46 @@ impl BatchRun<'_> {
                 progress.on_worker_line(planned, to, line);
                 None
             }
-            WorkerEvent::Ended { worker: who, code } => {
-                let planned = &plan.moves[begun[who]];
-                queues.mark_ended(begun[who]);
+            WorkerEvent::Ended { worker, code } => {
+                let planned = &plan.moves[begun[worker]];
+                queues.mark_ended(begun[worker]);
                 // A process without an exit code was killed, so where its domU is counts as
                 // undecided. Its entry stays in the state file for `recover`.
                 let exit = code.map_or(Exit::Undecided, Exit::from_code);
-                progress.ended(planned, exit, code.is_none());
+                let was_killed = code.is_none();
+                progress.ended(planned, exit, was_killed);
                 if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
                     queues.drop_waiting_for(planned.target_index);
                 }
-                let result = &mut progress.result;
                 // After a failed cold move, begin no other. This guest may be down, or still be
                 // shutting down, and the next may fare the same.
                 if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
                     queues.drop_all_waiting();
-                    result.is_aborted = true;
+                    progress.result.is_aborted = true;
                 }
-                result.exits.push((planned.domu.clone(), exit));
-                if matches!(exit, Exit::Unreachable | Exit::Refused) {
-                    result.to_replan.push(planned.domu.clone());
-                }
+                note_exit(&mut progress.result, planned, exit);
                 None
             }
         };
         context.system.run_workers(&mut on_event);
         progress.clear_bars();
         self.crashes.clone_from(&progress.result.crashes);
-        let result = &mut progress.result;
-        for planned in &plan.moves {
-            let has_ended = result.exits.iter().any(|(domu, _)| *domu == planned.domu);
-            if !has_ended {
-                result.not_begun.push(planned.domu.clone());
-                result.to_replan.push(planned.domu.clone());
-            }
-        }
+        note_migrations_not_begun(&mut progress.result, plan);
     }
 
     /// Announces and runs a plan for domUs that an earlier one has left here.
     pub(crate) fn run_further_plan(&mut self, plan: &BatchPlan, progress: &mut BatchProgress<'_>) {
-        for m in &plan.moves {
-            self.context.warn(msg!("{}: trying {}", m.domu, m.to));
+        for planned in &plan.moves {
+            self.context
+                .warn(msg!("{}: trying {}", planned.domu, planned.to));
         }
         progress.expect_more(plan.moves.len());
         self.run_plan(plan, progress);
     }
 
-    /// The options of the stream for each worker. The migrations from one host share the limit by
-    /// themselves. Each of several hosts that send at the same time gets a part of it.
+    /// The options of the memory stream for each worker. `--bwlimit` is for all migrations
+    /// together. Those from one host share their limit by themselves, so it is divided here only
+    /// among the hosts that send at the same time.
     fn wire_options(&self, plan: &BatchPlan) -> WireOptions {
         let sources: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.from).collect();
         let jobs = self.request.jobs().unwrap_or(u16::MAX);
@@ -180,6 +174,27 @@ impl BatchRun<'_> {
         words.extend(context.reason.map(|reason| format!("--reason={reason}")));
         words.extend(context.common_options());
         words
+    }
+}
+
+/// Notes how a migration has ended. If it was refused or its host was unreachable, the domU is
+/// planned again.
+fn note_exit(result: &mut BatchResult, planned: &PlannedMigration, exit: Exit) {
+    result.exits.push((planned.domu.clone(), exit));
+    if matches!(exit, Exit::Unreachable | Exit::Refused) {
+        result.to_replan.push(planned.domu.clone());
+    }
+}
+
+/// Notes the domUs of the plan that got no worker, and has them planned again. All workers have
+/// ended by now, so these are the ones without an exit code.
+fn note_migrations_not_begun(result: &mut BatchResult, plan: &BatchPlan) {
+    for planned in &plan.moves {
+        let has_ended = result.exits.iter().any(|(domu, _)| *domu == planned.domu);
+        if !has_ended {
+            result.not_begun.push(planned.domu.clone());
+            result.to_replan.push(planned.domu.clone());
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! The command line of DRBD's handlers, as drbd.conf has it.
+//! The command line with which DRBD calls this program, as the `handlers` section of drbd.conf has
+//! it. The argument names the event. DRBD passes the resource and the peer in the environment.
 
 use crate::cli::common::GlobalOptions;
 use clap::{Parser, ValueEnum};

@@ -1,6 +1,6 @@
-//! An error in a file, and its place.
+//! A [`Fault`]: an error at one place of a file, and how it is shown.
 //!
-//! All files use this type (the table, the state file), so that an error looks the same everywhere:
+//! The table and the state file both use this type, so that an error looks the same everywhere:
 //! `file:line:column: what is wrong, expected what`, the line itself, and `^~~~` under the place.
 
 use crate::core::message::{Message, ToMessage};
@@ -62,6 +62,7 @@ impl Fault {
         };
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let line = String::from_utf8_lossy(line);
+        // `at` is the place and `from` the first character shown, both counted from 0 in the line.
         let at = (self.column as usize)
             .saturating_sub(1)
             .min(line.chars().count());
@@ -113,12 +114,19 @@ pub(crate) fn sort_by_position(faults: &mut [Fault]) {
 /// Quotes text from a file for a message: on one line, shortened, and without control characters.
 pub(crate) fn quoted(text: impl AsRef<[u8]>) -> String {
     let text = String::from_utf8_lossy(text.as_ref());
-    let mut short: String = text.chars().take(60).map(printable_char).collect();
-    if text.chars().nth(60).is_some() {
+    let mut short: String = text
+        .chars()
+        .take(MAX_QUOTED_CHARS)
+        .map(printable_char)
+        .collect();
+    if text.chars().nth(MAX_QUOTED_CHARS).is_some() {
         short.push('…');
     }
     format!("`{short}`")
 }
+
+/// How many characters [`quoted`] keeps.
+const MAX_QUOTED_CHARS: usize = 60;
 
 /// How many characters of a long line are shown.
 const MAX_SHOWN_CHARS: usize = 110;
@@ -141,11 +149,13 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().map(printable_char).collect()
 }
 
-/// The length of the mark: a quoted string as a whole, else up to the next space.
+/// The length of the word that `from` begins with: a quoted string as a whole, else up to the next
+/// space.
 fn word_length(from: &[char]) -> usize {
     match from.first() {
         Some(quote @ ('"' | '\'')) => match from[1..].iter().position(|c| c == quote) {
-            Some(end) => end + 2,
+            // The text between the quotes, and both quotes.
+            Some(inner_length) => inner_length + 2,
             None => from.len(),
         },
         _ => from

@@ -45,8 +45,8 @@ impl Operation {
     }
 }
 
-/// One entry of the history. Its fields are strings, so that an entry of a later version is shown,
-/// too.
+/// One entry of the history. `action` and `outcome` are strings and not enums, so that an entry
+/// can be shown even if a later version has written it, with a new word.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HistoryRecord {
     /// When it began.
@@ -141,7 +141,8 @@ pub(crate) fn with_record_appended(text: &str, record: &HistoryRecord) -> String
     rest.to_string()
 }
 
-/// Who has typed a command, by its environment. A service has no login name.
+/// Who has typed a command, by the environment that `variable` reads. `None` for a service, which
+/// has no login name.
 pub(crate) fn invoking_user(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let name = |key: &str| {
         let value = variable(key)?;
@@ -154,6 +155,7 @@ pub(crate) fn invoking_user(variable: impl Fn(&str) -> Option<String>) -> Option
         .or_else(|| name("LOGNAME"))
 }
 
+/// Stores a [`Moment`] as a date and time of RFC 3339.
 mod rfc3339 {
     use crate::core::status_file::Moment;
     use serde::de::Error;

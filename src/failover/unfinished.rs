@@ -12,8 +12,8 @@ use crate::host::start_facts::leftover_migration_domain;
 use crate::msg;
 use crate::system::To;
 
-/// Ends the receiver and then destroys the domain, in that order so that the receiver cannot start
-/// it. Call this only after all checks that the other host is dead.
+/// Ends the process that receives the domU and then destroys the domain, in that order so that the
+/// process cannot start it. Call this only after all checks that the other host is dead.
 pub(super) fn remove_migration_leftovers(
     context: Context<'_>,
     host_state: &HostState,

@@ -44,15 +44,21 @@ fn entry_faults(system: &dyn System, host_state: &HostState, entry: &TableEntry)
             faults.push(Fault::new(entry.line, *column, found, msg!("another host")));
         }
     }
-    let column = |place: usize| entry.option_columns.get(place).copied().unwrap_or(1);
+    let column_of_option = |index: usize| entry.option_columns.get(index).copied().unwrap_or(1);
     match migrate_options::check(host_state.toolstack, &entry.options) {
-        Err(bad) => faults.push(Fault::new(entry.line, column(bad.word_index), bad.text, "")),
+        Err(bad) => {
+            let column = column_of_option(bad.word_index);
+            faults.push(Fault::new(entry.line, column, bad.text, ""));
+        }
         Ok(checked) => {
-            if let Some((path, place)) = checked.config
+            // The option `-C` of `xl migrate` names a config file.
+            if let Some((path, word_index)) = checked.config
                 && let Err(why) = system.read(Path::new(&path))
             {
-                let (found, expected) = (format!("{path}: {why}"), msg!("a file that can be read"));
-                faults.push(Fault::new(entry.line, column(place), found, expected));
+                let column = column_of_option(word_index);
+                let found = format!("{path}: {why}");
+                let expected = msg!("a file that can be read");
+                faults.push(Fault::new(entry.line, column, found, expected));
             }
         }
     }

@@ -8,6 +8,7 @@
 use crate::core::advice::Note;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
+use crate::core::dead_host::DeadHost;
 use crate::core::fleet::is_useless_migration_domain;
 use crate::core::names::{DomuName, ResourceName};
 use crate::core::snapshot::{domain_name_kind, resources_of};
@@ -98,22 +99,7 @@ impl<'a> WantedStart<'a> {
             .map(|leftover| without_domain(host_state, leftover));
         let host_state = without_leftover_domain.as_ref().unwrap_or(host_state);
         let drbd = &host_state.drbd;
-        // The hosts that count as dead: those declared here that DRBD has not met since, and those
-        // declared on a peer that do not respond here either.
-        let mut declarations = [
-            signs_of_life::end_declarations_by_drbd(system, drbd),
-            answers.declared_dead.clone(),
-        ]
-        .concat();
-        let shared = shared_resources_of(&self.planned.disks);
-        // On a shared resource, a declaration counts only for the domUs that it names. So the other
-        // declarations lose the shared resources of this domU.
-        for dead in declarations
-            .iter_mut()
-            .filter(|dead| !dead.domus.contains(domu))
-        {
-            dead.disks.retain(|name, _| !shared.contains(&name));
-        }
+        let declarations = self.dead_host_declarations(system, host_state, answers);
         let dead_peers = drbd.dead_peers(
             system,
             &declarations,
@@ -122,7 +108,8 @@ impl<'a> WantedStart<'a> {
         let domains = domains_of_domu(host_state, domu);
         // On a shared resource the gate checks that no other guest here uses the domU's volumes.
         // Finding those guests reads all configs, so it is skipped if the domU is here already.
-        let local_users = if shared.is_empty() || !domains.is_empty() {
+        let shared = shared_resources_of(&self.planned.disks);
+        let local_disk_users = if shared.is_empty() || !domains.is_empty() {
             Vec::new()
         } else {
             host_state.current_and_imminent_disk_users(system)
@@ -167,11 +154,32 @@ impl<'a> WantedStart<'a> {
                 &resources_of(&self.planned.disks),
             ),
             doubts: &doubts,
-            local_disk_users: &local_users,
+            local_disk_users: &local_disk_users,
             lock_holder: busy,
             read_errors: &host_state.drbd.read_errors,
             answers,
         })
+    }
+
+    /// The declarations of dead hosts that count for this start: those made here whose host DRBD
+    /// has not met since, and those made on a peer whose host does not respond here either.
+    fn dead_host_declarations(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        answers: &PeerAnswers,
+    ) -> Vec<DeadHost> {
+        let still_valid_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+        let mut declarations = [still_valid_here, answers.declared_dead.clone()].concat();
+        // On a shared resource, a declaration counts only for the domUs that it names. So the other
+        // declarations lose the shared resources of this domU.
+        let shared = shared_resources_of(&self.planned.disks);
+        for dead in &mut declarations {
+            if !dead.domus.contains(&self.planned.domu) {
+                dead.disks.retain(|name, _| !shared.contains(&name));
+            }
+        }
+        declarations
     }
 
     /// What the gate would decide at this moment. It takes no lock, so it permits nothing.

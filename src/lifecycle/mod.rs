@@ -1,5 +1,7 @@
 //! Everyday changes of a domU other than a migration: `stop`, `start`, `forget` and a new
-//! config. [`crate::core::lifecycle`] decides.
+//! config. [`crate::core::lifecycle`] decides, and the modules here act.
+//!
+//! This file has what they share, above all [`LockedDomu`], which locks a domU and inspects it.
 
 pub(crate) mod forget;
 pub(crate) mod marks;
@@ -29,7 +31,8 @@ struct LockedDomu {
 }
 
 impl LockedDomu {
-    /// Locks a domU and inspects it. Refuses a domU of Pacemaker.
+    /// Locks a domU and inspects it. Refuses a domU of Pacemaker. `verb` is the command, such as
+    /// `stop`, which other processes are shown as the holder of the lock.
     fn lock(context: Context<'_>, domu: &DomuName, verb: &str) -> CommandResult<LockedDomu> {
         conflicts::refuse_if_externally_managed(context.system, domu)?;
         LockedDomu::lock_even_if_externally_managed(context, domu, verb)
@@ -83,7 +86,8 @@ impl LockedDomu {
     }
 }
 
-/// Inspects the domU on this host again, after a change.
+/// Inspects the domU on this host again, after a change. The caller holds the lock, so the purpose
+/// is `Sending`, which does not report the holder of the lock.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = session::host_state(context)?;
     Ok(host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending)?)
@@ -94,7 +98,7 @@ fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> Remot
     RemoteHost::new(context.system, &fleet.here.host, fleet.address_of(host))
 }
 
-/// Refuses while a process on that host works on the domU.
+/// Refuses while a process works on the domU on the host that `on_host` describes.
 fn refuse_if_busy(on_host: &DomuOnHost<'_>) -> Result<(), Failure> {
     if let Some(snapshot) = on_host.snapshot
         && let Some(holder) = snapshot.lock_holder()

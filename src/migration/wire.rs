@@ -1,4 +1,13 @@
 //! Chooses how the memory of a domU goes to the target: the command for `xl migrate -s`.
+//!
+//! That command, the transport, has one of two forms:
+//!
+//! * `ssh … receive DOMU`: xl writes straight to ssh.
+//! * `PROGRAM send-stream … -- ssh … receive DOMU`: the stream passes through this program,
+//!   which can compress it, limit its bandwidth and keep a limit on the guest's pause. A compressed
+//!   stream is sent in *frames*, which an older target does not understand.
+//!
+//! The functions at the end warn of options that have no effect, and report how much was sent.
 
 use crate::cli::send_stream;
 use crate::core::action::ReceiveChecks;
@@ -54,11 +63,11 @@ impl XlTransport<'_> {
         let mut words = Vec::new();
         // The stream passes through this program only if there is something to do with it.
         // Otherwise xl writes straight to ssh.
-        if has_frames
+        let needs_send_stream = has_frames
             || options.limit().is_some()
             || pause_limit.is_some()
-            || !self.shared.is_empty()
-        {
+            || !self.shared.is_empty();
+        if needs_send_stream {
             words.extend([system.own_executable(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
             if has_frames && self.abilities.is_some_and(|target| target.zstd) {
@@ -77,6 +86,8 @@ impl XlTransport<'_> {
             words.push("--".to_string());
         }
         words.push("ssh".to_string());
+        // Prefer an AES cipher if this processor has instructions for it, unless the target's is
+        // known to lack them.
         if system.has_aes() && self.abilities.is_none_or(|target| target.aes) {
             words.extend(ssh::prefer_aes(system, self.to));
         }
@@ -93,8 +104,11 @@ impl XlTransport<'_> {
 
 /// Warns of the options that cannot be kept, because the stream does not pass through this program.
 pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_max_pause: bool) {
-    for name in options_needing_transport(options).chain(has_max_pause.then_some("max-pause")) {
+    for name in options_needing_transport(options) {
         warn_of_bypass(context, name);
+    }
+    if has_max_pause {
+        warn_of_bypass(context, "max-pause");
     }
 }
 
@@ -139,21 +153,21 @@ pub(super) fn print_totals(
     domu: &DomuName,
     totals: WireTotals,
 ) {
-    let [sent, wire] = [totals.memory, totals.wire].map(|bytes| bytes.div_ceil(1 << 20));
+    const MIB: u64 = 1 << 20;
+    let sent_mib = totals.memory.div_ceil(MIB);
+    let wire_mib = totals.wire.div_ceil(MIB);
     let text = msg!(
         "  {}: {} MiB of memory sent, {} MiB on the wire",
         us,
-        sent,
-        wire
+        sent_mib,
+        wire_mib
     );
-    let to = To::CopyTotals {
-        sent_mib: sent,
-        wire_mib: wire,
-    };
+    let to = To::CopyTotals { sent_mib, wire_mib };
     context.console.print_message(to, &text);
-    emit_event(context, domu, sent, wire);
+    emit_event(context, domu, sent_mib, wire_mib);
 }
 
+/// Reports the totals of a migration to `--json`.
 pub(super) fn emit_event(context: Context<'_>, domu: &DomuName, sent_mib: u64, wire_mib: u64) {
     if let Some(events) = context.events {
         events(&Event::Copied {

@@ -20,6 +20,7 @@ pub(crate) fn lock_starts(
     let start = system.clock();
     loop {
         match lock(system, autostart_files::ROUND_LOCK, purpose) {
+            // `Refused` means that another process holds the lock.
             Err(failure)
                 if failure.exit == Exit::Refused
                     && !system.is_stop_requested()
@@ -32,7 +33,8 @@ pub(crate) fn lock_starts(
     }
 }
 
-/// Takes the lock for starts, or that of the daemon, without waiting.
+/// Takes a lock without waiting. `name` is `ROUND_LOCK`, the lock for starts, or `DAEMON`, which
+/// the daemon holds as long as it runs.
 pub(crate) fn lock(
     system: &dyn System,
     name: &str,

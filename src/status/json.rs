@@ -1,5 +1,9 @@
-//! `--json` of `status` and `where`. Programs read its keys and words, so they never change: each
-//! is mapped here from the model. `status` and `status --fleet` have a vocabulary each.
+//! `--json` of `status` and `where`. Programs read its keys and words, so they must never change.
+//! That is why the output has structs of its own, which are filled from those of `core::fleet`.
+//!
+//! There are two formats, each with its own words for the state of a domU. The first half of the
+//! file has that of `status` ([`print_local`]), and the second that of `status --fleet` and `where`
+//! ([`print_fleet`]).
 
 use super::dead_hosts::{self, DeadHostJson};
 use super::missing_hosts::MissingHosts;
@@ -34,6 +38,7 @@ struct StatusJson<'a> {
     host: &'a HostName,
     toolstack: &'a str,
     domus: Vec<LocalDomuJson<'a>>,
+    /// The errors in migrate-tab.txt.
     faults: Vec<Message>,
     #[serde(rename = "unseen")]
     read_errors: &'a [String],
@@ -57,14 +62,16 @@ struct LocalDomuJson<'a> {
     partners: &'a [HostName],
     resources: Vec<ResourceJson<'a>>,
     since: Option<String>,
+    /// The state of its entry in the state file, which has had it `since` that time.
     record: Option<MigrationState>,
     notes: Vec<Note>,
+    /// Where the domU runs, if this host is its standby.
     standby: Option<Message>,
     shown: TableLineJson<'a>,
 }
 
-/// What the domU's line in the table shows. It is there because the keys beside it cannot tell a
-/// stopped domU from one that runs on a peer.
+/// What the domU's line shows when `status` prints for a person. It is included because the other
+/// keys cannot tell a stopped domU from one that runs on a peer.
 #[derive(Serialize)]
 struct TableLineJson<'a> {
     state: &'static str,
@@ -175,7 +182,8 @@ fn notes(domu: &Domu<'_>) -> Vec<Note> {
         .collect()
 }
 
-/// Notes that are no problem.
+/// The notes about a domU beside its problems: who has locked it, which disks are not replicated,
+/// where its home is, and whether its entry in the table is faulty or missing.
 fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32>) -> Vec<Message> {
     let (here, table) = (domu.here(), &status.host_state.table);
     let mut facts = Vec::new();
@@ -193,9 +201,8 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
     if here.has_state(MigrationState::Visiting) && here.running_domain().is_some() {
         facts.extend(here.home().map(|home| msg!("its home is {}", home)));
     }
-    let line = table.entry(&domu.name).map(|entry| entry.line);
-    let line = table.faulty_line(&domu.name).or(line);
-    match line {
+    let line_of_entry = table.entry(&domu.name).map(|entry| entry.line);
+    match table.faulty_line(&domu.name).or(line_of_entry) {
         Some(line) if faulty_lines.contains(&line) => {
             let path = migrate_tab::PATH;
             facts.push(msg!("{} line {}: error, entry ignored", path, line));
@@ -247,15 +254,18 @@ struct FleetJson<'a> {
 struct HostJson<'a> {
     host: &'a HostName,
     answered: bool,
+    /// Why it has not answered.
     why: Option<String>,
     version: Option<&'a str>,
+    /// How many domains run on it.
     running: usize,
     #[serde(rename = "unseen")]
     read_errors: &'a [String],
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     problems: &'a [HostProblem],
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    domus: Vec<Orphan>,
+    /// The orphans of a host that has not answered.
+    #[serde(rename = "domus", skip_serializing_if = "Vec::is_empty")]
+    orphans: Vec<Orphan>,
     #[serde(skip_serializing_if = "Option::is_none")]
     maintenance: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -268,7 +278,8 @@ struct FleetDomuJson<'a> {
     domu: &'a DomuName,
     host: Option<&'a HostName>,
     state: &'static str,
-    copies: Vec<DomainJson<'a>>,
+    #[serde(rename = "copies")]
+    domains: Vec<DomainJson<'a>>,
     resources: Vec<ResourceOnHostJson<'a>>,
     home: Option<&'a HostName>,
     since: Option<String>,
@@ -290,6 +301,7 @@ struct DomainJson<'a> {
 struct ResourceOnHostJson<'a> {
     name: &'a ResourceName,
     seen_on: &'a HostName,
+    /// The state of the replica, as text for a person.
     words: String,
     role: &'a Role,
 }
@@ -315,7 +327,7 @@ pub(super) fn print_fleet(
             running: 0,
             read_errors: &[],
             problems: &[],
-            domus: missing.orphans(host),
+            orphans: missing.orphans(host),
             maintenance: None,
             dead_hosts: Vec::new(),
         });
@@ -343,7 +355,7 @@ fn answering_host(inventory: &Inventory) -> HostJson<'_> {
             .count(),
         read_errors: &inventory.read_errors,
         problems: &inventory.problems,
-        domus: Vec::new(),
+        orphans: Vec::new(),
         maintenance: inventory.maintenance.as_deref(),
         dead_hosts: dead_hosts::json(inventory),
     }
@@ -363,9 +375,9 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         Location::Stopped | Location::NotFound => ("absent", None),
     };
     let mut domains = Vec::new();
-    for on in &domu.hosts {
-        domains.extend(on.domains.iter().map(|found| DomainJson {
-            host: on.host,
+    for on_host in &domu.hosts {
+        domains.extend(on_host.domains.iter().map(|found| DomainJson {
+            host: on_host.host,
             name: &found.domain.name,
             id: found.domain.id,
             state: found.domain.state.describe(),
@@ -375,9 +387,9 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         .disks_to_display()
         .into_iter()
         .filter(|(_, disk)| disk.replica.is_up())
-        .map(|(on, disk)| ResourceOnHostJson {
+        .map(|(on_host, disk)| ResourceOnHostJson {
             name: disk.name(),
-            seen_on: on.host,
+            seen_on: on_host.host,
             words: disk.replica.describe(),
             role: &disk.replica.role,
         });
@@ -385,7 +397,7 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         domu: &domu.name,
         host,
         state,
-        copies: domains,
+        domains,
         resources: resources.collect(),
         shown: table_line_json(domu),
         home: domu.home(),
@@ -397,8 +409,8 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
     }
 }
 
-/// The note for a domU on a host that does not answer. The table has it once for the host, and not
-/// for each domU.
+/// The note for a domU on a host that does not answer. The output for a person says this once for
+/// the host, but JSON has it with each domU.
 fn missing_host_note(domu: &Domu<'_>) -> Option<Note> {
     if !matches!(
         domu.location,
@@ -409,18 +421,18 @@ fn missing_host_note(domu: &Domu<'_>) -> Option<Note> {
     let Some(host) = domu.location.likely_host() else {
         return Some(Note::new(msg!("its host is unreachable"), None));
     };
+    let failover = || [Advice::failover_if_dead(host, &domu.name)];
+    if domu.state() == DomuState::Unknown && domu.misses_only_tiebreakers() {
+        let what = msg!("its tiebreaker {} is unreachable", host);
+        return Some(Note::new(what, failover()));
+    }
+    if domu.is_shown_by_drbd() {
+        return Some(Note::new(msg!("running on {}, as DRBD shows", host), None));
+    }
     Some(match domu.reach(host) {
-        _ if domu.state() == DomuState::Unknown && domu.misses_only_tiebreakers() => Note::new(
-            msg!("its tiebreaker {} is unreachable", host),
-            [Advice::failover_if_dead(host, &domu.name)],
-        ),
-        _ if domu.is_shown_by_drbd() => Note::new(msg!("running on {}, as DRBD shows", host), None),
         AnswerStatus::ReachedBy(other) => {
             Note::new(msg!("on {}, which {} can reach", host, other), None)
         }
-        _ => Note::new(
-            msg!("on {}, which is unreachable", host),
-            [Advice::failover_if_dead(host, &domu.name)],
-        ),
+        _ => Note::new(msg!("on {}, which is unreachable", host), failover()),
     })
 }

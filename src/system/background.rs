@@ -1,5 +1,8 @@
 //! Runs a program while its caller goes on, see
 //! [`System::start_in_background`](crate::system::System::start_in_background).
+//!
+//! No thread watches the program. The caller polls `try_result`, which reads the output and kills a
+//! program that has broken a limit. Dropping the [`BackgroundProgram`] kills it too.
 
 use crate::system::process;
 use crate::system::real::{RealSystem, now};
@@ -28,6 +31,7 @@ impl<'a> BackgroundProgram<'a> {
         }
     }
 
+    /// The error if the program has printed too much, or has run longer than the call allows.
     fn error_of_broken_limit(&self, program: &ChildProgram) -> Option<CallError> {
         if program.has_printed_too_much() {
             return Some(process::too_much_output_error(&self.call));
@@ -44,6 +48,7 @@ impl<'a> BackgroundProgram<'a> {
 
 impl Background for BackgroundProgram<'_> {
     fn try_result(&mut self) -> Option<Result<Output, CallError>> {
+        // The program is put back at the end, if it is still running.
         let mut program = match self.program.take()? {
             Ok(program) => program,
             Err(why) => return Some(Err(why)),

@@ -1,7 +1,8 @@
 //! A fake [`System`] for unit tests: each program prints what the test has prepared.
 //!
-//! A program that the test has not prepared, and anything but running programs and reading files,
-//! panics. So a test finds a call that should not be made.
+//! It runs programs, reads files, keeps a clock and plays DRBD's events. A program that the test
+//! has not prepared panics, and so do most other methods. So a test finds a call that should not be
+//! made.
 
 use crate::system::{
     Call, CallError, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
@@ -14,8 +15,8 @@ use std::iter;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// The output of real programs, from the files of a folder of tests/recorded: names and texts. Each
-/// text follows a line `==> NAME <==`.
+/// The recorded output of real programs, as pairs of a name and a text. They are read from the
+/// `.txt` files in this folder of tests/recorded, where each text follows a line `==> NAME <==`.
 pub(crate) fn recordings(folder: &str) -> Vec<(String, String)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/recorded")
@@ -39,9 +40,10 @@ pub(crate) fn recordings(folder: &str) -> Vec<(String, String)> {
 
 #[derive(Default)]
 pub(crate) struct FakeSystem {
+    /// For each command line, the answers that are still to be given.
     answers: RefCell<BTreeMap<String, Vec<FakeAnswer>>>,
     files: BTreeMap<PathBuf, Vec<u8>>,
-    command_lines: RefCell<Vec<Call>>,
+    calls: RefCell<Vec<Call>>,
     /// The clock, which goes on only while somebody sleeps or waits.
     clock: Cell<Duration>,
     events: Vec<(Duration, String)>,
@@ -62,8 +64,8 @@ impl FakeSystem {
         FakeSystem::default()
     }
 
-    /// `argv` is the call as its `Display` shows it. If there are several answers to it, each is
-    /// given once, and the last one from then on.
+    /// Prepares what a program prints. `argv` is the call as its `Display` shows it. If there are
+    /// several answers to it, each is given once, and the last one from then on.
     pub(crate) fn answers(self, argv: &str, exit: i32, stdout: &str, stderr: &str) -> FakeSystem {
         let output = Output {
             status: ExitStatus::Exit(exit),
@@ -95,15 +97,11 @@ impl FakeSystem {
 
     /// All calls so far, as their `Display` shows them.
     pub(crate) fn command_lines(&self) -> Vec<String> {
-        self.command_lines
-            .borrow()
-            .iter()
-            .map(Call::to_string)
-            .collect()
+        self.calls.borrow().iter().map(Call::to_string).collect()
     }
 
     pub(crate) fn calls(&self) -> Vec<Call> {
-        self.command_lines.borrow().clone()
+        self.calls.borrow().clone()
     }
 
     fn with(self, argv: &str, answer: FakeAnswer) -> FakeSystem {
@@ -118,7 +116,7 @@ impl FakeSystem {
 
 impl System for FakeSystem {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
-        self.command_lines.borrow_mut().push(call.clone());
+        self.calls.borrow_mut().push(call.clone());
         let mut answers = self.answers.borrow_mut();
         let Some(queue) = answers.get_mut(&call.to_string()) else {
             panic!("the test has no answer to: {call}");
@@ -204,6 +202,8 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
+    /// Plays the prepared events as `drbdsetup events2` would: first those up to now, as its dump
+    /// of the current state, then the line that ends the dump, then each later one at its time.
     fn wait(
         &self,
         _: Option<&Call>,
@@ -212,7 +212,9 @@ impl System for FakeSystem {
     ) -> Result<(), CallError> {
         let began = self.clock();
         let past = self.events.iter().filter(|(at, _)| *at <= began);
-        past.for_each(|(_, line)| _ = on_line(line));
+        for (_, line) in past {
+            let _ = on_line(line);
+        }
         let end_of_dump = (began, "exists -".to_string());
         let coming = self.events.iter().filter(|(at, _)| *at > began);
         for (at, line) in iter::once(&end_of_dump).chain(coming) {

@@ -2,6 +2,10 @@
 //!
 //! Two rules hold for all functions: a command never reaches another domain than the one that was
 //! meant, and output that was not understood never means that a domain does not exist.
+//!
+//! A query such as [`info`] has a twin such as `parse_info`, for a caller that runs the command
+//! itself, in parallel with others. A function that changes a domain takes its id and its name, and
+//! first checks that the two still belong together.
 
 pub(crate) mod argv;
 mod balloon;
@@ -54,48 +58,51 @@ pub fn detect_toolstack(
     system: &dyn System,
     wanted: Option<Toolstack>,
 ) -> Result<Toolstack, XenError> {
-    query_first_toolstack(wanted, |ts| info(system, ts)).map(|(ts, _)| ts)
+    query_first_toolstack(wanted, |toolstack| info(system, toolstack))
+        .map(|(toolstack, _)| toolstack)
 }
 
 /// The first toolstack whose query succeeds, and the answer.
 ///
-/// `xm` comes first: it needs a running xend, and where xend runs, it owns the domains. Beside xend
-/// `xl list` works up to 4.4, but 4.2 to 4.4 refuse every other command (`xl.c`, `main`), and 4.1
-/// does not even check. An xend that runs and does not answer in time is an error: it may have
-/// domains, so `xl` must not be used.
+/// `xm` comes first: it needs a running xend, and where xend runs, it owns the domains. An answer
+/// of `xl` would not prove that there is no xend: while xend runs, `xl` 4.2 to 4.4 still answers
+/// `list` and refuses only the other commands (`xl.c`, `main`), and 4.1 does not even check.
+///
+/// An xend that runs and does not answer in time is an error: it may have domains, so `xl` must not
+/// be used.
 pub(crate) fn query_first_toolstack<T>(
     wanted: Option<Toolstack>,
     query: impl Fn(Toolstack) -> Result<T, XenError>,
 ) -> Result<(Toolstack, T), XenError> {
-    if let Some(ts) = wanted {
-        return query(ts).map(|answer| (ts, answer));
+    if let Some(toolstack) = wanted {
+        return query(toolstack).map(|answer| (toolstack, answer));
     }
-    let mut text = Vec::new();
-    for ts in [Toolstack::Xm, Toolstack::Xl] {
-        match query(ts) {
-            Ok(answer) => return Ok((ts, answer)),
+    let mut errors = Vec::new();
+    for toolstack in [Toolstack::Xm, Toolstack::Xl] {
+        match query(toolstack) {
+            Ok(answer) => return Ok((toolstack, answer)),
             Err(error @ XenError::Unclear(_)) => return Err(error),
-            Err(error) => text.push(error.to_string()),
+            Err(error) => errors.push(error.to_string()),
         }
     }
     Err(XenError::NoToolstack(format!(
         "no Xen toolstack answers on this host: {}",
-        text.join("; ")
+        errors.join("; ")
     )))
 }
 
-pub fn info(system: &dyn System, ts: Toolstack) -> Result<XenInfo, XenError> {
-    parse_info(ts, system.run(&argv::info(ts)))
+pub fn info(system: &dyn System, toolstack: Toolstack) -> Result<XenInfo, XenError> {
+    parse_info(toolstack, system.run(&argv::info(toolstack)))
 }
 
 /// Parses the [`XenInfo`] from the output of [`argv::info`].
-pub(crate) fn parse_info(ts: Toolstack, answer: ToolAnswer) -> Result<XenInfo, XenError> {
-    let call = argv::info(ts);
-    let output = successful_output(ts, &call, answer)?;
+pub(crate) fn parse_info(toolstack: Toolstack, answer: ToolAnswer) -> Result<XenInfo, XenError> {
+    let call = argv::info(toolstack);
+    let output = successful_output(toolstack, &call, answer)?;
     parse::info::info(&output.stdout).map_err(|misread| {
         // `xl info` exits 0 even if it cannot reach the hypervisor, with a message on standard
         // error.
-        match error::classify_failure(ts, &call, &output) {
+        match error::classify_failure(toolstack, &call, &output) {
             error @ XenError::NoToolstack(_) => error,
             _ => not_understood(&call, misread),
         }
@@ -120,43 +127,47 @@ pub(crate) fn is_arm(system: &dyn System) -> bool {
 }
 
 /// All domains of this host, with Domain-0, and without managed `xm` domains that are halted.
-pub fn domains(system: &dyn System, ts: Toolstack) -> Result<Vec<Domain>, XenError> {
-    parse_domains(ts, system.run(&argv::list(ts)))
+pub fn domains(system: &dyn System, toolstack: Toolstack) -> Result<Vec<Domain>, XenError> {
+    parse_domains(toolstack, system.run(&argv::list(toolstack)))
 }
 
 /// Parses the [`domains`] from the output of [`argv::list`].
-pub(crate) fn parse_domains(ts: Toolstack, answer: ToolAnswer) -> Result<Vec<Domain>, XenError> {
-    Ok(parse_listing(ts, answer)?.domains)
+pub(crate) fn parse_domains(
+    toolstack: Toolstack,
+    answer: ToolAnswer,
+) -> Result<Vec<Domain>, XenError> {
+    Ok(parse_listing(toolstack, answer)?.domains)
 }
 
 /// The uuid of a domain, from its stored configuration. `xl` 4.2 to 4.4 may print a random one
 /// there, so it comes from `xl vm-list`.
 pub fn uuid(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     xen_version: &str,
     stored: &StoredDomainConfig,
 ) -> Option<String> {
     let is_old = ["4.2.", "4.3.", "4.4."]
         .iter()
         .any(|v| xen_version.starts_with(v));
-    if ts == Toolstack::Xm || !is_old {
+    if toolstack == Toolstack::Xm || !is_old {
         return stored.uuid.clone();
     }
-    let output = run_checked(system, ts, &Call::new("xl", ["vm-list"])).ok()?;
+    let output = run_checked(system, toolstack, &Call::new("xl", ["vm-list"])).ok()?;
     parse::list::uuid(&output.stdout, stored.id?)
 }
 
 /// The stored configuration of one domain, from `xl list -l` or `xm list --long`.
 pub fn stored_config(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
 ) -> Result<StoredDomainConfig, XenError> {
-    let call = argv::list_long(ts, Some(&id.to_string()));
-    let mut found = parse_stored_configs(ts, &call, system.run(&call))?;
-    match (found.pop(), found.is_empty()) {
-        (Some(stored), true) if stored.id == Some(id) => Ok(stored),
+    let call = argv::list_long(toolstack, Some(&id.to_string()));
+    let mut found = parse_stored_configs(toolstack, &call, system.run(&call))?;
+    let is_only_one = found.len() == 1;
+    match found.pop() {
+        Some(stored) if is_only_one && stored.id == Some(id) => Ok(stored),
         // `xl list -l` prints `[]` and exits 0 if it cannot read the configuration. `xm` first
         // looks for a domain with this name, even if it is a number.
         _ => Err(not_understood(&call, format!("no configuration of {id}"))),
@@ -168,12 +179,13 @@ pub fn stored_config(
 /// `xl` leaves out a domain whose configuration it cannot read, and up to 4.4 Domain-0, so compare
 /// the ids with [`domains`]. `xm` also prints managed domains that are halted, without an id.
 pub(crate) fn parse_all_stored_configs(
-    ts: Toolstack,
+    toolstack: Toolstack,
     answer: ToolAnswer,
 ) -> Result<Vec<StoredDomainConfig>, XenError> {
-    let call = argv::list_long(ts, None);
-    let found = parse_stored_configs(ts, &call, answer)?;
-    if ts == Toolstack::Xl || found.iter().any(|stored| stored.id == Some(0)) {
+    let call = argv::list_long(toolstack, None);
+    let found = parse_stored_configs(toolstack, &call, answer)?;
+    // `xm` always lists Domain-0, so a list without it is incomplete.
+    if toolstack == Toolstack::Xl || found.iter().any(|stored| stored.id == Some(0)) {
         Ok(found)
     } else {
         Err(not_understood(&call, "the list is without Domain-0".into()))
@@ -181,12 +193,12 @@ pub(crate) fn parse_all_stored_configs(
 }
 
 fn parse_stored_configs(
-    ts: Toolstack,
+    toolstack: Toolstack,
     call: &Call,
     answer: ToolAnswer,
 ) -> Result<Vec<StoredDomainConfig>, XenError> {
-    let output = successful_output(ts, call, answer)?;
-    let read = match ts {
+    let output = successful_output(toolstack, call, answer)?;
+    let read = match toolstack {
         Toolstack::Xl => parse::json::domains(&output.stdout),
         Toolstack::Xm => parse::sxp::domains(&output.stdout),
     };
@@ -201,15 +213,16 @@ fn parse_stored_configs(
 /// nothing; compare it with the disks of [`stored_config`].
 pub(crate) fn block_devices(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
 ) -> Result<Vec<BlockDevice>, XenError> {
-    let call = domain_call(ts, "block-list", id);
-    let output = run_checked(system, ts, &call)?;
+    let call = domain_call(toolstack, "block-list", id);
+    let output = run_checked(system, toolstack, &call)?;
     if error::says_no_such_domain(&output.stderr) {
-        return Err(error::classify_failure(ts, &call, &output));
+        return Err(error::classify_failure(toolstack, &call, &output));
     }
-    parse::block::block_list(ts, &output.stdout).map_err(|misread| not_understood(&call, misread))
+    parse::block::block_list(toolstack, &output.stdout)
+        .map_err(|misread| not_understood(&call, misread))
 }
 
 /// The qemu of a domain, if it has one in Dom0.
@@ -222,20 +235,28 @@ pub(crate) fn qemu_pid(system: &dyn System, id: u32) -> Option<u32> {
 /// The domU that a config file defines.
 ///
 /// `xm` runs the file as a program, so call this only for a domU that is to be started.
-pub fn config(system: &dyn System, ts: Toolstack, path: &str) -> Result<DomuConfig, ConfigError> {
-    parse_config_output(ts, path, system.run(&argv::create_dry_run(ts, path)))
+pub fn config(
+    system: &dyn System,
+    toolstack: Toolstack,
+    path: &str,
+) -> Result<DomuConfig, ConfigError> {
+    parse_config_output(
+        toolstack,
+        path,
+        system.run(&argv::create_dry_run(toolstack, path)),
+    )
 }
 
 /// Parses the [`config`] from the output of [`argv::create_dry_run`].
 pub(crate) fn parse_config_output(
-    ts: Toolstack,
+    toolstack: Toolstack,
     path: &str,
     answer: ToolAnswer,
 ) -> Result<DomuConfig, ConfigError> {
-    let call = argv::create_dry_run(ts, path);
+    let call = argv::create_dry_run(toolstack, path);
     let output = answer.map_err(XenError::from)?;
     if !output.is_success() {
-        let error = error::classify_failure(ts, &call, &output);
+        let error = error::classify_failure(toolstack, &call, &output);
         return Err(match error {
             XenError::Failed(_) => ConfigError::refused(path, &output.stderr),
             error => error.into(),
@@ -246,7 +267,7 @@ pub(crate) fn parse_config_output(
     if let Some(line) = lines.find(|line| line.contains("warning: parameter `disk' is a single")) {
         return Err(ConfigError::refused(path, line));
     }
-    let read = match ts {
+    let read = match toolstack {
         Toolstack::Xl => parse::json::config(&output.stdout),
         Toolstack::Xm => parse::sxp::config(&output.stdout),
     };
@@ -265,7 +286,7 @@ pub(crate) fn parse_config_output(
 /// The caller must hold `lock`. It stays locked until the toolstack has ended, even if this process
 /// is killed, so the domU cannot be started a second time meanwhile.
 pub fn create_call(
-    ts: Toolstack,
+    toolstack: Toolstack,
     config: &str,
     memory_mib: u64,
     lock: &str,
@@ -277,7 +298,7 @@ pub fn create_call(
     }
     let gib = u32::try_from(memory_mib / 1024).unwrap_or(u32::MAX);
     let limit = CREATE_LIMIT + CREATE_LIMIT_PER_GIB * gib;
-    let mut call = Call::new(ts.program(), ["create", config]).with_time_limit(limit);
+    let mut call = Call::new(toolstack.program(), ["create", config]).with_time_limit(limit);
     call.inherited_lock = Some(lock.to_string());
     call.hides_lock_from_children = true;
     Ok(call)
@@ -286,11 +307,11 @@ pub fn create_call(
 /// What the command of [`create_call`] has printed. `xl` prints to standard error, `xm` to standard
 /// output.
 pub fn parse_create_output(
-    ts: Toolstack,
+    toolstack: Toolstack,
     call: &Call,
     answer: ToolAnswer,
 ) -> Result<String, XenError> {
-    let output = successful_output(ts, call, answer)?;
+    let output = successful_output(toolstack, call, answer)?;
     let text = [output.stdout.trim(), output.stderr.trim()].join("\n");
     Ok(text.trim().to_string())
 }
@@ -303,17 +324,17 @@ pub fn parse_create_output(
 /// next boot.
 pub fn destroy(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
     name: &str,
 ) -> Result<Option<Domain>, XenError> {
-    if !domain_still_exists(system, ts, id, name)? {
+    if !domain_still_exists(system, toolstack, id, name)? {
         return Ok(None);
     }
     // libxl detaches the devices one by one, each with a timeout of its own.
-    let call = domain_call(ts, "destroy", id).with_time_limit(Duration::from_secs(60));
-    let destroy_result = run_checked(system, ts, &call.marked_as_change());
-    let mut after = domains(system, ts)?.into_iter();
+    let call = domain_call(toolstack, "destroy", id).with_time_limit(Duration::from_secs(60));
+    let destroy_result = run_checked(system, toolstack, &call.marked_as_change());
+    let mut after = domains(system, toolstack)?.into_iter();
     match after.find(|domain| domain.id == id) {
         // The domain is gone, so an error of the command does not matter.
         None => Ok(None),
@@ -325,20 +346,31 @@ pub fn destroy(
 /// power button of a guest without PV drivers.
 pub(crate) fn shut_down(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
     name: &str,
 ) -> Result<(), XenError> {
-    let call = match ts {
+    let call = match toolstack {
         Toolstack::Xl => Call::new("xl", ["shutdown", "-F", &id.to_string()]),
-        Toolstack::Xm => domain_call(ts, "shutdown", id),
+        Toolstack::Xm => domain_call(toolstack, "shutdown", id),
     };
-    change_domain(system, ts, id, name, call)
+    change_domain(system, toolstack, id, name, call)
 }
 
 /// Unpauses a domain, if it still has this name. `xl unpause` does not report whether it worked.
-pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
-    change_domain(system, ts, id, name, domain_call(ts, "unpause", id))
+pub fn unpause(
+    system: &dyn System,
+    toolstack: Toolstack,
+    id: u32,
+    name: &str,
+) -> Result<(), XenError> {
+    change_domain(
+        system,
+        toolstack,
+        id,
+        name,
+        domain_call(toolstack, "unpause", id),
+    )
 }
 
 /// Resumes a suspended domain, if it still has this name. `xm` has no command for this.
@@ -350,16 +382,16 @@ pub fn unpause(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Resul
 /// Afterwards the domain may have no monitor (see [`has_lost_monitor`]), which the caller should
 /// report.
 pub(crate) fn resume_suspended(system: &dyn System, id: u32, name: &str) -> Result<(), XenError> {
-    let ts = Toolstack::Xl;
-    check_name(system, ts, id, name)?;
-    system.run(&domain_call(ts, "resume", id).marked_as_change())?;
-    let mut domains = domains(system, ts)?.into_iter();
+    let toolstack = Toolstack::Xl;
+    check_name(system, toolstack, id, name)?;
+    system.run(&domain_call(toolstack, "resume", id).marked_as_change())?;
+    let mut domains = domains(system, toolstack)?.into_iter();
     if domains.any(|domain| domain.id == id && domain.state.is_suspended()) {
         let save = Call::new("xl", ["save", "-c", &id.to_string(), "/dev/null"]);
         let save = save
             .with_time_limit(Duration::from_secs(600))
             .marked_as_change();
-        run_checked(system, ts, &save)?;
+        run_checked(system, toolstack, &save)?;
     }
     Ok(())
 }
@@ -367,33 +399,44 @@ pub(crate) fn resume_suspended(system: &dyn System, id: u32, name: &str) -> Resu
 /// Renames a domain, if it still has the old name.
 pub fn rename(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
     from: &str,
     to: &DomuName,
 ) -> Result<(), XenError> {
     let words = ["rename", &id.to_string(), to.as_str()];
-    change_domain(system, ts, id, from, Call::new(ts.program(), words))
+    change_domain(
+        system,
+        toolstack,
+        id,
+        from,
+        Call::new(toolstack.program(), words),
+    )
 }
 
 /// Runs a command that changes a domain, if the domain still has this name.
 fn change_domain(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
     name: &str,
     call: Call,
 ) -> Result<(), XenError> {
-    check_name(system, ts, id, name)?;
-    run_checked(system, ts, &call.marked_as_change()).map(drop)
+    check_name(system, toolstack, id, name)?;
+    run_checked(system, toolstack, &call.marked_as_change()).map(drop)
 }
 
-fn domain_call(ts: Toolstack, command: &str, id: u32) -> Call {
-    Call::new(ts.program(), [command, &id.to_string()])
+fn domain_call(toolstack: Toolstack, command: &str, id: u32) -> Call {
+    Call::new(toolstack.program(), [command, &id.to_string()])
 }
 
-fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result<(), XenError> {
-    if domain_still_exists(system, ts, id, name)? {
+fn check_name(
+    system: &dyn System,
+    toolstack: Toolstack,
+    id: u32,
+    name: &str,
+) -> Result<(), XenError> {
+    if domain_still_exists(system, toolstack, id, name)? {
         Ok(())
     } else {
         Err(XenError::Failed(format!(
@@ -406,18 +449,22 @@ fn check_name(system: &dyn System, ts: Toolstack, id: u32, name: &str) -> Result
 /// is an error if that now belongs to another domain. False: neither the id nor the name exists.
 fn domain_still_exists(
     system: &dyn System,
-    ts: Toolstack,
+    toolstack: Toolstack,
     id: u32,
     name: &str,
 ) -> Result<bool, XenError> {
-    let DomainListing { domains, halted } = parse_listing(ts, system.run(&argv::list(ts)))?;
+    let DomainListing { domains, halted } =
+        parse_listing(toolstack, system.run(&argv::list(toolstack)))?;
     let domain_named = |name: &str| domains.iter().find(|domain| domain.name == name);
     let word = id.to_string();
+    // What has the id instead, for the error. The two cases that are no error return at once.
     let found = match domains.iter().find(|domain| domain.id == id) {
         _ if id == 0 => "it is Domain-0, this host itself".to_string(),
         // `xm` takes a number for a name if a domain has that name, running or not
         // (`XendDomain.py`, `domain_lookup_nr`).
-        _ if ts == Toolstack::Xm && (domain_named(&word).is_some() || halted.contains(&word)) => {
+        _ if toolstack == Toolstack::Xm
+            && (domain_named(&word).is_some() || halted.contains(&word)) =>
+        {
             format!("another domain has the name {word}, and xm would take that one")
         }
         Some(domain) if domain.name == name => return Ok(true),
@@ -433,25 +480,30 @@ fn domain_still_exists(
     )))
 }
 
-fn parse_listing(ts: Toolstack, answer: ToolAnswer) -> Result<DomainListing, XenError> {
-    let call = argv::list(ts);
-    let output = successful_output(ts, &call, answer)?;
-    parse::list::list(ts, &output.stdout).map_err(|misread| not_understood(&call, misread))
+fn parse_listing(toolstack: Toolstack, answer: ToolAnswer) -> Result<DomainListing, XenError> {
+    let call = argv::list(toolstack);
+    let output = successful_output(toolstack, &call, answer)?;
+    parse::list::list(toolstack, &output.stdout).map_err(|misread| not_understood(&call, misread))
 }
 
 /// Runs a command of the toolstack. Any exit code but 0 is an error.
-fn run_checked(system: &dyn System, ts: Toolstack, call: &Call) -> Result<Output, XenError> {
-    successful_output(ts, call, system.run(call))
+fn run_checked(system: &dyn System, toolstack: Toolstack, call: &Call) -> Result<Output, XenError> {
+    successful_output(toolstack, call, system.run(call))
 }
 
+/// The result of running a command of the toolstack, before its exit code is checked.
 type ToolAnswer = Result<Output, CallError>;
 
-fn successful_output(ts: Toolstack, call: &Call, answer: ToolAnswer) -> Result<Output, XenError> {
+fn successful_output(
+    toolstack: Toolstack,
+    call: &Call,
+    answer: ToolAnswer,
+) -> Result<Output, XenError> {
     let output = answer?;
     if output.is_success() {
         Ok(output)
     } else {
-        Err(error::classify_failure(ts, call, &output))
+        Err(error::classify_failure(toolstack, call, &output))
     }
 }
 

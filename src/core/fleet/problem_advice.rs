@@ -1,4 +1,11 @@
 //! The advice for each [`Problem`] of a domU: the commands that are printed below its message.
+//!
+//! `usual_advice` is a table with one arm for each problem. [`DomuProblem::advice`] replaces its
+//! result where following it would endanger data.
+//!
+//! The kinds of [`Advice`]: `Fix` is a command that mends the problem, `If` a command with a
+//! condition that the operator has to judge, `Then` the command after that, `See` a command that
+//! shows more, and `Do` an instruction in words. `.on(host)` says where to type the command.
 
 use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
 use crate::core::advice::Advice;
@@ -35,6 +42,8 @@ impl Problem {
 impl DomuProblem {
     /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
+        // Through a disk that is attached between two disconnected replicas, DRBD could pass the
+        // data of one on to the other.
         if self.would_bridge_a_split {
             return vec![Advice::Do(msg!(
                 "Attach no disk until the other replicas are connected again."
@@ -43,9 +52,9 @@ impl DomuProblem {
         connect::guard_connect_advice(self.usual_advice(), self.connect_refusal.as_ref())
     }
 
-    /// Advises to restart a domU that hangs without a quorum. Only the forced promotion of a
-    /// failover brings it back. The failover is a separate command, because it needs a reason from
-    /// the operator.
+    /// Advises to restart a domU that hangs for lack of a quorum, without the hosts in `dead`. Only
+    /// the forced promotion of a failover brings it back. The failover is a separate command,
+    /// because it needs a reason from the operator.
     fn advice_to_restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
         let condition = match dead {
             [] => return Vec::new(),
@@ -86,14 +95,15 @@ impl DomuProblem {
             Problem::TwoHomes(..) => vec![Advice::Do(msg!(
                 "Delete its line on the one that is not its home."
             ))],
-            Problem::RehomedWhileAway(former) => {
-                // Only its return ends the visit.
+            Problem::RehomedWhileAway(former_home) => {
+                // Its entry in the table was moved to the host that it is visiting. It counts as a
+                // visitor there until it has returned to its former home once.
                 let reverse = OwnCommand::Reverse(domu);
                 let end_visit = reverse.as_fix_if(msg!("{} is to be its home", self.host));
                 vec![
-                    end_visit.on(former),
+                    end_visit.on(former_home),
                     Advice::Then(reverse.to_string()),
-                    Advice::Do(msg!("Else move its entry back to {}.", former)),
+                    Advice::Do(msg!("Else move its entry back to {}.", former_home)),
                 ]
             }
             Problem::NotFound => vec![OwnCommand::Check.as_see()],
@@ -258,14 +268,10 @@ impl DomuProblem {
             Problem::IoSuspended(..) | Problem::ResyncStalled(..) => {
                 vec![Advice::See("dmesg | grep drbd".to_string())]
             }
-            Problem::PeerDiskFailed {
-                resource: name,
-                peer,
-                ..
-            } => peer
+            Problem::PeerDiskFailed { resource, peer, .. } => peer
                 .host
                 .iter()
-                .map(|host| Advice::replace_disk(name).on(host))
+                .map(|host| Advice::replace_disk(resource).on(host))
                 .collect(),
             Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
             Problem::PeerBehind(_) | Problem::ReadError(_) | Problem::UnreadableConfig { .. } => {
@@ -286,6 +292,7 @@ impl DomuProblem {
         }
     }
 
+    /// The advice for a resource that is Primary without its domU, or on two hosts.
     fn advice_for_extra_primary(&self, name: &ResourceName, fix: &PrimaryFix) -> Vec<Advice> {
         let demote = format!("drbdadm secondary {name}");
         match fix {
@@ -315,6 +322,7 @@ impl DomuProblem {
     }
 }
 
+/// Lets the operator say on `host` whether the domU should run or be off.
 fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
     let start = OwnCommand::Start(domu).as_fix_if(msg!("it should run"));
     let stop = OwnCommand::Stop(domu).as_fix_if(msg!("it should be off"));
@@ -333,6 +341,9 @@ pub(super) fn attach_and_compare(on_host: &DomuOnHost<'_>, name: &ResourceName) 
     Some(connect::guard_adjust_advice(attach, disk.configured, None).on(on_host.host))
 }
 
+/// The advice for a stopped domU that has only older data left. `attach` tries the failed disk
+/// again. Otherwise the operator picks one of the `outdated` hosts, whose data a forced promotion
+/// makes UpToDate.
 fn choose_older_disk(
     name: &ResourceName,
     outdated: &[HostName],

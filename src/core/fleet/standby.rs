@@ -10,35 +10,38 @@ use crate::core::names::{HostName, ResourceName};
 impl<'a> Domu<'a> {
     /// A disconnected standby that `recover` would bring up to date, with its resource.
     pub(crate) fn disconnected_standby(&self) -> Option<(&'a HostName, &ResourceName)> {
-        let may_be_a_backup =
-            |disk: &&DiskOnHost<'_>| (disk.is_shared || !disk.is_shareable) && !disk.is_primary();
         let mut found = Vec::new();
-        for standby in self
-            .hosts
-            .iter()
-            .filter(|on_host| on_host.domains.is_empty())
-        {
-            for disk in standby.disks.iter().filter(may_be_a_backup) {
+        for standby in &self.hosts {
+            if !standby.domains.is_empty() {
+                continue;
+            }
+            for disk in standby.disks.iter().filter(|disk| may_be_a_backup(disk)) {
                 let name = disk.name();
-                let mut others = self
-                    .hosts
-                    .iter()
-                    .filter(|on_host| on_host.host != standby.host);
+                let mut others = self.hosts.iter().filter(|other| other.host != standby.host);
                 if others.any(|other| is_kept_disconnected(standby, other, name)) {
-                    found.push((standby, name, disk.replica.peer_is_primary()));
+                    let gets_writes = disk.replica.peer_is_primary();
+                    found.push((standby, name, gets_writes));
                 }
             }
         }
-        // Of the two ends of a link, the one that still gets the writes is not the backup.
-        found.sort_by_key(|(on_host, _, gets_writes)| (*gets_writes, on_host.is_home()));
+        // Both ends of a link may have been found. The backup is rather the one that gets no writes
+        // from a Primary, and after that the one that is not the home. `false` sorts first.
+        found.sort_by_key(|(standby, _, gets_writes)| (*gets_writes, standby.is_home()));
         found
             .first()
-            .map(|(on_host, name, _)| (on_host.host, *name))
+            .map(|(standby, name, _)| (standby.host, *name))
     }
 }
 
-/// Whether the link between the two is StandAlone, the standby has written nothing since, and no
-/// migration explains it.
+/// Whether the disk may be kept as a backup of what the domU writes. A Primary is none.
+fn may_be_a_backup(disk: &DiskOnHost<'_>) -> bool {
+    // A shareable disk that is not on a shared resource is one that the domU only reads.
+    let is_only_read = disk.is_shareable && !disk.is_shared;
+    !is_only_read && !disk.is_primary()
+}
+
+/// Whether the link between the two is StandAlone at either end, the standby has written nothing
+/// since, the other host has a disk, and no migration explains it.
 fn is_kept_disconnected(
     standby: &DomuOnHost<'_>,
     other: &DomuOnHost<'_>,
@@ -55,13 +58,12 @@ fn is_kept_disconnected(
         .links
         .iter()
         .find(|link| link.may_lead_to(standby.host));
-    let written =
+    let kib_written_on_standby =
         link_to_other.and_then(|link| standby_disk.replica.kib_written_without(link.peer?));
-    link_to_other
-        .into_iter()
-        .chain(link_to_standby)
-        .any(|link| link.is_standalone())
-        && written == Some(0)
+    let is_standalone = link_to_other.is_some_and(|link| link.is_standalone())
+        || link_to_standby.is_some_and(|link| link.is_standalone());
+    is_standalone
+        && kib_written_on_standby == Some(0)
         && !other_disk.is_diskless()
         && !has_open_migration(standby)
         && !has_open_migration(other)

@@ -20,8 +20,8 @@ pub(crate) enum KeyVerdict {
 impl KeyVerdict {
     pub(crate) fn from_trace(trace: &str) -> KeyVerdict {
         let has = |words: &str| trace.contains(words);
-        // sshd accepts the public key before the private one has to sign. If that fails, the denial
-        // is not sshd's doing.
+        // sshd accepts the public key first, and then ssh signs with the private one. If ssh cannot
+        // sign, the login fails although sshd has not denied it.
         let cannot_sign = has("signing failed") || has("do not match") || has("Load key ");
         if has("with partial success") {
             KeyVerdict::PartialSuccess
@@ -37,9 +37,11 @@ impl KeyVerdict {
 
 /// The last address that ssh has tried, which is the one that has answered.
 pub(crate) fn connected_address(trace: &str) -> Option<IpAddr> {
+    // The line is `debug1: Connecting to NAME [ADDRESS] port 22.`
     let (_, attempt) = trace.rsplit_once("debug1: Connecting to ")?;
     let (_, rest) = attempt.split_once('[')?;
-    rest.split_once(']')?.0.parse().ok()
+    let (address, _) = rest.split_once(']')?;
+    address.parse().ok()
 }
 
 #[cfg(test)]

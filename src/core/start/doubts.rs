@@ -1,5 +1,5 @@
 //! Reasons not to trust a disk that DRBD calls UpToDate. The gate refuses a start because of one,
-//! unless the cause of the start accepts it.
+//! unless the [`StartCause`], which is who or what asks for the start, accepts it.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -13,13 +13,15 @@ use crate::msg;
 /// A reason not to trust a disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DiskDoubt {
-    /// The mapping of a logical volume is stale, or may be.
+    /// The mapping of a logical volume is stale, or may be. That happens on a shared resource when
+    /// another host has changed the volume.
     Mapping { path: String, fault: MappingFault },
     /// The disk once more holds the old data that a failover has abandoned.
     OldData(AbandonedData),
     /// The domU last ran on this shared volume, which its config here lacks.
     OtherVolume(String),
-    /// A failover has left data behind, and the generation of the disk could not be read.
+    /// A failover has left data behind, and DRBD's data generation of the disk could not be read.
+    /// So the disk may hold that old data.
     UnreadGeneration { why: String },
 }
 
@@ -51,13 +53,18 @@ impl DiskDoubt {
         match (self, cause) {
             // The guest has just run on this very disk.
             (_, StartCause::ColdRollback) => true,
+            // Only the operator's `failover DOMU` accepts a mapping that may be stale, and not even
+            // that accepts one that is stale for certain.
             (DiskDoubt::Mapping { fault, .. }, StartCause::Failover) => !fault.is_certain(),
             (DiskDoubt::Mapping { .. }, _) => false,
+            // `failover DOMU` and the target of a cold move accept every other doubt.
             (_, StartCause::Failover | StartCause::ColdArrival) => true,
             (DiskDoubt::OtherVolume(_), _) => false,
-            // Pacemaker accepts the doubts about old data. A cluster has its own notes of that, and
-            // no `failover` that could end this one.
-            _ => cause.is_for_cluster(),
+            // Pacemaker accepts the doubts about old data. A cluster keeps track of old data
+            // itself, and nobody runs `failover` there, which is what would end the doubt.
+            (DiskDoubt::OldData(_) | DiskDoubt::UnreadGeneration { .. }, _) => {
+                cause.is_for_cluster()
+            }
         }
     }
 }

@@ -1,4 +1,9 @@
-//! Whether a `stop`, or the answers of other hosts, forbid a start that DRBD allows.
+//! Two checks of the gate, which can forbid a start that DRBD allows. [`objection`] reads the
+//! snapshots that other hosts have sent of the domU, and [`stopped_on_purpose`] the mark of
+//! `xen-migrate stop`.
+//!
+//! Each returns `None` if it has nothing against the start, and otherwise the gate's decision:
+//! `Wait` is checked again later, `Fault` needs the operator, and `Ignored` leaves the domU alone.
 
 use crate::core::advice::Note;
 use crate::core::advice::{self, Advice};
@@ -18,8 +23,8 @@ use crate::msg;
 /// nothing: DRBD alone decides then.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     // The answers do not count in a cold move. The guest has just run, and both ends claim every
-    // disk that it has used, so DRBD decides. What another host has under its name did not stop it
-    // before, and must not keep it down now.
+    // disk that it has used, so DRBD decides. A domain of the same name on another host did not
+    // keep the guest from running before, and must not keep it down now.
     if facts.cause.is_cold_move() {
         return None;
     }
@@ -37,8 +42,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     None
 }
 
-/// The decision if another host has a domain of the domU. `resources_here` are those in its
-/// config on this host.
+/// The decision if another host has a domain of the domU, migrates it, or may be starting it.
+/// `resources_here` are those in its config on this host.
 fn domu_on_other_host(
     resources_here: &[&ResourceName],
     others: &[DomuSnapshot],
@@ -71,15 +76,18 @@ fn domu_on_other_host(
     }
     // Each host locks the domU before it asks, so of two that start it together, at least one sees
     // the other. If they have a disk in common, DRBD chooses between them.
-    let starting = others
+    if let Some(starting) = others
         .iter()
-        .find(|there| there.lock_holder().is_some() && has_other_disks(resources_here, there))?;
-    let what = msg!("{} may be starting it, with other disks", starting.host);
-    Some(Decision::wait(what))
+        .find(|there| there.lock_holder().is_some() && has_other_disks(resources_here, there))
+    {
+        let what = msg!("{} may be starting it, with other disks", starting.host);
+        return Some(Decision::wait(what));
+    }
+    None
 }
 
-/// The decision about a domU that `xen-migrate stop` has stopped. A mark that cannot be read may
-/// say so, too.
+/// The decision about a domU that `xen-migrate stop` has stopped. If the mark cannot be read, it
+/// may be that of a `stop`, so the start waits.
 pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
     if !facts.cause.is_blocked_by_stop_mark() {
         return None;

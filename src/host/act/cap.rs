@@ -1,4 +1,8 @@
 //! Slows a domU with a CPU cap during a live migration, and restores its own cap afterwards.
+//!
+//! A slower guest dirties less memory, which shortens its pause at the handover. Its *own cap* is
+//! the one that the operator has given it, and *our cap* the one that the migration sets. Both are
+//! in a [`CapRecord`] on file, so that [`lift_leftover_cap`] can clean up after a crash.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -52,11 +56,11 @@ impl<'a> Throttle<'a> {
             None => {
                 let found =
                     scheduler::scheduler_and_cap(self.system, self.id).map_err(xen_error)?;
-                let (scheduler, own) =
+                let (scheduler, original_cap) =
                     found.ok_or_else(|| msg!("its scheduler is neither credit nor credit2"))?;
                 CapRecord {
                     scheduler,
-                    original_cap: own,
+                    original_cap,
                     migration_caps: Vec::new(),
                     id: self.id,
                     is_lifted: false,
@@ -70,7 +74,8 @@ impl<'a> Throttle<'a> {
         record.note_next_cap(cap);
         caps::write(self.system, &self.domu, &record)
             .map_err(|why| file_error(&self.domu, &why))?;
-        let scheduler = self.record.insert(record).scheduler;
+        let scheduler = record.scheduler;
+        self.record = Some(record);
         self.last_set = None;
         scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(xen_error)?;
         self.last_set = Some(cap);
@@ -99,8 +104,9 @@ impl<'a> Throttle<'a> {
         Ok(())
     }
 
-    /// Removes the record if the guest is seen without our cap, so that a later cap of the operator
-    /// is not taken for it. What fails here is left to `xen-migrate`, which reports it.
+    /// Cleans up once the domain has its own cap back. The record on file is removed if the guest
+    /// is seen, so that a later cap of the operator is not taken for ours. What fails here is left
+    /// to `xen-migrate`, which reports it.
     pub(crate) fn finish(self) {
         if self.record.is_none() {
             let _ = lift_leftover_cap(self.system, &self.domu);
@@ -133,7 +139,9 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
     let Some(record) = caps::read(system, domu).map_err(|why| file_error(domu, &why))? else {
         return Ok(false);
     };
-    let (mut was_left, mut is_guest_seen) = (false, false);
+    let mut was_left = false;
+    // Whether a domain was seen whose cap is final, so that the record is no longer needed.
+    let mut is_guest_seen = false;
     for domain in xen::domains(system, Toolstack::Xl).map_err(xen_error)? {
         let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away_name();
         if !is_of_domu || domain.state.dying {
@@ -145,7 +153,7 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
         is_guest_seen |= domain.state.is_executing() || domain.state.is_suspended();
         let is_paused = domain.state.paused && domain.state.shutdown.is_none();
         is_guest_seen |= is_paused && record.id == domain.id;
-        // It may have been moved to a CPU pool with another scheduler.
+        // The scheduler is read again, because the domain may have been moved to another CPU pool.
         if let Some((scheduler, cap)) =
             scheduler::scheduler_and_cap(system, domain.id).map_err(xen_error)?
             && record.is_leftover_cap(domain.id, cap)

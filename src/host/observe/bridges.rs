@@ -13,6 +13,9 @@ const MAX_NESTING_DEPTH: usize = 8;
 /// `IFF_NOARP`, in the file `flags`.
 const NO_ARP: u32 = 0x80;
 
+/// The value of `bridge/stp_state` if the kernel runs STP.
+const KERNEL_STP: u32 = 1;
+
 /// The bridges among these interfaces.
 pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
     let mut bridges = Bridges::new();
@@ -30,7 +33,8 @@ pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
     bridges
 }
 
-/// A network interface, with those that it sends through.
+/// A network interface, with those that it sends through. `depth` is how far below the bridge it
+/// is. An interface that does not lead out of this host, such as a guest's port, is `Internal`.
 fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
     if is_named_by_xen(name) || is_xen_backend(system, name) {
         return Interface::Internal;
@@ -39,6 +43,7 @@ fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
         return Interface::Card { has_link: None };
     }
     let entries = entries(system, name);
+    // sysfs has a link `lower_NAME` for each port of a bridge or bond, and for a VLAN's card.
     let lower: Vec<Interface> = entries
         .iter()
         .filter_map(|entry| entry.strip_prefix("lower_"))
@@ -90,13 +95,14 @@ fn has_no_arp(system: &dyn System, name: &str) -> bool {
 /// and then learns, each for the forward delay. That is in hundredths of a second. A daemon's STP
 /// (state 2) has rules of its own.
 fn stp_delay(system: &dyn System, name: &str) -> u32 {
-    if read_numeric_attribute(system, name, "bridge/stp_state") != Some(1) {
+    if read_numeric_attribute(system, name, "bridge/stp_state") != Some(KERNEL_STP) {
         return 0;
     }
     // Twice the delay, divided by 100.
     read_numeric_attribute(system, name, "bridge/forward_delay").map_or(0, |delay| delay / 50)
 }
 
+/// The names in the interface's folder in sysfs.
 fn entries(system: &dyn System, name: &str) -> Vec<String> {
     let folder = Path::new(FOLDER).join(name);
     system.list(&folder).unwrap_or_default()

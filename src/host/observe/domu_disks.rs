@@ -1,6 +1,10 @@
 //! Finds the DRBD resource behind each disk of a running domain or of a config, and describes the
 //! disk as a [`DiskSnapshot`]. If the disk does not name its resource, the kernel's block layers
 //! below it are searched.
+//!
+//! A disk either is a resource (`DiskSnapshot::resource`), or lies on top of resources, as a
+//! logical volume on a shared resource does (`DiskSnapshot::stack`). A disk is *absent* if its path
+//! does not exist, like a volume that is not active. Then its resources can only be guessed.
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::{self, DrbdUse};
@@ -29,7 +33,8 @@ impl HostState {
         let mut note_error = |disk: &DomainDisk, why: String| {
             read_errors.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
         };
-        let observed = |disk: &DomainDisk| {
+        let mut snapshots = Vec::new();
+        for disk in disks {
             let used = disk.drbd_use().unwrap_or_else(|why| {
                 note_error(disk, why);
                 DrbdUse::Plain(disk.target.clone())
@@ -47,9 +52,9 @@ impl HostState {
             {
                 note_error(disk, why);
             }
-            observed
-        };
-        disks.iter().map(observed).collect()
+            snapshots.push(observed);
+        }
+        snapshots
     }
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
@@ -64,7 +69,8 @@ impl HostState {
         disks
     }
 
-    /// Like `disks_of_config`, but a disk that is not there counts as one outside DRBD.
+    /// Like `disks_of_config`, but an absent disk counts as one outside DRBD. A disk whose use of
+    /// DRBD cannot be parsed is left out.
     pub(crate) fn present_disks(
         &self,
         system: &dyn System,
@@ -112,6 +118,7 @@ impl HostState {
         disk: &DiskSnapshot,
         configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
+        // An image file can be shared only on a cluster file system.
         if !disk.target.starts_with("/dev/") && !block_layers::has_cluster_tools(system) {
             return Vec::new();
         }
@@ -174,12 +181,12 @@ impl HostState {
         {
             return Err(domu_config::by_res_directory_error(resource));
         }
-        let objection = self
+        let script_failure = self
             .drbd
             .major_version
             .and_then(|version| used.old_script_failure(version));
-        // The objection is to the `block-drbd` of drbd-utils, and does not hold with ours.
-        if let Some(why) = objection
+        // The `block-drbd` of drbd-utils fails on some disks. Ours does not.
+        if let Some(why) = script_failure
             && hotplug_script::is_from_xen_drbd(system) != Some(true)
         {
             return Err(why);
@@ -191,7 +198,7 @@ impl HostState {
     fn resource(&self, used: &DrbdUse) -> Result<Option<ResourceName>, String> {
         domu_config::resolve_resource(used, &self.drbd.conf.resources).map_err(|why| {
             match domu_config::find_unusable_resource(used, &self.drbd.conf.unusable_resources) {
-                Some(left_out) => left_out.to_string(),
+                Some(unusable) => unusable.to_string(),
                 // The host was renamed, perhaps.
                 None if self.drbd.conf.resources.is_empty() => "host not in drbd.conf".to_string(),
                 None => why,
@@ -199,17 +206,18 @@ impl HostState {
         })
     }
 
-    /// The layers below a path, without touching a file system that may hang.
+    /// The layers below a path, without touching a file system that may hang because DRBD has
+    /// suspended the I/O below it.
     pub(crate) fn layers_below_path(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
         let replicas = self.drbd.replicas.iter();
         let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
-        let files =
+        let configs =
             suspended.filter_map(|replica| self.drbd.configured_resource(&replica.resource));
-        let minors: Vec<u32> = files
-            .flat_map(|file| &file.volumes)
+        let suspended_minors: Vec<u32> = configs
+            .flat_map(|config| &config.volumes)
             .map(|volume| volume.minor)
             .collect();
-        block_layers::layers_below_without_blocking(system, path, &minors)
+        block_layers::layers_below_without_blocking(system, path, &suspended_minors)
     }
 
     /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
@@ -296,8 +304,8 @@ impl HostState {
     /// Whether DRBD 9 promotes the resource when its device is opened, as it does unless drbd.conf
     /// forbids it.
     fn has_auto_promote(&self, resource: Option<&ResourceName>) -> bool {
-        let file = resource.and_then(|name| self.drbd.configured_resource(name));
+        let config = resource.and_then(|name| self.drbd.configured_resource(name));
         self.drbd.major_version == Some(DrbdVersion::V9)
-            && file.is_some_and(|file| file.auto_promote)
+            && config.is_some_and(|config| config.auto_promote)
     }
 }

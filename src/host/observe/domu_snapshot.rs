@@ -1,5 +1,10 @@
 //! Takes the [`DomuSnapshot`] of one domU on this host: its domains, config, disks and replicas.
 //! Migrations and starts decide by these snapshots, and peers ask for them.
+//!
+//! [`HostState::minimal_snapshot`] has what is known without running Xen's or DRBD's tools.
+//! [`HostState::snapshot`] begins with that and adds the rest step by step, as far as the
+//! [`SnapshotPurpose`] needs it. What the tools print is cached in the [`HostState`], so the
+//! snapshots of several domUs share it.
 
 use crate::core::asked::IfRequested;
 use crate::core::drbd::{DrbdVersion, Role};
@@ -28,7 +33,10 @@ use crate::xen::{self, XenError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// What a snapshot is for. Programs that this does not need are not run.
+/// The state in `xl block-list` of a block device that is connected.
+const BLOCK_DEVICE_CONNECTED: u32 = 4;
+
+/// What a snapshot is for. Programs that the purpose does not need are not run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotPurpose {
     General,
@@ -61,15 +69,16 @@ impl HostState {
             snapshot.locked_by = None;
         }
         if purpose != SnapshotPurpose::Arrival {
-            let info = self.info.get().map(|info| info.xen_version.clone());
-            let version = info.or_else(|| xen::version(system));
+            let cached = self.info.get().map(|info| info.xen_version.clone());
+            let version = cached.or_else(|| xen::version(system));
             snapshot.xen_version = version.unwrap_or_default();
         }
         self.inspect_domain_details(system, purpose, &mut snapshot);
         let mut domains = snapshot.domains.iter();
         let is_pv = domains.any(|domain| domain.guest_type.as_deref() == Some("pv"));
         if purpose == SnapshotPurpose::Sending && is_pv {
-            // Only `xl info` says whether it can be migrated live.
+            // Only `xl info` says whether a PV guest can be migrated live. This caches its answer
+            // for `add_host_facts`.
             self.info(system)?;
         }
         if purpose != SnapshotPurpose::Arrival {
@@ -79,8 +88,49 @@ impl HostState {
                 snapshot.disks = IfRequested::Known(disks);
             }
         }
-        // The resources: those of its disks, those whose options a migration has changed, and the
-        // `known_resources`.
+        self.add_replicas(system, known_resources, &mut snapshot);
+        self.add_other_replicas_of_config(&mut snapshot);
+        let of_config = snapshot
+            .config_requirements()
+            .into_iter()
+            .flat_map(|requirements| &requirements.disks);
+        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
+        if purpose != SnapshotPurpose::Arrival {
+            snapshot.disk_users = self.conflicting_disk_users(system, &snapshot);
+        }
+        snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
+            snapshot.shared_replica(name).is_some()
+                || (snapshot.replica(name).is_some() && self.has_guest_on_top(system, name))
+        });
+        if purpose != SnapshotPurpose::Arrival {
+            self.add_absent_hosts(system, &mut snapshot);
+        }
+        // For many domUs, a caller that needs the data generations reads them all together.
+        if purpose != SnapshotPurpose::Arrival && !self.is_for_many_domus {
+            self.drbd
+                .add_generations(system, generations::replicas_of(&mut snapshot));
+        }
+        self.add_why_not_running(system, domu, &mut snapshot);
+        // If the domU migrated, another domU here would lose these resources. Without a domain here
+        // there is nothing to migrate.
+        let may_migrate = has_domain && purpose != SnapshotPurpose::Arrival;
+        if may_migrate || self.is_for_many_domus {
+            snapshot.resources_used_by_others =
+                IfRequested::Known(self.other_users_of_resources(system, domu, &snapshot.replicas));
+        }
+        self.add_host_facts(system, &mut snapshot);
+        snapshot.crash = self.last_crash(system, domu);
+        Ok(snapshot)
+    }
+
+    /// Adds the replicas of the domU's resources: those of its disks, those whose options a
+    /// migration has changed, and the `known_resources`.
+    fn add_replicas(
+        &self,
+        system: &dyn System,
+        known_resources: &[ResourceName],
+        snapshot: &mut DomuSnapshot,
+    ) {
         let in_dual_primary = snapshot
             .state_entry
             .iter()
@@ -95,40 +145,37 @@ impl HostState {
                 .replica_with_options_from(system, name, self.drbd_options.get())
         });
         snapshot.replicas = replicas.collect();
-        // The config may name resources that the running domain does not use.
+    }
+
+    /// Adds the replicas that only the config names, because the running domain does not use them.
+    fn add_other_replicas_of_config(&self, snapshot: &mut DomuSnapshot) {
         if let IfRequested::Known(Some(config)) = &mut snapshot.config
-            && let Some(boot) = &mut config.requirements
+            && let Some(requirements) = &mut config.requirements
         {
-            for name in resources_of(&boot.disks) {
+            for name in resources_of(&requirements.disks) {
                 if !snapshot
                     .replicas
                     .iter()
                     .any(|resource| resource.replica.resource == *name)
                 {
-                    boot.other_replicas
+                    requirements
+                        .other_replicas
                         .extend(self.drbd.replica_without_options(name));
                 }
             }
         }
-        let of_config = snapshot
-            .config_requirements()
-            .into_iter()
-            .flat_map(|boot| &boot.disks);
-        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
-        if purpose != SnapshotPurpose::Arrival {
-            snapshot.disk_users = self.conflicting_disk_users(system, &snapshot);
-        }
-        snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
-            snapshot.shared_replica(name).is_some()
-                || snapshot.replica(name).is_some() && self.has_guest_on_top(system, name)
-        });
+    }
+
+    /// For the resources with more than two hosts, adds the hosts that count as dead, and the
+    /// absent hosts that the disk here has gone on without.
+    fn add_absent_hosts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         let with_thirds = snapshot
             .all_replicas()
             .filter(|resource| has_third_host(resource));
         let with_thirds: Vec<_> = with_thirds
             .map(|resource| resource.replica.resource.clone())
             .collect();
-        if purpose != SnapshotPurpose::Arrival && !with_thirds.is_empty() {
+        if !with_thirds.is_empty() {
             snapshot.dead_hosts = self
                 .drbd
                 .valid_dead_declarations(system, |name| with_thirds.contains(name));
@@ -139,18 +186,23 @@ impl HostState {
                     .extend(hosts.map(|host| (name.clone(), host)));
             }
         }
-        // For many domUs, a caller that needs the data generations reads them all together.
-        if purpose != SnapshotPurpose::Arrival && !self.is_for_many_domus {
-            self.drbd
-                .add_generations(system, generations::replicas_of(&mut snapshot));
-        }
+    }
+
+    /// Adds what is known about a domU that does not run here: whether its disks have data that a
+    /// failover has abandoned, whether it is rebooting, and whether it was shut down at home.
+    fn add_why_not_running(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        snapshot: &mut DomuSnapshot,
+    ) {
         if snapshot.seems_stopped_everywhere() && snapshot.locked_by.is_none() {
-            snapshot.old_data = generations::old_data_of_domu(system, &snapshot);
+            snapshot.old_data = generations::old_data_of_domu(system, snapshot);
         }
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl
             && snapshot.running_domain().is_none()
             && (xen::is_restarting(system, domu.as_str())
-                || self.has_just_rebooted(system, &snapshot));
+                || self.has_just_rebooted(system, snapshot));
         if snapshot.state_entry.is_none()
             && snapshot.is_at_home()
             && snapshot.seems_stopped_everywhere()
@@ -159,15 +211,15 @@ impl HostState {
             snapshot.was_shut_down =
                 boot_state.is_ok_and(|boot_state| boot_state.has_run_here(domu));
         }
-        // If the domU migrated, another domU here would lose these resources. Without a domain here
-        // there is nothing to migrate.
-        if has_domain && purpose != SnapshotPurpose::Arrival || self.is_for_many_domus {
-            snapshot.resources_used_by_others =
-                IfRequested::Known(self.other_users_of_resources(system, domu, &snapshot.replicas));
-        }
+    }
+
+    /// Adds what this host offers to a domU, such as bridges, memory and CPUs. The facts from
+    /// `xl info` are added only if its answer is cached.
+    fn add_host_facts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
         offers.bridges.clone_from(self.bridges(system));
         if let Some(info) = self.info.get() {
+            // Xen needs shadow paging to migrate a PV guest live.
             let caps = info.virt_caps.as_ref();
             snapshot.can_live_migrate_pv = caps.map(|caps| caps.iter().any(|c| c == "shadow"));
             snapshot.free_memory = info.free_memory_mib.unwrap_or(0);
@@ -175,8 +227,6 @@ impl HostState {
             offers.highest_cpu = info.highest_cpu;
         }
         snapshot.offers = Some(offers);
-        snapshot.crash = self.last_crash(system, domu);
-        Ok(snapshot)
     }
 
     /// Only the domains of the domU, its entry, and whether it has crashed. No program is run for
@@ -230,8 +280,7 @@ impl HostState {
         let calls: Vec<Call> = wanted.into_iter().flatten().collect();
         let mut answers = system.run_all(&calls, calls.len()).into_iter();
         // The answers come in the order of `wanted`, and only for the calls that were made.
-        let mut next_answer_if =
-            |is_wanted: bool| answers.by_ref().take(usize::from(is_wanted)).next();
+        let mut next_answer_if = |is_wanted: bool| if is_wanted { answers.next() } else { None };
         if let Some(info) = next_answer_if(wants_info) {
             let _ = self.info.set(xen::parse_info(toolstack, info)?);
         }
@@ -366,7 +415,7 @@ impl HostState {
         purpose: SnapshotPurpose,
         snapshot: &mut DomuSnapshot,
     ) {
-        let is_primary = snapshot
+        let are_all_primary = snapshot
             .replicas
             .iter()
             .all(|r| r.replica.role == Role::Primary);
@@ -386,13 +435,13 @@ impl HostState {
             observed.has_lost_xl_monitor =
                 toolstack == Toolstack::Xl && xen::has_lost_monitor(system, &observed.domain);
             observed.has_migration_cap = caps::is_set(system, &snapshot.domu, observed.domain.id);
-            // After an arrival, the details below only serve to explain a block device that is not
-            // connected (state 4) or a resource that is not Primary. An HVM guest need not connect
-            // its block devices, and the domU may not use that resource.
+            // After an arrival, the details below are read only if a block device is not connected
+            // or a resource is not Primary. They may show that this is harmless: an HVM guest need
+            // not connect its block devices, and the domU may not use that resource.
             let mut blocks = observed.block_devices.iter().flatten();
             if purpose == SnapshotPurpose::Arrival
-                && is_primary
-                && blocks.all(|block| block.state == 4)
+                && are_all_primary
+                && blocks.all(|block| block.state == BLOCK_DEVICE_CONNECTED)
             {
                 continue;
             }
@@ -427,19 +476,22 @@ impl HostState {
         domu: &DomuName,
         replicas: &[ResourceSnapshot],
     ) -> Vec<(ResourceName, DomuName)> {
-        let mut shared = Vec::new();
+        let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
-            let is_other = domain_name_kind(domu, &domain.name).is_none();
-            let Some(user) = domain.name.parse::<DomuName>().ok().filter(|_| is_other) else {
+            let is_own_domain = domain_name_kind(domu, &domain.name).is_some();
+            if is_own_domain {
+                continue;
+            }
+            let Ok(user) = domain.name.parse::<DomuName>() else {
                 continue;
             };
             for resource in unique([resources_of(disks), resources_below(disks)].concat()) {
                 if replicas.iter().any(|r| r.replica.resource == *resource) {
-                    shared.push((resource.clone(), user.clone()));
+                    users.push((resource.clone(), user.clone()));
                 }
             }
         }
-        shared
+        users
     }
 
     /// Each domain with its disks. They are matched by id, because up to Xen 4.4 `xl list -l`

@@ -13,7 +13,7 @@ const SERVICE: &str = "xendomains";
 /// A program that only Debian's script uses. That script shuts all domUs down, whatever is set.
 const DEBIAN_HELPER: &str = "xen-init-list";
 
-/// Why nothing shuts the domUs down. `None`: something does, or this host does not show how.
+/// Why nothing shuts the domUs down. `None`: something does, or it cannot be told.
 pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     // Pacemaker stops its own domUs.
     if starts_at_boot(system, &["pacemaker"]) == Some(true) {
@@ -23,6 +23,7 @@ pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     if script.starts_with("#!/sbin/openrc-run") || script.starts_with("#!/sbin/runscript") {
         return (!has_local_shutdown(system)).then_some(NoShutdownReason::OpenRc);
     }
+    // Without a file with the settings of xendomains, nothing can be told.
     let (file, settings) = SETTINGS_FILES
         .into_iter()
         .find_map(|file| Some((file, text(system, file)?)))?;
@@ -47,12 +48,13 @@ fn command_to_enable(system: &dyn System) -> Option<String> {
         links.extend(system.list(Path::new(folder)).unwrap_or_default());
     }
     links.retain(|link| link.ends_with(SERVICE));
-    // systemd also starts an init script that has such a link.
+    // A link such as `S20xendomains` enables the init script, also under systemd.
     if links.iter().any(|link| link.starts_with('S')) {
         return None;
     }
     match starts_at_boot(system, &[SERVICE]) {
         Some(false) => Some(format!("systemctl enable {SERVICE}")),
+        // systemd does not tell, and the links that exist do not start it.
         None if !links.is_empty() => Some(format!("update-rc.d {SERVICE} enable")),
         _ => None,
     }

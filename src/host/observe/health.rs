@@ -23,7 +23,9 @@ const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters/disable_se
 
 const USERMODE_HELPER_PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
-/// Gathers the facts for `check`. `scope` has the domUs that are checked.
+/// Gathers the facts for `check`. `scope` has the domUs that are checked, each with the resources
+/// that it is known to have. `asker` is the peer that asks, if any: this host tests whether it can
+/// reach that peer in turn.
 pub(super) fn inspect(
     context: Context<'_>,
     host_state: &HostState,
@@ -37,6 +39,8 @@ pub(super) fn inspect(
     for (domu, known) in &scope.domus {
         snapshots.push(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
     }
+    // The replica of each resource in a config or in the scope. One that a snapshot has is not read
+    // again.
     let mut names: Vec<&ResourceName> = configs.iter().flat_map(|c| &c.resources).collect();
     names.extend(scope.domus.iter().flat_map(|(_, known)| known));
     names.sort_unstable();
@@ -53,7 +57,8 @@ pub(super) fn inspect(
         .collect();
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // If no `on` section of drbd.conf names this host, it was perhaps renamed.
-    let other_names = if drbd.conf.resources.is_empty() && drbd.read_errors.is_empty() {
+    let other_hosts_in_drbd_conf = if drbd.conf.resources.is_empty() && drbd.read_errors.is_empty()
+    {
         drbd.conf.hosts.clone()
     } else {
         vec![]
@@ -70,13 +75,13 @@ pub(super) fn inspect(
             && drbd.conf.waits_at_boot,
         xendomains: Some(Xendomains::inspect(system).snapshot(system, configs)),
         bridges_without_uplink: bridges_without_uplink(host_state.bridges(system)),
-        other_hosts_in_drbd_conf: other_names,
+        other_hosts_in_drbd_conf,
         xen: host_state.info(system)?.xen_version.clone(),
         major_version: drbd.major_version,
         drbd_module_version: drbd::module_version(system),
         block_drbd: block_drbd_is_ours.is_some(),
         block_drbd_is_ours,
-        disable_sendpage: parameter(system, DISABLE_SENDPAGE_PARAMETER),
+        disable_sendpage: boolean_parameter(system, DISABLE_SENDPAGE_PARAMETER),
         has_no_helper: system
             .read(Path::new(USERMODE_HELPER_PARAMETER))
             .is_ok_and(|text| text.trim_ascii() == b"disabled"),
@@ -91,6 +96,7 @@ pub(super) fn inspect(
             scope.includes(domu)
         }),
         peers_with_several_keys: peers_with_several_keys(system),
+        // The version is 0 if `xen-drbd-auto` has not run since the boot.
         daemon_died: boot_state.version > 0
             && boot_state.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
@@ -123,11 +129,14 @@ fn peers_with_several_keys(system: &dyn System) -> Vec<HostName> {
 }
 
 fn is_read_only(system: &dyn System, path: &str) -> bool {
-    let mounts = system.read(Path::new("/proc/mounts")).unwrap_or_default();
-    let mounts = String::from_utf8_lossy(&mounts).into_owned();
-    let mounts = mounts.lines().filter_map(|line| {
+    let bytes = system.read(Path::new("/proc/mounts")).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes).into_owned();
+    let mounts = text.lines().filter_map(|line| {
         let words: Vec<&str> = line.split(' ').collect();
-        Some((*words.get(1)?, *words.get(3)?))
+        let [_device, mount_point, _type, options, ..] = words[..] else {
+            return None;
+        };
+        Some((mount_point, options))
     });
     // The mount with the longest path counts, of several on one path the last.
     let above = mounts.filter(|(mount_point, _)| Path::new(path).starts_with(mount_point));
@@ -153,19 +162,20 @@ fn shows_no_space(df: &str) -> bool {
     let [size, used, 0] = numbers[..] else {
         return false;
     };
+    // Both limits are a little above what ext4 keeps: 17 MiB, and 3 %.
     size > 0 && size.saturating_sub(used) <= MOST_KEPT_KIB.min(size / 100 * 3)
 }
 
 /// The bridges whose uplink is absent or down.
 fn bridges_without_uplink(bridges: &Bridges) -> Vec<String> {
-    let idle = bridges
+    let cut_off = bridges
         .iter()
         .filter(|(_, bridge)| bridge.uplink.is_missing());
-    idle.map(|(name, _)| name.clone()).collect()
+    cut_off.map(|(name, _)| name.clone()).collect()
 }
 
-/// A parameter of a kernel module.
-fn parameter(system: &dyn System, path: &str) -> Option<bool> {
+/// A boolean parameter of a kernel module.
+fn boolean_parameter(system: &dyn System, path: &str) -> Option<bool> {
     match String::from_utf8_lossy(&system.read(Path::new(path)).ok()?).trim() {
         "Y" | "1" => Some(true),
         "N" | "0" => Some(false),

@@ -1,4 +1,8 @@
 //! The files and locks that this host keeps, and the table that it reads.
+//!
+//! Each module reads and writes one kind of file or lock. "Stored files" in `docs/architecture.md`
+//! lists their paths and lifetimes. A new file that is no cache needs a function in [`audit`], so
+//! that `status` reports damage to it.
 
 pub(crate) mod arrival;
 pub(crate) mod audit;
