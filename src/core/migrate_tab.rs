@@ -4,6 +4,13 @@
 //! Like fstab: `domU  host[,host…]  options…`, with spaces or tabs between the columns. A word that
 //! begins with `#` begins a comment. All faults are reported at once, each with its place. An entry
 //! with a fault is ignored, the others are used.
+//!
+//! ```text
+//! web  dom0b,dom0c  --live  # prefers dom0b
+//! ```
+//!
+//! In the code, a `column` is the position of a character in its line, counted from 1. It is kept
+//! so that a fault can point at its place.
 
 use crate::core::advice::Advice;
 use crate::core::file_error::{self, Fault};
@@ -57,7 +64,8 @@ pub struct Table {
 }
 
 impl TableEntry {
-    /// Whether the entry makes `us` the domU's home. One that names `us` was copied from the home.
+    /// Whether the entry makes `us` the domU's home. A home lists only other hosts, so an entry
+    /// that names `us` was copied from the home.
     pub(crate) fn makes_home(&self, us: &HostName) -> bool {
         !self.hosts.iter().any(|host| host.same_host(us))
     }
@@ -72,8 +80,10 @@ impl Table {
     /// A "did you mean" for a host name that the table does not have, if it has a similar one.
     pub(crate) fn suggest_similar_host(&self, typed: &HostName) -> Option<Advice> {
         let hosts: Vec<&HostName> = self.entries.iter().flat_map(|e| &e.hosts).collect();
-        let is_listed = hosts.iter().any(|host| host.same_host(typed));
-        did_you_mean(typed.as_str(), &hosts).filter(|_| !is_listed)
+        if hosts.iter().any(|host| host.same_host(typed)) {
+            return None;
+        }
+        did_you_mean(typed.as_str(), &hosts)
     }
 
     pub fn entry(&self, domu: &DomuName) -> Option<&TableEntry> {
@@ -167,7 +177,8 @@ fn without_comment(line: &str) -> &str {
     &line[..comment.unwrap_or(line.len())]
 }
 
-/// Parses one line of the table. The error has all its faults.
+/// Parses the line with the number `line`. `text` is that line without its comment, and `words` are
+/// its words, at least one. The error has all its faults.
 fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntry, Vec<Fault>> {
     let mut faults = Vec::new();
     let mut add_fault = |column: u32, what: Message, expected: Message| {
@@ -178,11 +189,11 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
         let expected = msg!("the domU's name as `xl list` shows it");
         add_fault(column, bad.message(), expected);
     });
-    let (hosts, rest) = parse_hosts(words, text, &mut add_fault);
-    let (host_columns, hosts) = hosts.into_iter().unzip();
+    let (hosts_with_columns, option_words) = parse_hosts(words, text, &mut add_fault);
+    let (host_columns, hosts) = hosts_with_columns.into_iter().unzip();
     let mut options = Vec::new();
-    let mut columns = Vec::new();
-    for &(column, word) in rest {
+    let mut option_columns = Vec::new();
+    for &(column, word) in option_words {
         if word.chars().any(char::is_control) {
             let what = msg!(
                 "the option {} contains a control character",
@@ -196,14 +207,14 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
             break;
         }
         options.push(word.to_string());
-        columns.push(column);
+        option_columns.push(column);
     }
     match domu {
         Ok(domu) if faults.is_empty() => Ok(TableEntry {
             domu,
             hosts,
             options,
-            option_columns: columns,
+            option_columns,
             host_columns,
             line,
         }),
@@ -211,45 +222,69 @@ fn parse_entry(words: &[(u32, &str)], line: u32, text: &str) -> Result<TableEntr
     }
 }
 
+/// Words of a line, each with the column at which it begins.
 type Words<'a> = &'a [(u32, &'a str)];
 
-/// The hosts of the second column, each with its place, and the words after them.
+/// Parses the list of hosts, which follows the domU's name in the line `text`. Returns the hosts,
+/// each with its column, and the words after the list.
 fn parse_hosts<'a>(
     words: Words<'a>,
     text: &str,
     add_fault: &mut impl FnMut(u32, Message, Message),
 ) -> (Vec<(u32, HostName)>, Words<'a>) {
-    let Some(&(column, _)) = words.get(1) else {
+    let after_domu = &words[1..];
+    let Some(&(first_column, _)) = after_domu.first() else {
         let end = text.trim_end().chars().count() as u32 + 1;
         let expected = msg!("the partner Dom0, or several with commas between them");
         add_fault(end, msg!("there is no second column"), expected);
         return (vec![], &[]);
     };
-    // The list may span several words: `a, b` and `a ,b` are one list.
-    let list_continues = |pair: &[(u32, &str)]| {
-        let (this, next) = (pair[0].1, pair[1].1);
-        next.starts_with(',') || (this.ends_with(',') && !next.starts_with('-'))
-    };
-    let end = 2 + words[1..]
-        .windows(2)
-        .take_while(|p| list_continues(p))
-        .count();
-    let (last_column, word) = words[end - 1];
-    let length = last_column - column + word.chars().count() as u32;
+    let (list_words, option_words) = after_domu.split_at(count_words_of_host_list(after_domu));
     // Cut the list out of the line with its spaces, so that each host's column can be counted.
-    let list = text.chars().skip(column as usize - 1);
-    let list: String = list.take(length as usize).collect();
-    if list.split(',').nth(MAX_HOSTS).is_some() {
+    let (last_column, last_word) = list_words[list_words.len() - 1];
+    let length = last_column - first_column + last_word.chars().count() as u32;
+    let from_list_on = text.chars().skip(first_column as usize - 1);
+    let list: String = from_list_on.take(length as usize).collect();
+    if list.split(',').count() > MAX_HOSTS {
         let expected = msg!("{} at most", MAX_HOSTS);
-        add_fault(column, msg!("too many hosts"), expected);
+        add_fault(first_column, msg!("too many hosts"), expected);
         return (vec![], &[]);
     }
+    let hosts = parse_host_list(&list, first_column, add_fault);
+    (hosts, option_words)
+}
+
+/// How many of these words the list of hosts takes up, at least one. It may have spaces around its
+/// commas: `a, b` and `a ,b` are one list each. A word that begins with `-` is an option.
+fn count_words_of_host_list(words: Words<'_>) -> usize {
+    let mut count = 1;
+    while let Some(&(_, next)) = words.get(count) {
+        let (_, previous) = words[count - 1];
+        let list_continues =
+            next.starts_with(',') || (previous.ends_with(',') && !next.starts_with('-'));
+        if !list_continues {
+            break;
+        }
+        count += 1;
+    }
+    count
+}
+
+/// The valid hosts of a `list` such as `a, b`, which begins at `first_column`, each with its
+/// column.
+fn parse_host_list(
+    list: &str,
+    first_column: u32,
+    add_fault: &mut impl FnMut(u32, Message, Message),
+) -> Vec<(u32, HostName)> {
     let mut hosts: Vec<(u32, HostName)> = Vec::new();
-    let mut next = column;
-    for word in list.split(',') {
-        let at = next + word.chars().take_while(|c| c.is_whitespace()).count() as u32;
-        next += word.chars().count() as u32 + 1;
-        match word.trim().parse::<HostName>() {
+    let mut item_column = first_column;
+    for item in list.split(',') {
+        let leading_spaces = item.chars().take_while(|c| c.is_whitespace()).count() as u32;
+        let at = item_column + leading_spaces;
+        // The next item begins after the comma.
+        item_column += item.chars().count() as u32 + 1;
+        match item.trim().parse::<HostName>() {
             Ok(host) if hosts.iter().any(|(_, other)| other.same_host(&host)) => {
                 let what = msg!("host {} is listed twice", host);
                 add_fault(at, what, msg!("each host once, the preferred first"));
@@ -267,7 +302,7 @@ fn parse_hosts<'a>(
             Err(bad) => add_fault(at, bad.message(), msg!("a host, or several as host1,host2")),
         }
     }
-    (hosts, &words[end..])
+    hosts
 }
 
 /// Turns the entries of a domU that has several into faults: it is not known which one is meant.

@@ -2,6 +2,10 @@
 //!
 //! A sentence that `fr.po` does not have is shown in English. Logs, files, JSON and other hosts get
 //! English.
+//!
+//! A message consists of parts: English sentences with placeholders and their values, which are
+//! translated, and plain text and commands, which are not. An older release sends only finished
+//! English text, whose sentences have to be guessed.
 
 pub mod help;
 pub(crate) mod layout;
@@ -141,14 +145,14 @@ impl Language {
         if !self.french {
             return Cow::Borrowed(sentence);
         }
-        let line = |line: &'s str| match self.translation(line.trim()) {
+        let translate_line = |line: &'s str| match self.translation(line.trim()) {
             Some(french) => Cow::Owned(line.replace(line.trim(), french)),
             None => Cow::Borrowed(line),
         };
         Cow::Owned(
             sentence
                 .split('\n')
-                .map(line)
+                .map(translate_line)
                 .collect::<Vec<_>>()
                 .join("\n"),
         )

@@ -1,4 +1,15 @@
 //! Migrates one domU to another host and back, and recovers interrupted migrations.
+//!
+//! The decisions are in [`crate::core::migration`], and these modules carry them out:
+//!
+//! * The commands: `migrate`, `reverse` and `recover`. `route` finds where a domU may go, and
+//!   `search` where it is.
+//! * The steps of every migration: `send`, with `checks` before it. `session` holds the lock,
+//!   inspects both hosts, and settles the migration.
+//! * The transfer: `transfer` runs `xl migrate`, and `receive` is its other end. `fetch` asks the
+//!   other host to send, and `cold` shuts the domU down and starts it on the target.
+//! * The transport of the memory: `wire` chooses it, and `governor` and `handover` run in it.
+//! * The output: `progress`, `events`, `json` and `verbosity`.
 
 pub(crate) mod checks;
 mod cold;

@@ -1,4 +1,15 @@
-//! Runs a long command on a peer, and prints its messages while it runs.
+//! Runs a long command on a peer, such as a migration, and prints its messages while it runs.
+//!
+//! The lines that come from ssh are of four kinds:
+//!
+//! * Messages for the operator. A newer peer *tags* each with what it is, such as a warning or a
+//!   step. For an older peer that is guessed from the text.
+//! * Lines of the protocol: the *answer* with the exit code, and the reason of a failure in a form
+//!   that can be translated here.
+//! * The peer's *refusal* of the request.
+//! * ssh's own messages.
+//!
+//! Only the first kind is printed as it comes.
 
 use super::{Answer, PeerError, PeerFault, RemoteHost, lines, protocol_of, reason, retry};
 use crate::core::contact::Ability;
@@ -41,6 +52,7 @@ impl RemoteHost<'_> {
     ) -> Result<i32, PeerError> {
         let mut call = self.ssh_call(request);
         call.limit = None;
+        // A refusal may have several lines. It lasts until the next line of the protocol.
         let mut is_refusal = false;
         let mut failure = None;
         let mut on_event = |event: ProgramEvent<'_>| {
@@ -54,34 +66,29 @@ impl RemoteHost<'_> {
                 // A refusal and ssh's own messages are not printed here. The answer repeats the
                 // refusal, and the error of the call has ssh's messages.
                 is_refusal = !is_answer && (is_refusal || line.starts_with(REFUSAL_PREFIX));
-                if !is_answer && !is_refusal && without_source_location(line) == line {
-                    let line = printable(line);
-                    let (to, text) = if request.wants_tags {
-                        lines::split_tag(&line)
-                    } else {
-                        (
-                            lines::classify_untagged(&line, domu, &[&self.host, &self.us]),
-                            line.as_str(),
-                        )
-                    };
-                    console.say(to, text);
+                // Only ssh puts a place in its source code before a message.
+                let is_from_ssh = without_source_location(line) != line;
+                if !is_answer && !is_refusal && !is_from_ssh {
+                    self.print_peer_line(console, domu, request, line);
                 }
             }
             meanwhile();
             // A signal does not end ssh: the migration would go on there, unseen.
             Flow::Continue
         };
-        let mut pauses = retry::RETRY_DELAYS.iter();
-        let output = loop {
-            let output = self.system.watch(&call, &mut on_event);
-            match pauses.next().filter(|_| retry::is_turned_away(&output)) {
-                Some(pause) => drop(self.system.sleep(Duration::from_secs(*pause))),
-                None => break output,
+        // Try again after each delay, as long as the peer's sshd turns the connection away.
+        let mut output = self.system.watch(&call, &mut on_event);
+        for seconds in retry::RETRY_DELAYS {
+            if !retry::is_turned_away(&output) {
+                break;
             }
-        };
+            let _ = self.system.sleep(Duration::from_secs(seconds));
+            output = self.system.watch(&call, &mut on_event);
+        }
         let answer = self.read_answer(output);
         let is_refused = matches!(&answer, Err(error) if error.fault == PeerFault::Refused);
-        if let Some(failure) = failure.filter(|_| !is_refused) {
+        // A refusal is returned as the error, so it is not printed here as well.
+        if !is_refused && let Some(failure) = failure {
             for line in console.language().wrapped_text(&failure, 2).lines() {
                 console.say(To::Err, line);
             }
@@ -89,6 +96,24 @@ impl RemoteHost<'_> {
         match answer? {
             Answer::Ended(code) => Ok(code),
             other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Prints a message of the peer as the kind of line that it is there.
+    fn print_peer_line(
+        &self,
+        console: &dyn Console,
+        domu: &DomuName,
+        request: &Request,
+        line: &str,
+    ) {
+        let line = printable(line);
+        if request.wants_tags {
+            let (to, text) = lines::split_tag(&line);
+            console.say(to, text);
+        } else {
+            let to = lines::classify_untagged(&line, domu, &[&self.host, &self.us]);
+            console.say(to, &line);
         }
     }
 }

@@ -1,10 +1,17 @@
 //! Keeps the connected disks in step when a resource is promoted while a third one is absent.
 //!
+//! Example: a resource has disks on A, B and C. A has died, and B starts the domU. C is the *other
+//! survivor*, and must go on getting B's writes. A *data generation* is DRBD's current UUID, and a
+//! *handshake* is the comparison of the UUIDs when two hosts connect.
+//!
 //! DRBD 9 lets the connected disks fall behind in two ways, and shows neither as a fault:
 //!
 //! * A promotion that is forced, or of a disk that is only Consistent, begins a data generation
 //!   that the peers do not get.
 //! * A peer that has booted without the absent host stays Consistent, and gets no writes.
+//!
+//! [`OtherSurvivors::prepare`] runs before the promotion, and tries to make the disk here UpToDate.
+//! [`OtherSurvivors::finish`] runs after it, and resyncs the peers that have fallen behind.
 //!
 //! The guest is down, so an error here is logged and does not stop its start. `failover` and
 //! `status --fleet` compare the disks afterwards.
@@ -44,9 +51,10 @@ pub(super) struct OtherSurvivors<'a> {
     system: &'a dyn System,
     drbd: &'a DrbdState,
     file: &'a ResourceConfig,
+    /// What the metadata here said of the absent peers before the promotion.
     absent: Vec<AbsentPeer>,
     /// The data generation of the disk here before the promotion.
-    generation: Option<DataGeneration>,
+    generation_before: Option<DataGeneration>,
     /// Whether the disk here was UpToDate just before the promotion.
     was_up_to_date: bool,
 }
@@ -63,7 +71,7 @@ impl<'a> OtherSurvivors<'a> {
             drbd,
             file,
             absent: drbd.absent_peers(system, &file.resource),
-            generation: generation(system, &file.resource),
+            generation_before: generation(system, &file.resource),
             was_up_to_date: false,
         };
         match survivors.become_up_to_date() {
@@ -82,29 +90,32 @@ impl<'a> OtherSurvivors<'a> {
 
     fn resync_connected_peers(&self, promoted: PromotionMethod) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
-        // Whether the promotion has begun a generation that the peers lack. If the old one could
-        // not be read, assume so.
-        let has_own_generation = (promoted == PromotionMethod::Forced || !self.was_up_to_date)
-            && (self.generation.is_none() || self.generation != generation(system, &file.resource));
+        let has_own_generation = self.has_begun_own_generation(promoted);
         self.renew_rewritten_uuids();
         let replica = self.read_replica()?;
         if !replica.is_up_to_date() || replica.peer_is_primary() {
             return Ok(());
         }
         let mut has_resynced = false;
-        for peer in replica.peers.iter().filter(|peer| has_whole_disk(peer)) {
+        for peer in replica
+            .peers
+            .iter()
+            .filter(|peer| is_secondary_with_usable_disk(peer))
+        {
             if has_own_generation {
                 // Reconnect, so that a handshake finds the new generation. The link may be waiting
                 // for a resync that the peer knows nothing of.
                 self.reconnect(peer)?;
                 has_resynced = true;
             } else if peer.is_in_sync() && peer.has_consistent_disk() {
+                // The peer has stayed Consistent, and would get no writes.
                 PeerConnection { file, peer }.resync(system)?;
                 self.wait_for(peer, |now| now.is_in_sync() && !now.has_consistent_disk())?;
                 has_resynced = true;
             }
         }
         if has_resynced {
+            // A resync can erase the UUIDs which prove that the absent host has stayed away.
             let now = self.drbd.clone().with_replicas(system);
             survivors::renew_absence_proofs(
                 system,
@@ -114,6 +125,16 @@ impl<'a> OtherSurvivors<'a> {
             );
         }
         Ok(())
+    }
+
+    /// Whether the promotion has begun a generation that the peers lack. If the old one could not
+    /// be read, it assumes so.
+    fn has_begun_own_generation(&self, promoted: PromotionMethod) -> bool {
+        if promoted != PromotionMethod::Forced && self.was_up_to_date {
+            return false;
+        }
+        self.generation_before.is_none()
+            || self.generation_before != generation(self.system, &self.file.resource)
     }
 
     /// Lets DRBD raise a Consistent disk to UpToDate, which it does only at a handshake.
@@ -134,8 +155,12 @@ impl<'a> OtherSurvivors<'a> {
         }
     }
 
-    /// Keeps the records of rewritten bitmap UUIDs valid after the promotion. It begins the
-    /// generation that the guest would begin, and saves each record again for that generation.
+    /// Keeps the records of rewritten bitmap UUIDs valid after the promotion.
+    ///
+    /// The bitmap UUID for an absent peer proves that it has not been back. If a resync has
+    /// rewritten that UUID, a stored record says which one the new one stands for. A new generation
+    /// can make the record invalid. So this begins the generation now, instead of leaving that to
+    /// the guest, and saves each record again for it.
     fn renew_rewritten_uuids(&self) {
         if self
             .absent
@@ -186,7 +211,7 @@ impl<'a> OtherSurvivors<'a> {
 }
 
 /// Whether the peer is a connected Secondary that DRBD has not begun to resync.
-fn has_whole_disk(peer: &Peer) -> bool {
+fn is_secondary_with_usable_disk(peer: &Peer) -> bool {
     peer.connection == Connection::Connected
         && peer.role == Role::Secondary
         && peer

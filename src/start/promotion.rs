@@ -1,4 +1,9 @@
-//! Promotes one resource of a claim: its fencing, the promotion, and the check afterwards.
+//! Carries out three steps of a claim for one resource: [`set_fencing`], [`promote`] and
+//! [`check_promoted`], in that order. [`crate::core::start::claim`] has the rules.
+//!
+//! `proof` is the gate's reason to believe that no other host uses the resource, for example that
+//! all peers are Secondary, or that the missing ones are dead. It decides which fencing is set, and
+//! whether the promotion may be forced. A *data generation* is DRBD's current UUID.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
@@ -21,7 +26,8 @@ pub(super) enum PromotionMethod {
     Forced,
 }
 
-/// Promotes the resource, and sees to it that the other survivors of a dead host stay in step.
+/// Promotes the resource, and sees to it that the connected disks stay in step if another is
+/// absent.
 pub(crate) fn promote(
     system: &dyn System,
     drbd: &DrbdState,
@@ -62,6 +68,8 @@ pub(crate) fn begin_generation_if_primary(
     read.inspect_err(|why| system.log(&why.to_string())).is_ok()
 }
 
+/// Promotes the resource. If DRBD refuses because the data may be old, and the proof allows it,
+/// promotes by force.
 fn make_primary(
     system: &dyn System,
     drbd: &DrbdState,
@@ -93,11 +101,10 @@ pub(crate) fn check_promoted(
     let name = &replica.resource;
     let file = before.configured_resource(name);
     let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    if let Some(before) = before
-        .kernel_replica(name)
-        .filter(|_| proof.covers_only_known_peers())
+    if proof.covers_only_known_peers()
+        && let Some(replica_before) = before.kernel_replica(name)
     {
-        check_no_peer_lost(before, replica)?;
+        check_no_peer_lost(replica_before, replica)?;
     }
     check_after_promotion(replica, file, proof)?;
     if proof == Proof::DeclaredDeadEarlier {
@@ -133,6 +140,7 @@ pub(crate) fn set_fencing(
         return Ok(());
     }
     drbd::change_options(system, version, &resource.configured, &changes)?;
+    // Read the options again: if they have been set, nothing is left to change.
     let after = drbd.replica_with_options(system, name);
     match after
         .and_then(|resource| option_changes(&resource, proof))
@@ -146,7 +154,7 @@ pub(crate) fn set_fencing(
 /// Whether a failover has to lift the fencing instead of forcing the promotion.
 fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -> bool {
     match drbd.major_version {
-        // Force would overwrite the bitmap UUID.
+        // Force would overwrite the bitmap UUID, and the peer could not resync when it is back.
         Some(DrbdVersion::V84) => drbd.is_ahead_of_absent_peers(system, name),
         // The other survivor would keep the dead host's data generation.
         Some(DrbdVersion::V9) => other_survivors::has_other_survivors(drbd, name),

@@ -37,6 +37,7 @@ pub(super) struct DeadHostJson<'a> {
     reason: &'a str,
     /// The resources for which the host counts as dead.
     resources: Vec<&'a ResourceName>,
+    /// The domUs that were taken over from this host, or from a home that is not known.
     taken_over: Vec<&'a DomuName>,
 }
 

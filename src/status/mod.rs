@@ -23,6 +23,9 @@ use crate::system::SleepEnd;
 use report::ProblemReport;
 use std::time::Duration;
 
+/// `xen-migrate status`. With `--watch` it is repeated every two seconds, until it is interrupted
+/// or nobody reads its output. With `--notify`, that program is told of the problems, and a failure
+/// of `status` itself counts as one.
 pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
     loop {
         let mut report = ProblemReport::default();
@@ -52,7 +55,7 @@ fn inspect(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) 
     }
 }
 
-/// The domUs that were named, each once; none for `ALL`.
+/// The domUs that were named, each once. The word `ALL` is skipped.
 fn named_domus(words: &[String]) -> Result<Vec<DomuName>, Failure> {
     let mut domus: Vec<DomuName> = Vec::new();
     for word in words.iter().filter(|word| *word != "ALL") {

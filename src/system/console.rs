@@ -11,6 +11,9 @@ use indicatif::ProgressDrawTarget;
 
 static ENGLISH: Language = Language::english();
 
+/// The spaces between two columns of a table.
+const COLUMN_GAP: usize = 2;
+
 /// Where a command prints, and where it asks questions.
 pub trait Console {
     /// Writes a text as it is. It is no error if its reader has ended.
@@ -67,7 +70,7 @@ pub trait Console {
     /// Writes a table to standard output. `ends_in_text`: the last column has sentences, which are
     /// wrapped.
     fn print_table(&self, rows: &[Vec<TableCell>], colors: bool, ends_in_text: bool) {
-        let text = |cell: &TableCell| {
+        let cell_text = |cell: &TableCell| {
             let mut text = self.language().text(&cell.text);
             if let Some(percent) = &cell.percent {
                 text += &format!(" {percent}%");
@@ -75,16 +78,11 @@ pub trait Console {
             text.replace(|c: char| c.is_control(), "?")
         };
         let rows = rows.iter().map(|row| {
-            let cells = row.iter().map(|cell| (text(cell), cell.color));
+            let cells = row.iter().map(|cell| (cell_text(cell), cell.color));
             cells.collect::<Vec<_>>()
         });
         let rows: Vec<_> = rows.collect();
-        let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
-        for row in &rows {
-            for (width, (text, _)) in widths.iter_mut().zip(row) {
-                *width = text.chars().count().max(*width);
-            }
-        }
+        let widths = column_widths(&rows);
         for row in &rows {
             let mut line = String::new();
             // The spaces are written before the next cell, so that no line ends in any.
@@ -97,9 +95,10 @@ pub trait Console {
                 } else {
                     text.clone()
                 };
+                // `{style}` turns the colour on, and `{style:#}` turns it off.
                 line += &format!("{:spaces$}{style}{shown}{style:#}", "");
-                spaces = widths[column] + 2 - text.chars().count();
-                cell_start += widths[column] + 2;
+                spaces = widths[column] + COLUMN_GAP - text.chars().count();
+                cell_start += widths[column] + COLUMN_GAP;
             }
             self.say(To::Out, &line);
         }
@@ -120,6 +119,17 @@ pub trait Console {
     fn confirm(&self, _question: &Message) -> Option<bool> {
         None
     }
+}
+
+/// The width of each column: the characters of its longest text.
+fn column_widths(rows: &[Vec<(String, Color)>]) -> Vec<usize> {
+    let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
+    for row in rows {
+        for (width, (text, _)) in widths.iter_mut().zip(row) {
+            *width = text.chars().count().max(*width);
+        }
+    }
+    widths
 }
 
 fn style(color: Color, colors: bool) -> Style {

@@ -6,7 +6,7 @@ use crate::core::start::hotplug::{DRBD_MAJOR, DiskAccessMode};
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 
-/// How often the backends are listed. `xenstore-ls` of older Xen fails if any domain goes away
+/// How often a listing is attempted. `xenstore-ls` of older Xen fails if any domain goes away
 /// meanwhile.
 const LIST_ATTEMPTS: u32 = 3;
 
@@ -27,10 +27,11 @@ pub(crate) struct Backend {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BackendWithState {
     pub backend: Backend,
-    /// The DRBD device that is attached to it.
+    /// The minor number of the DRBD device that is attached to it.
     pub minor: Option<u32>,
     /// False as soon as the toolstack has begun to remove it.
     pub is_online: bool,
+    /// Its hotplug script is `block-drbd`.
     pub has_block_drbd: bool,
 }
 
@@ -41,6 +42,8 @@ pub(crate) fn domid(path: &str) -> Option<u32> {
     domid.parse().ok()
 }
 
+/// A backend from the values of its keys `params` (the `target`), `mode` and `type` (the `kind`).
+/// `None` if `path` is not that of a backend.
 fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> {
     let mode = match mode {
         "r" => DiskAccessMode::Read,
@@ -149,6 +152,7 @@ fn backend_with_state(path: &str, keys: &BTreeMap<&str, &str>) -> Option<Backend
     ]
     .map(|key| keys.get(key).copied().unwrap_or_default());
     let backend = backend(path, target, mode, kind)?;
+    // `physical-device` is `MAJOR:MINOR`, in hex.
     let minor = device.strip_prefix(&format!("{DRBD_MAJOR:x}:"));
     Some(BackendWithState {
         minor: minor.and_then(|minor| u32::from_str_radix(minor, 16).ok()),
@@ -172,7 +176,8 @@ pub(crate) fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(),
     run(system, &Call::new("xenstore-write", pairs.concat())).map(drop)
 }
 
-/// Gives the toolstack the line to print. xend learns of a failure only by this.
+/// Tells the toolstack that attaching the disk has failed, and gives it the `line` to print. xend
+/// learns of a failure in no other way.
 pub(crate) fn report_error(system: &dyn System, path: &str, line: &str) -> Result<(), Message> {
     let words = [
         format!("{path}/hotplug-error"),

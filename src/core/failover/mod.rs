@@ -3,6 +3,11 @@
 //! The operator's declaration that a host is dead counts only for a host that does not react. A
 //! failover is refused if a host that answers has the domU or uses its disks, if a host that must
 //! be dead responds in any way, or if another host can reach it.
+//!
+//! [`decide`] makes that decision for one domU, and is usually called twice. The first call names
+//! the hosts that have to be dead, so that the caller can ask the witnesses about them. The second
+//! has their answers, and returns the plan. Time passes before the plan is carried out, so
+//! [`check_unchanged`] and `check_confirmed` tell whether it still holds.
 
 mod dead_hosts;
 mod declaration;
@@ -39,6 +44,7 @@ pub struct FailoverFacts<'a> {
     pub fleet: &'a Fleet,
     /// The domU in that fleet.
     pub domu: &'a Domu<'a>,
+    /// What only this host knows, beyond what it shows in the fleet.
     pub local: &'a LocalFacts,
     /// The hosts of `--dead`.
     pub named_dead: &'a [HostName],
@@ -47,7 +53,7 @@ pub struct FailoverFacts<'a> {
 /// What a failover does next, unless it is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailoverDecision {
-    /// Ask the hosts that answer whether they can reach these, and decide again.
+    /// Ask the hosts that answer whether they can reach these hosts, and decide again.
     AskWitnesses(Vec<HostName>),
     Start(FailoverPlan),
 }
@@ -95,28 +101,23 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let here = facts.domu.here();
     other_hosts::check(facts)?;
     let permit = disks::permit(here, facts.local)?.clone();
-    let forced = permit
-        .proofs()
-        .iter()
-        .chain(permit.shared_proofs())
-        .filter(|(_, proof)| *proof == Proof::DeadPeers);
-    let by_force: Vec<ResourceName> = forced.map(|(name, _)| name.clone()).collect();
+    let forced_resources = resources_with_dead_peers(&permit);
     let returns_from = returns_from(facts)?;
-    let dead = DeadHosts::new(facts, &by_force);
+    let dead = DeadHosts::new(facts, &forced_resources);
     dead.check()?;
     if dead.lacks_probe_results() {
         return Ok(FailoverDecision::AskWitnesses(dead.hosts));
     }
     let mut warnings = dead.check_witnesses()?;
-    let dead = dead.hosts;
+    let dead_hosts = dead.hosts;
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
     }
     warnings.extend(unasked_tiebreaker_warnings(facts.fleet, here));
     warnings.extend(disks::check_missed_writes(facts.domu, &permit)?);
     warnings.extend(disks::data_loss_warnings(here, facts.local));
-    if !by_force.is_empty() {
-        for host in &dead {
+    if !forced_resources.is_empty() {
+        for host in &dead_hosts {
             warnings.push(msg!(
                 "Writes made on {} after the link was lost will be lost.",
                 host
@@ -125,11 +126,20 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
     Ok(FailoverDecision::Start(FailoverPlan {
         permit,
-        forced_resources: by_force,
-        dead_hosts: dead,
+        forced_resources,
+        dead_hosts,
         returns_from,
         warnings,
     }))
+}
+
+/// The resources that may be used only because the operator says that their missing peers are dead.
+fn resources_with_dead_peers(permit: &Permit) -> Vec<ResourceName> {
+    let all_proofs = permit.proofs().iter().chain(permit.shared_proofs());
+    all_proofs
+        .filter(|(_, proof)| *proof == Proof::DeadPeers)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// The host from which the domU returns, if this is its home.
@@ -142,14 +152,15 @@ fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverR
         let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
         return Ok(Some(host.clone()));
     }
-    // First exception: the home cannot start it, and it is visiting this host. It goes on as a
+    // There are two cases in which the failover belongs here although the home is up.
+    // First: the domU is visiting this host, and the home cannot start it. It goes on as a
     // visitor, which is what both state files say.
-    let has_failed_disk = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
+    let cannot_start = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
     let must_stay = |home| {
-        here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(has_failed_disk)
+        here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(cannot_start)
     };
-    // Second exception: this host has an unfinished migration with a dead one. Only this host can
-    // end that, and until then the home starts nothing.
+    // Second: this host has an unfinished migration with a dead one. Only this host can end
+    // that, and until then the home starts nothing.
     let is_interrupted = here
         .state_entry
         .is_some_and(|entry| entry.state.is_in_flight() && !facts.fleet.has_answered(&entry.host));
@@ -176,7 +187,7 @@ pub fn check_unchanged(
 }
 
 /// Refuses if the plan needs a dead host that the operator has not confirmed. Another host may have
-/// gone silent while the question was waiting.
+/// gone silent while the operator was being asked.
 pub(crate) fn check_confirmed(
     plan: &FailoverPlan,
     confirmed: &[HostName],
@@ -201,8 +212,9 @@ fn connections<'a>(on: &DomuOnHost<'a>) -> Vec<(&'a ResourceName, String)> {
 }
 
 impl FailoverFacts<'_> {
-    /// The other host that ran the domU. The first of these that names a host counts: the answers,
-    /// the state file, `--dead`, the table. `None`: none does, or it names this host.
+    /// The other host that last ran the domU. It is taken from the first of these that names one:
+    /// the answers of the fleet, the state file, `--dead` (preferably a host with one of its
+    /// disks), the table. `None` if none of them names a host, or if that is this host.
     fn last_host(&self) -> Option<&HostName> {
         let here = self.domu.here();
         let has_a_disk = |host: &&HostName| here.disks.iter().any(|disk| disk.may_be_on(host));
@@ -216,7 +228,8 @@ impl FailoverFacts<'_> {
             .filter(|host| !host.same_host(here.host))
     }
 
-    /// Whether the host may have a disk of the domU, or is named for it.
+    /// Whether the host may have a disk of the domU, or the table, the state file or `--dead`
+    /// names it.
     fn may_have_domu(&self, host: &HostName) -> bool {
         let here = self.domu.here();
         here.disks.iter().any(|disk| disk.may_be_on(host))

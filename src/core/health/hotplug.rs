@@ -1,5 +1,11 @@
-//! The part of `check` that examines the script which attaches `drbd:` disks, and the settings of
-//! xendomains.
+//! The part of `check` that examines two things that can start or stop a domU behind our back.
+//!
+//! * `block-drbd` is the hotplug script that promotes and attaches `drbd:` disks. Ours refuses an
+//!   unsafe start. The one of drbd-utils, which the messages call the old one, does not.
+//! * xendomains is Xen's service that starts domUs at boot, and saves or stops them at shutdown.
+//!
+//! Each function examines one host. `inventory` and `health` are what that host has reported, and
+//! `facts.here` is the host on which `check` runs, and for which the advice is worded.
 
 use crate::core::advice::Note;
 use crate::core::command::OwnCommand;
@@ -42,6 +48,7 @@ pub(super) fn check_block_drbd(
     }
 }
 
+/// The resources of the domU's `drbd:` disks, which `block-drbd` attaches.
 fn attached_by_script(snapshot: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
     let disks = snapshot
         .disks
@@ -59,12 +66,15 @@ fn risks_of_another_script(users: &[&DomuSnapshot]) -> Vec<Message> {
         let options: Vec<_> = replicas
             .map(|resource| &resource.configured.options)
             .collect();
+        // A reboot promotes again, which fencing refuses while a peer is down.
         if options
             .iter()
             .any(|options| options.fencing.prevents_lone_promotion())
         {
             stay_down.push(&snapshot.domu);
         }
+        // A second start succeeds if every disk allows two Primaries, or can be promoted while the
+        // link is down.
         if options
             .iter()
             .all(|options| options.two_primaries || !options.fencing.prevents_lone_promotion())
@@ -96,17 +106,30 @@ pub(super) fn check_xendomains(
     findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
+    // An older release does not report on xendomains, so its configs have to tell.
     let by_configs = XendomainsSnapshot::inferred_from_configs(&inventory.configs);
-    let observed = health.xendomains.as_ref().unwrap_or(&by_configs);
-    if let Some(file) = &observed.saving_set_in {
+    let xendomains = health.xendomains.as_ref().unwrap_or(&by_configs);
+    if let Some(file) = &xendomains.saving_set_in {
         let what = msg!("xendomains saves domUs at shutdown; restoring one can ruin its disks");
         let fix = clear_setting(SAVE_SETTING, file);
         findings.push(Finding::warning(host, "xendomains", Note::new(what, [fix])));
     }
-    findings.extend(no_shutdown(facts, host, observed));
+    findings.extend(no_shutdown_warning(facts, host, xendomains));
+    warn_of_starts_at_boot(facts, inventory, health, xendomains, findings);
+}
+
+/// Warns of each domU on DRBD that xendomains starts at boot.
+fn warn_of_starts_at_boot(
+    facts: &HostFacts<'_>,
+    inventory: &Inventory,
+    health: &Health,
+    xendomains: &XendomainsSnapshot,
+    findings: &mut Vec<Finding>,
+) {
+    let host = &inventory.host;
     let is_on_drbd = |config: &&ConfigSummary| config.all_resources().next().is_some();
     for config in inventory.configs.iter().filter(is_on_drbd) {
-        let Some(fix) = observed.starts.get(&config.domu) else {
+        let Some(fix) = xendomains.starts.get(&config.domu) else {
             continue;
         };
         let domu = &config.domu;
@@ -115,6 +138,7 @@ pub(super) fn check_xendomains(
             .iter()
             .filter(|snapshot| snapshot.domu == *domu);
         let has_script = snapshots.any(|snapshot| attached_by_script(snapshot).next().is_some());
+        // Our script refuses an unsafe start, but xendomains does not try again later.
         let what = if has_script && health.block_drbd_is_ours == Some(true) {
             msg!("xendomains does not start {} if a peer boots later", domu)
         } else {
@@ -128,15 +152,16 @@ pub(super) fn check_xendomains(
     }
 }
 
-fn no_shutdown(
+/// The warning that xendomains does not shut the domUs down with the host.
+fn no_shutdown_warning(
     facts: &HostFacts<'_>,
     host: &HostName,
-    observed: &XendomainsSnapshot,
+    xendomains: &XendomainsSnapshot,
 ) -> Option<Finding> {
-    let why = observed.no_shutdown.as_ref()?;
+    let why = xendomains.no_shutdown.as_ref()?;
     // Do not advise to enable xendomains while it would save or start domUs. That has a warning of
     // its own.
-    let would_harm = observed.saving_set_in.is_some() || !observed.starts.is_empty();
+    let would_harm = xendomains.saving_set_in.is_some() || !xendomains.starts.is_empty();
     if would_harm && matches!(why, NoShutdownReason::Disabled(_)) {
         return None;
     }

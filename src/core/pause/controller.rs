@@ -1,20 +1,31 @@
-//! Keeps the guest's pause within `--max-pause`, called the limit. It decides when the guest is
+//! Keeps the guest's pause within `--max-pause`, called the *limit*. It decides when the guest is
 //! slowed, when it gets its speed back, and when the migration is cancelled.
 //!
 //! Xen sends the memory in up to five live rounds, each in batches of 1024 pages. Then it suspends
-//! the guest, and sends what is left in one more round, the last copy. The stream does not announce
-//! any of that: a short batch ends a round, and a long silence may be the suspend.
+//! the guest, and sends what is left in one more round, the *last copy*. The guest's pause lasts as
+//! long as that. The stream does not announce any of this: a short batch ends a round, and a long
+//! silence may be the suspend. The target confirms what has arrived with *receipts*.
 //!
-//! A guest is slowed only when the rounds prove that it would miss the limit. Its cap changes
-//! between two rounds, while the stream is held back. Just before the suspend the copy is
-//! cancelled if it cannot keep the limit, and after it as soon as the last copy takes too long.
+//! The caller is the transport. It passes each event of the stream to
+//! [`PauseController::on_event`], which tells it to go on, to hold the stream back, or to stop. It
+//! also gives the guest the *cap* that [`PauseController::percent`] asks for. A slower guest
+//! changes fewer pages, so its last copy is shorter. The cap is a percentage of the guest's speed:
+//! to lower it slows the guest, and to lift it restores the full speed.
+//!
+//! A guest is slowed only when the rounds prove that it would miss the limit. Its cap is chosen
+//! between two rounds, while the stream is held back, and can be lowered within a round. The copy
+//! is cancelled just before the suspend if it cannot keep the limit, and after the suspend as soon
+//! as the last copy takes too long. Without a limit the controller only warns of a long pause.
+//!
+//! All points in time are `Duration`s on the caller's clock.
 
 use super::outlook::PauseForecast;
 use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound, Rounds};
 use super::{MemoryCopyEvent, StreamControl, TransportNote, millis};
 use std::time::Duration;
 
-/// The part of the limit that a cap aims at. The rest is for what cannot be foreseen.
+/// A cap is chosen so that the last copy takes this part of the limit. The rest is for what cannot
+/// be foreseen.
 const AIM: f64 = 0.8;
 
 /// Like [`AIM`], for a cap that is raised by more than [`STEEP_RAISE_FACTOR`] times. Few rounds are
@@ -58,14 +69,18 @@ pub(crate) struct PauseLimit {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CopyPhase {
     Live,
-    /// The end of a round is held back. The number is how many bytes were sent before it.
-    Held(u64),
+    /// The end of a round is held back, after `sent` bytes of the stream.
+    Held {
+        sent: u64,
+    },
     /// The last live round has ended.
     Suspending,
-    /// The last copy is under way: when it began, and at which position it ends, once that is
-    /// known.
-    LastCopy(Duration, Option<u64>),
-    /// The copy has ended, or the stream does not follow Xen's rule.
+    /// The last copy is under way. `end` is its end in the stream, once `xl` has written it all.
+    LastCopy {
+        began: Duration,
+        end: Option<u64>,
+    },
+    /// The copy has ended, or the stream does not have the rounds that Xen is known to make.
     Over,
     Cancelled,
 }
@@ -86,16 +101,19 @@ pub(crate) struct PauseController {
     can_be_capped: bool,
     /// The shortest time that a change of the cap has taken; zero before the first.
     cap_change_time: Duration,
+    /// The warning of a long pause has been given.
     has_warned: bool,
     /// The last round during which the guest is known to have run.
-    live_round: usize,
+    last_running_round: usize,
     /// When the caller was last told to check whether the guest is suspended already.
     last_check_at: Duration,
     /// The round that this check was about, as long as that round goes on.
     checked_round: Option<usize>,
+    /// The time of the newest event.
     now: Duration,
     /// When the stream last moved.
     last_moved_at: Duration,
+    /// What the caller has yet to write to the log.
     notes: Vec<TransportNote>,
 }
 
@@ -111,7 +129,7 @@ impl PauseController {
             can_be_capped: true,
             cap_change_time: Duration::ZERO,
             has_warned: false,
-            live_round: 1,
+            last_running_round: 1,
             last_check_at: Duration::ZERO,
             checked_round: None,
             now: Duration::ZERO,
@@ -138,7 +156,7 @@ impl PauseController {
             } => self.on_batch(round as usize, bytes, end, is_last),
             MemoryCopyEvent::UnknownFormat => self.stop_following(),
             MemoryCopyEvent::RoundEnds { sent } if self.phase == CopyPhase::Live => {
-                self.phase = CopyPhase::Held(sent);
+                self.phase = CopyPhase::Held { sent };
             }
             MemoryCopyEvent::RoundEnds { .. } => {}
             MemoryCopyEvent::Confirmed(position) => self.rounds.confirm(now, position),
@@ -146,7 +164,7 @@ impl PauseController {
             MemoryCopyEvent::Tick => self.on_tick(),
         }
         match self.phase {
-            CopyPhase::Held(_) => StreamControl::Hold,
+            CopyPhase::Held { .. } => StreamControl::Hold,
             CopyPhase::Cancelled => StreamControl::Stop,
             _ => StreamControl::Continue,
         }
@@ -155,11 +173,13 @@ impl PauseController {
     /// The percent of its speed that the guest should have. `None`: full speed. The caller lifts a
     /// cap that is left when the stream has ended.
     pub(crate) fn percent(&self) -> Option<u32> {
-        let percent = self.percent.filter(|_| self.can_be_capped)?;
-        Some(percent.max(self.least_percent))
+        if !self.can_be_capped {
+            return None;
+        }
+        self.percent.map(|percent| percent.max(self.least_percent))
     }
 
-    /// Notes that the guest has this share of its speed from now on.
+    /// Notes that the guest has this share of its speed from now on. `None`: it has no cap.
     pub(crate) fn note_cap_change(&mut self, now: Duration, share: Option<f64>) {
         let took = now.saturating_sub(self.now);
         if self.cap_change_time.is_zero() || took < self.cap_change_time {
@@ -188,7 +208,7 @@ impl PauseController {
     pub(crate) fn take_suspend_check(&mut self) -> bool {
         let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
         let needs_check = self.seems_live()
-            && self.rounds.all.len() > self.live_round
+            && self.rounds.all.len() > self.last_running_round
             && self.must_cancel_after(Duration::from_secs_f64(elapsed))
             && self.must_cancel_after(self.now.saturating_sub(self.last_check_at));
         if needs_check {
@@ -209,17 +229,20 @@ impl PauseController {
 
     /// Answers [`PauseController::take_suspend_check`]: the guest still runs.
     pub(crate) fn note_guest_running(&mut self) {
-        self.live_round = self.checked_round.unwrap_or(self.live_round);
+        self.last_running_round = self.checked_round.unwrap_or(self.last_running_round);
     }
 
+    /// Whether the guest still runs, as far as the stream shows.
     fn seems_live(&self) -> bool {
-        matches!(self.phase, CopyPhase::Live | CopyPhase::Held(_))
+        matches!(self.phase, CopyPhase::Live | CopyPhase::Held { .. })
     }
 
     pub(crate) fn take_notes(&mut self) -> Vec<TransportNote> {
         std::mem::take(&mut self.notes)
     }
 
+    /// Handles a batch of the round `number`, counted from 1. `bytes` is the size of that round so
+    /// far, and `end` the position in the stream at which the batch ends.
     fn on_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
         if number == 0 || number > LIVE_ROUNDS + 1 {
             return self.stop_following();
@@ -228,7 +251,10 @@ impl PauseController {
         self.rounds.add_batch(number, bytes, end, is_last);
         if is_new_round && self.rounds.is_last_live(number - 1) {
             // A cap no longer matters, and lifting it now would hold up the stream.
-            self.phase = CopyPhase::LastCopy(self.now, None);
+            self.phase = CopyPhase::LastCopy {
+                began: self.now,
+                end: None,
+            };
             return;
         }
         if is_new_round {
@@ -240,47 +266,54 @@ impl PauseController {
         if self.limit.is_none() {
             return self.warn_of_long_pause(is_new_round);
         }
-        let Some(outlook) = self.outlook(&self.rounds.all) else {
+        self.adjust_cap(is_new_round);
+    }
+
+    /// Chooses the cap again, now that another batch has shown more of the round.
+    fn adjust_cap(&mut self, is_new_round: bool) {
+        let Some(forecast) = self.forecast(&self.rounds.all) else {
             return;
         };
-        let wanted = self.wanted_percent(outlook, AIM);
+        let wanted = self.wanted_percent(forecast, AIM);
         let must_fall = self
-            .wanted_percent(outlook, TOLERATED_PART)
+            .wanted_percent(forecast, TOLERATED_PART)
             .is_some_and(|most| self.percent.is_none_or(|current| most < current));
         // In the middle of a round the cap is only lowered, by `LEAST_CHANGE` at least. The length
         // of the round is not known well enough to raise it.
         if is_new_round {
             self.slow_to(wanted);
-        } else if must_fall && !outlook.is_too_late_to_lower() {
+        } else if must_fall && !forecast.is_too_late_to_lower() {
             let lower = |current| (f64::from(current) / LEAST_CHANGE).round() as u32;
             let most = self.percent.map_or(100, lower);
             self.slow_to(wanted.map(|wanted| wanted.min(most)));
         }
     }
 
+    /// Handles the end of the stream, after `sent` bytes. The newest round was the last copy,
+    /// unless there was only one.
     fn on_complete(&mut self, sent: u64) {
         if let [_, .., last] = &self.rounds.all[..] {
             let time = Duration::from_secs_f64(last.elapsed);
             self.notes.push(TransportNote::LastCopy(millis(time)));
         }
         self.phase = match self.phase {
-            CopyPhase::LastCopy(began, _) => CopyPhase::LastCopy(began, Some(sent)),
+            CopyPhase::LastCopy { began, .. } => CopyPhase::LastCopy {
+                began,
+                end: Some(sent),
+            },
             _ => CopyPhase::Over,
         };
     }
 
+    /// Acts on the time that has passed, and on the receipts that have come.
     fn on_tick(&mut self) {
         match self.phase {
-            CopyPhase::Held(sent) if self.has_target_received(sent) => self.end_round(),
+            CopyPhase::Held { sent } if self.has_target_received(sent) => self.end_round(),
             CopyPhase::Live if self.has_fallen_silent() => self.percent = None,
-            CopyPhase::LastCopy(_, Some(end))
-                if self
-                    .rounds
-                    .is_confirmed(end.saturating_sub(BYTES_CONFIRMED_LATE)) =>
-            {
+            CopyPhase::LastCopy { end: Some(end), .. } if self.has_last_copy_arrived(end) => {
                 self.phase = CopyPhase::Over;
             }
-            CopyPhase::LastCopy(began, _)
+            CopyPhase::LastCopy { began, .. }
                 if self.must_cancel_after(self.now.saturating_sub(began)) =>
             {
                 self.cancel(TransportNote::TooLong);
@@ -289,6 +322,14 @@ impl PauseController {
         }
     }
 
+    /// Whether the target has confirmed the stream up to its `end`, as far as it does so at once.
+    fn has_last_copy_arrived(&self, end: u64) -> bool {
+        self.rounds
+            .is_confirmed(end.saturating_sub(BYTES_CONFIRMED_LATE))
+    }
+
+    /// Whether the stream has stood still in the middle of a round for so long that the guest has
+    /// probably been asked to suspend.
     fn has_fallen_silent(&self) -> bool {
         let longest = if self.rounds.all.len() >= LIVE_ROUNDS {
             LONGEST_LAST_SILENCE
@@ -318,25 +359,23 @@ impl PauseController {
     fn end_round(&mut self) {
         self.last_moved_at = self.now;
         // Even if this was the last copy, nothing is gained by cancelling it now.
-        (self.live_round, self.checked_round) = (self.rounds.all.len(), None);
+        (self.last_running_round, self.checked_round) = (self.rounds.all.len(), None);
         if self.rounds.is_last_live(self.rounds.all.len()) {
             return self.before_suspend();
         }
         self.phase = CopyPhase::Live;
-        let outlook = self.outlook(&self.rounds.all);
-        if self.percent.is_some() && outlook.is_some_and(|outlook| outlook.first_batch_shows_size())
+        let forecast = self.forecast(&self.rounds.all);
+        if self.percent.is_some()
+            && forecast.is_some_and(|forecast| forecast.first_batch_shows_size())
         {
             // The next batch comes at once, and tells more.
             return;
         }
         let wanted = self.wanted_for_next_round(0);
         self.slow_to(wanted);
-        if wanted.is_none()
-            && self
-                .rounds
-                .link_speed()
-                .is_some_and(|speed| speed < VERY_SLOW_LINK)
-        {
+        let link_speed = self.rounds.link_speed();
+        let is_link_very_slow = link_speed.is_some_and(|speed| speed < VERY_SLOW_LINK);
+        if wanted.is_none() && is_link_very_slow {
             // The next batch may prove that a cap is needed, but on a very slow link that is too
             // late for its round. So cap in advance, and lift the cap if the batch is small.
             let last = self.rounds.all.last().map_or(0, |round| round.bytes);
@@ -348,10 +387,10 @@ impl PauseController {
     /// cancels a copy that cannot keep the limit.
     fn before_suspend(&mut self) {
         (self.phase, self.percent) = (CopyPhase::Suspending, None);
-        let Some(outlook) = self.outlook(&self.rounds.all) else {
+        let Some(forecast) = self.forecast(&self.rounds.all) else {
             return;
         };
-        let least = Duration::try_from_secs_f64(outlook.least_last_copy()).unwrap_or_default();
+        let least = Duration::try_from_secs_f64(forecast.least_last_copy()).unwrap_or_default();
         if self.must_cancel_after(least) {
             self.cancel(TransportNote::WouldTake(millis(least)));
         }
@@ -360,18 +399,18 @@ impl PauseController {
     /// Like `wanted_percent`, as if the next round had just begun with so many bytes.
     fn wanted_for_next_round(&self, bytes: u64) -> Option<u32> {
         let rounds = [&self.rounds.all[..], &[MeasuredRound::starting_with(bytes)]].concat();
-        self.wanted_percent(self.outlook(&rounds)?, AIM)
+        self.wanted_percent(self.forecast(&rounds)?, AIM)
     }
 
     /// The percent of its speed that the guest can keep, if the last copy is to take this part of
     /// the limit. `None`: it needs no cap.
-    fn wanted_percent(&self, outlook: PauseForecast<'_>, part_of_limit: f64) -> Option<u32> {
+    fn wanted_percent(&self, forecast: PauseForecast<'_>, part_of_limit: f64) -> Option<u32> {
         let limit = self.limit?.time.as_secs_f64();
-        if !self.needs_cap && outlook.last_copy_without_cap() <= limit {
+        if !self.needs_cap && forecast.last_copy_without_cap() <= limit {
             return None;
         }
         let percent_for =
-            |part| outlook.percent_for(limit, part, self.cap_change_time.as_secs_f64());
+            |part| forecast.percent_for(limit, part, self.cap_change_time.as_secs_f64());
         let wanted = percent_for(part_of_limit);
         Some(match self.percent {
             Some(current) if wanted > STEEP_RAISE_FACTOR * current => {
@@ -392,6 +431,7 @@ impl PauseController {
         self.percent = wanted;
     }
 
+    /// Warns once if the last copy is going to be long. This is for a migration without a limit.
     fn warn_of_long_pause(&mut self, is_new_round: bool) {
         if !self.has_warned
             && let Some(seconds) = self.foreseen_last_copy(is_new_round)
@@ -414,14 +454,15 @@ impl PauseController {
             return Some(last.bytes as f64 / self.rounds.link_speed()?);
         }
         // How fast they shrink shows only after two whole rounds beside the first.
-        let outlook = self.outlook(rounds)?;
-        (is_new_round && rounds.len() > 3).then(|| outlook.last_copy_without_cap())
+        let forecast = self.forecast(rounds)?;
+        (is_new_round && rounds.len() > 3).then(|| forecast.last_copy_without_cap())
     }
 
-    fn outlook<'a>(&self, rounds: &'a [MeasuredRound]) -> Option<PauseForecast<'a>> {
+    fn forecast<'a>(&self, rounds: &'a [MeasuredRound]) -> Option<PauseForecast<'a>> {
         PauseForecast::of(rounds, self.rounds.link_speed()?, self.least_percent)
     }
 
+    /// Whether a last copy of this length exceeds the limit, and cancelling is allowed.
     fn must_cancel_after(&self, last_copy: Duration) -> bool {
         self.limit
             .is_some_and(|limit| limit.may_cancel && last_copy > limit.time)
@@ -432,9 +473,11 @@ impl PauseController {
         (self.phase, self.percent) = (CopyPhase::Cancelled, None);
     }
 
+    /// Gives up on a stream whose rounds are not understood. The migration goes on without a cap.
     fn stop_following(&mut self) {
-        self.notes
-            .extend(self.limit.map(|_| TransportNote::NotFollowed));
+        if self.limit.is_some() {
+            self.notes.push(TransportNote::NotFollowed);
+        }
         (self.phase, self.percent) = (CopyPhase::Over, None);
     }
 }

@@ -1,5 +1,11 @@
-//! Derives what a host's own list says of a domU, from what the host shows and what the list said
-//! before. What cannot be read stays as it was.
+//! Derives the *record* of one domU in this host's own list, which tells the standbys what to start
+//! if this host dies. [`derive_record`] takes what the host shows now, and the previous record.
+//! What cannot be read now stays as it was.
+//!
+//! A host *keeps* a domU that it is responsible for: normally as its home, or after a takeover. The
+//! list has a full record of such a domU, and only the disks in use of a visitor. When neither
+//! applies any more, the record stays and is marked as removed, because only such a record makes a
+//! standby drop the domU. An *entry* is the domU's line in the table.
 
 use super::list::{ConfigVersion, ListedDomu, ListedEntry, ReceivedLists};
 use super::volumes::SharedVolume;
@@ -79,24 +85,18 @@ pub(crate) fn derive_record(
     if facts.placement.whereabouts == Whereabouts::Visitor && !facts.placement.is_taken_over() {
         return visitor_record(previous, facts).or_else(|| previous.map(marked_as_removed));
     }
-    let previous_record = previous.filter(|record| !record.is_removed && !record.is_visitor);
-    let entry = match &facts.entry {
-        FileLookup::Found(entry) => Some(entry.clone()),
-        FileLookup::Missing => None,
-        // With an unreadable table the entry stays as it was, unless another host is the home.
-        FileLookup::Unreadable if facts.other_lists == InOtherLists::AtOtherHome => None,
-        FileLookup::Unreadable => previous_record.and_then(|record| record.entry.clone()),
-    };
-    let entry = entry.filter(|_| facts.placement.whereabouts != Whereabouts::Visitor);
+    // The previous record, if it says that this host kept the domU.
+    let previously_kept = previous.filter(|record| !record.is_removed && !record.is_visitor);
+    let entry = listed_entry(previously_kept, facts);
     let is_in_boot_folder =
         matches!(&facts.config, FileLookup::Found(file) if file.is_in_boot_folder);
     let mut record = ListedDomu {
         entry,
-        resources_in_use: disks_in_use(previous_record, facts),
+        resources_in_use: resources_in_use(previously_kept, facts),
         mark: facts.placement.mark.clone(),
         is_taken_over: facts.placement.is_taken_over(),
         was_in_boot_folder: is_in_boot_folder
-            || previous_record.is_some_and(|record| record.was_in_boot_folder),
+            || previously_kept.is_some_and(|record| record.was_in_boot_folder),
         is_visitor: false,
         is_removed: false,
         ..previous.cloned().unwrap_or_default()
@@ -107,14 +107,29 @@ pub(crate) fn derive_record(
         record.volumes_in_use.clear();
     }
     update_config(&mut record, facts);
-    if record.resources.is_empty() || !is_kept_here(previous_record.is_some(), &record, facts) {
+    let was_kept = previously_kept.is_some();
+    if record.resources.is_empty() || !is_kept_here(was_kept, &record, facts) {
         return previous.map(marked_as_removed);
     }
     record.should_run = record.starts_at_boot
         || matches!(facts.presence, Presence::DomainHere(_))
         || facts.placement.whereabouts == Whereabouts::Away
-        || facts.presence == Presence::UsedElsewhere && record.entry.is_some();
+        || (facts.presence == Presence::UsedElsewhere && record.entry.is_some());
     Some(record)
+}
+
+/// The entry for the record. An entry there says that this host is the home, so a visitor has none.
+fn listed_entry(previously_kept: Option<&ListedDomu>, facts: &ListFacts) -> Option<ListedEntry> {
+    if facts.placement.whereabouts == Whereabouts::Visitor {
+        return None;
+    }
+    match &facts.entry {
+        FileLookup::Found(entry) => Some(entry.clone()),
+        FileLookup::Missing => None,
+        // With an unreadable table the entry stays as it was, unless another host is the home.
+        FileLookup::Unreadable if facts.other_lists == InOtherLists::AtOtherHome => None,
+        FileLookup::Unreadable => previously_kept.and_then(|record| record.entry.clone()),
+    }
 }
 
 fn marked_as_removed(record: &ListedDomu) -> ListedDomu {
@@ -144,13 +159,14 @@ fn visitor_record(previous: Option<&ListedDomu>, facts: &ListFacts) -> Option<Li
     })
 }
 
-fn disks_in_use(previous_record: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceName> {
+/// The resources that the domU uses here, or used when it last ran here.
+fn resources_in_use(previously_kept: Option<&ListedDomu>, facts: &ListFacts) -> Vec<ResourceName> {
     match &facts.presence {
         Presence::DomainHere(Some(resources)) => resources.clone(),
         // The domU is on another host, where it may get other disks.
         Presence::UsedElsewhere => Vec::new(),
         Presence::NotSeen if facts.placement.whereabouts == Whereabouts::Away => Vec::new(),
-        Presence::DomainHere(None) | Presence::NotSeen => previous_record
+        Presence::DomainHere(None) | Presence::NotSeen => previously_kept
             .map(|record| record.resources_in_use.clone())
             .unwrap_or_default(),
     }
@@ -177,22 +193,28 @@ fn update_config(record: &mut ListedDomu, facts: &ListFacts) {
         return;
     }
     record.resources.clone_from(&config.resources);
-    // Whether the config is sent to the standbys. The home sends its own file. A host that runs the
-    // domU for its home must not spread a config of its own.
-    let is_passed_on = match (record.entry.is_some(), config.is_copy) {
-        (true, false) => true,
-        (true, true) | (false, false) => facts.other_lists != InOtherLists::AtOtherHome,
-        (false, true) => false,
-    };
     let version = ConfigVersion::successor_of(record.config.as_ref(), &config.digest);
-    record.config = is_passed_on.then_some(version);
+    record.config = is_sent_to_standbys(config, record, facts).then_some(version);
+}
+
+/// Whether this host passes its config on. The home sends its own file. A host that runs the domU
+/// for its home must not spread a config of its own.
+fn is_sent_to_standbys(config: &FoundConfigFile, record: &ListedDomu, facts: &ListFacts) -> bool {
+    let has_other_home = facts.other_lists == InOtherLists::AtOtherHome;
+    let has_entry = record.entry.is_some();
+    if config.is_copy {
+        has_entry && !has_other_home
+    } else {
+        has_entry || !has_other_home
+    }
 }
 
 /// Whether the config may be truncated: it has only some of the disks that it had, or none, and no
 /// start has confirmed that.
 fn may_be_truncated(config: &FoundConfigFile, record: &ListedDomu, presence: &Presence) -> bool {
     if config.resources.is_empty() {
-        return *presence != Presence::DomainHere(Some(Vec::new()));
+        let runs_without_drbd = *presence == Presence::DomainHere(Some(Vec::new()));
+        return !runs_without_drbd;
     }
     let has_no_new_disk = config
         .resources
@@ -213,19 +235,30 @@ fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool 
     if facts.placement.is_taken_over() && has_config {
         return true;
     }
-    match (facts.placement.whereabouts, &facts.presence) {
-        (Whereabouts::Visitor | Whereabouts::PassedOn, _) => false,
-        (Whereabouts::Away, _) | (_, Presence::DomainHere(_)) => true,
-        _ if !has_config => false,
-        _ if was_kept => {
-            record.entry.is_some() || has_own_file && facts.other_lists != InOtherLists::AtOtherHome
-        }
-        // An entry alone does not make this host keep a domU that another one uses. The table of a
-        // standby can have one, too, to forward a visitor.
-        (_, Presence::UsedElsewhere) => false,
-        _ if record.entry.is_some() => {
-            has_own_file && facts.other_lists != InOtherLists::AtOtherHome
-        }
-        _ => record.starts_at_boot && facts.other_lists == InOtherLists::Absent,
+    match facts.placement.whereabouts {
+        Whereabouts::Visitor | Whereabouts::PassedOn => return false,
+        Whereabouts::Away => return true,
+        Whereabouts::Unmoved => {}
     }
+    if matches!(facts.presence, Presence::DomainHere(_)) {
+        return true;
+    }
+    // The domU has not migrated and does not run here, so the files have to tell.
+    if !has_config {
+        return false;
+    }
+    let has_entry = record.entry.is_some();
+    let may_be_home = has_own_file && facts.other_lists != InOtherLists::AtOtherHome;
+    if was_kept {
+        return has_entry || may_be_home;
+    }
+    // An entry alone does not make this host keep a domU that another one uses. The table of a
+    // standby can have one, too, to forward a visitor.
+    if facts.presence == Presence::UsedElsewhere {
+        return false;
+    }
+    if has_entry {
+        return may_be_home;
+    }
+    record.starts_at_boot && facts.other_lists == InOtherLists::Absent
 }

@@ -5,6 +5,12 @@
 //! seconds old. A promotion under fencing, however, is decided by the kernels of both hosts
 //! together: if two hosts try it, exactly one succeeds, and none while the link is down.
 //!
+//! A claim begins with a [`Proof`] for each resource: the reason to believe that no other host
+//! uses it. A *missing* peer is one that is not connected. `file` is the resource as drbd.conf has
+//! it, and `replica` is the resource as the kernel shows it.
+//!
+//! # Why DRBD is checked again after the promotion
+//!
 //! `allow-two-primaries` is one flag for both ends of a connection. If drbd.conf turns it on
 //! permanently, the host that finishes its claim first turns it on again, and the other host may
 //! not have promoted yet. Both can then be Primary until each has checked DRBD after its promotion.
@@ -13,11 +19,13 @@
 //! flag off for longer is worse: a host that reboots meanwhile comes back with the flag of its
 //! drbd.conf, and two ends with different flags refuse to connect.
 //!
+//! # Quorum
+//!
 //! A quorum (DRBD 9, if drbd.conf asks for one) replaces missing peers: at most one partition of a
 //! cluster has a majority, every connected node must agree to a promotion, and without the majority
 //! DRBD refuses it with `(-25) No quorum`. `fencing=resource-only` refuses a promotion next to a
 //! missing peer in spite of the majority (drbd_state.c, `is_valid_transition`), so a claim that has
-//! a proof for the missing peers lifts it towards them, and only towards them.
+//! a proof for the missing peers lifts the fencing towards them, and only towards them.
 
 use crate::core::drbd::{
     Connection, Disk, DrbdVersion, Fencing, OptionChange, Options, Peer, Replica, ResourceConfig,
@@ -30,6 +38,9 @@ use crate::core::snapshot::ResourceSnapshot;
 use crate::core::start::StartCause;
 use crate::core::xen::{BlockDevice, Domain, ShutdownReason};
 use crate::msg;
+
+/// The state `Connected` of a block device on the Xenbus.
+const XENBUS_CONNECTED: u32 = 4;
 
 /// What proves that no other host runs the domU. The fencing policy of the claim depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -203,13 +214,14 @@ pub(crate) fn option_changes(
             | Proof::PeersWithoutData
             | Proof::DisconnectedForMove
     );
-    resource.option_changes(|connection, now| {
-        let link = missing.iter().find(|link| {
+    // `connection` is the name of a peer, or `None` for options that apply to all connections.
+    resource.option_changes(|connection, current| {
+        let missing_link = missing.iter().find(|link| {
             connection.is_none_or(|name| link.peer.is_some_and(|peer| peer.name == name))
         });
-        match link {
-            Some(link) if covers_missing => options_towards_missing_peer(now, replica, link),
-            _ => options_during_claim(now, proof),
+        match missing_link {
+            Some(link) if covers_missing => options_towards_missing_peer(current, replica, link),
+            _ => options_during_claim(current, proof),
         }
     })
 }
@@ -249,11 +261,12 @@ pub fn check_after_promotion(
     if let Some(peer) = replica.peers.iter().find(|p| p.role == Role::Primary) {
         return Err(msg!("{} is Primary on {} as well", name, peer.name));
     }
+    // This proof comes from a person or the cluster, and not from what DRBD shows of the peers.
     if original_proof == Proof::DeadPeers {
         return Ok(());
     }
-    if let Some((unshown, _)) = file.describe_missing_in_kernel(replica) {
-        return Err(unshown);
+    if let Some((what_is_missing, _)) = file.describe_missing_in_kernel(replica) {
+        return Err(what_is_missing);
     }
     if !is_still_proved(replica, file, original_proof) {
         let peers = replica.peers.iter();
@@ -278,13 +291,14 @@ pub fn check_after_promotion(
 /// Whether the proof on which the claim began still holds after the promotion.
 fn is_still_proved(replica: &Replica, file: &ResourceConfig, original_proof: Proof) -> bool {
     let links = links(replica, Some(file));
+    // A connected Secondary is harmless. Each other peer must still be as the proof has found it.
     let mut others = links.iter().filter(|link| !link.is_secondary());
     match original_proof {
         Proof::DeclaredDeadEarlier => others.all(DrbdLink::is_trying_to_connect),
         Proof::PeersWithoutData => others
             .all(|link| link.is_trying_to_connect() && (link.is_diskless || link.is_outdated())),
         Proof::DisconnectedForMove => others
-            .all(|link| link.is_standalone() || link.is_trying_to_connect() && link.is_diskless),
+            .all(|link| link.is_standalone() || (link.is_trying_to_connect() && link.is_diskless)),
         _ => proof(replica, file).is_some_and(|current_proof| {
             current_proof == Proof::AllPeersSecondary || current_proof == original_proof
         }),
@@ -343,8 +357,7 @@ pub fn new_domu_state(domain: Option<&Domain>, disks: &[BlockDevice]) -> NewDomu
     if !dead.is_empty() {
         let dead = Message::join(dead, ", ");
         NewDomuState::Dead(msg!("disks do not respond: {}", dead))
-    } else if disks.iter().any(|disk| disk.state != 4) {
-        // 4 is Xenbus's state Connected.
+    } else if disks.iter().any(|disk| disk.state != XENBUS_CONNECTED) {
         NewDomuState::Booting(msg!("still booting, disks are not connected yet"))
     } else {
         NewDomuState::Running

@@ -1,11 +1,17 @@
-//! What is decided about a domU, as the boot state stores it.
+//! What is decided about the start of a domU: to start it, to wait, or to leave it alone.
+//!
+//! The gate returns a [`Decision`] when it refuses a start. `xen-drbd-auto` stores one for each
+//! domU in the boot state, and its `status` and `explain` show them. The *evidence* of a decision
+//! is the text that tells the operator why, with any advice. Older versions read the boot state
+//! too, so the `serde` attributes store the evidence as plain text.
 
 use crate::core::advice::Note;
 use crate::core::message::Message;
 use crate::core::stored_note::{as_lines, from_text};
 use serde::{Deserialize, Serialize};
 
-/// What to do with a domU, with the evidence for it.
+/// What to do with a domU, with the evidence for it. Where a variant has a [`NoStartReason`], its
+/// comment says what [`NoStartReason::is_healthy`] means for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "decision", content = "evidence", rename_all = "lowercase")]
 pub enum Decision {

@@ -1,12 +1,21 @@
-//! The start of a domU on a shared resource.
+//! The gate's rules for a domU on a shared resource, which is Primary on several hosts at once.
 //!
-//! DRBD only has to show that the data here is current. Each other host has to say itself that it
-//! does not have the domU, unless it is [idle](super::idle_peer). This host asks while it
-//! holds the domU's lock, and keeps the lock until the domain exists. So of two hosts that start it
-//! together, at least one finds the other's lock or its domain.
+//! There the roles of DRBD cannot show whether another host runs the domU. DRBD only has to show
+//! that the data here is current ([`proof`]). Each other host has to say itself that it does not
+//! have the domU ([`check_answers`]), unless it is [idle](super::idle_peer).
 //!
-//! A host lists its domains before it reads the lock, and a start there may end in between. So it
-//! is asked twice: the second list is younger than the first reading of the lock.
+//! This host asks while it holds the domU's lock, and keeps the lock until the domain exists. So of
+//! two hosts that start the domU together, at least one finds the other's lock or its domain.
+//! [`should_wait_for_rivals`] says which of them goes on.
+//!
+//! A host that is asked lists its domains first, and reads the lock afterwards. If a start there
+//! ends in between, the answer shows neither. So each host is asked twice: the second answer has
+//! that domain. The first answers are `first_snapshots`, and the second ones `snapshots`.
+//!
+//! The other functions look for disks that another domU uses, or that differ between the hosts.
+//! A [`Note`] that one of them returns is the reason to refuse the start, with advice. Many checks
+//! are skipped for a `ColdRollback`, the start on the source after a failed cold move: the guest
+//! has just run on these disks, and should not stay down.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -31,7 +40,8 @@ use crate::core::storage::{
 };
 use crate::msg;
 
-/// Why a disk is not there, as far as DRBD tells.
+/// The objection if the device or file of a disk does not exist here. The advice prepares each
+/// resource on which the disk may lie, and then activates the disk.
 pub(super) fn missing_disk(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_missing())?;
     let mut advice = Vec::new();
@@ -84,7 +94,8 @@ fn proof_by_peers(
     file: &ResourceConfig,
 ) -> Result<Proof, Note> {
     let links = links(replica, Some(file));
-    let Some(absent) = links.iter().find(|link| !link.is_connected()) else {
+    let Some(first_absent) = links.iter().find(|link| !link.is_connected()) else {
+        // On a shared resource this proof only means that all peers are connected.
         return Ok(Proof::AllPeersSecondary);
     };
     // After a failed cold move the domU may start again without a link to the target, because it
@@ -95,28 +106,29 @@ fn proof_by_peers(
     {
         return Ok(Proof::DisconnectedForMove);
     }
-    // A host without a disk writes only to other hosts: see `check_no_writes_missed`.
-    let has_no_data = |link: &DrbdLink<'_>| link.is_connected() || link.is_diskless;
     check_not_split(replica, &links)?;
     if facts.cause.is_failover() {
         return Ok(Proof::DeadPeers);
     }
-    if links.iter().all(has_no_data) {
+    // A host without a disk writes only to other hosts: see `check_no_writes_missed`.
+    let is_absent_with_disk = |link: &DrbdLink<'_>| !link.is_connected() && !link.is_diskless;
+    if !links.iter().any(is_absent_with_disk) {
         return Ok(Proof::PeersWithoutData);
     }
     if absent::are_declared_dead(facts, &replica.resource, &links) {
         return Ok(Proof::DeclaredDeadEarlier);
     }
-    let absent = links
+    // There is no proof. What remains is to find the best explanation.
+    let absent_link = links
         .iter()
-        .find(|link| !has_no_data(link))
-        .unwrap_or(absent);
-    let answer = absent::answer_of(facts, absent);
+        .find(|link| is_absent_with_disk(link))
+        .unwrap_or(first_absent);
+    let answer = absent::answer_of(facts, absent_link);
     if let Some(split) = answer.and_then(|there| SharedSplitBrain::of(&replica.resource, &[there]))
     {
         return Err(split.note());
     }
-    Err(match absent.peer {
+    Err(match absent_link.peer {
         Some(peer) => replicas::objection_to_peer(facts, file, peer),
         None => Note::new(msg!("DRBD {} has no peer", replica.resource), None),
     })
@@ -213,6 +225,7 @@ pub(super) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
 pub(super) fn migrated_reason(facts: &StartFacts<'_>, entry: &StateEntry) -> NoStartReason {
     let (domu, host) = (facts.domu, &entry.host);
     let answers = &facts.answers.snapshots;
+    // That host has answered, and has neither the domU nor its lock, and has not sent it on.
     let is_stopped = found_elsewhere(facts).is_none()
         && answers.iter().any(|there| {
             there.host.same_host(host)
@@ -265,6 +278,12 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
         check_users(facts, there)?;
         check_volumes(facts, there)?;
     }
+    check_all_have_answered(facts)
+}
+
+/// Refuses unless each host that has to answer has done so twice, and knows of shared disks.
+fn check_all_have_answered(facts: &StartFacts<'_>) -> Result<(), Note> {
+    let answers = facts.answers;
     for link in links_of_shared_resources(facts) {
         if !must_answer(facts, &link) {
             continue;
@@ -303,7 +322,8 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
         return true;
     }
     if link.is_connected() {
-        // A Secondary does not run it. If it is promoted and starts it, it asks here.
+        // A Secondary does not run the domU. If that host is promoted and wants to start the domU,
+        // it has to ask this one.
         let is_role_enough =
             link.is_diskless || cause.is_cold_move() || idle_peer::is_idle(facts, link);
         return !(link.is_secondary() && is_role_enough);
@@ -487,12 +507,17 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     if facts.cause.is_cold_move() {
         return None;
     }
-    let keeps_it = |there: &&DomuSnapshot| {
+    let is_responsible_for_domu = |there: &&DomuSnapshot| {
         there.is_visiting()
             || there.takeover().is_some()
-            || !facts.placement.is_own_or_visitor() && there.is_at_home()
+            || (!facts.placement.is_own_or_visitor() && there.is_at_home())
     };
-    let there = facts.answers.snapshots.iter().find(keeps_it)?;
+    let there = facts
+        .answers
+        .snapshots
+        .iter()
+        .find(is_responsible_for_domu)?;
+    // If that host has neither a domain nor a readable config, its disks cannot be compared.
     if there.domains.is_empty()
         && there.takeover().is_some()
         && !shared_resources_of(facts.disks).is_empty()
@@ -536,7 +561,8 @@ fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Not
                 let what = msg!("{} has another size on {}", disk.target, there.host);
                 return Err(Note::new(what, [disk.how_to_refresh()]));
             }
-            // A guest that has just run here is not left down for a backup.
+            // `LvmPool`: the volume has a snapshot there, perhaps for a backup. That does not stop
+            // a rollback, whose guest has just run here.
             if stack_there.top_layer_id() == stack_here.top_layer_id()
                 && stack_there.exclusive == Some(ExclusiveReason::LvmPool)
                 && disk.is_writable_disk()
@@ -594,8 +620,9 @@ fn links_of_shared_resources<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
     all
 }
 
-/// Whether that host may be starting the domU. The command of a cold move holds the domU's lock all
-/// the time, so the starts at its two ends take the lock for receiving.
+/// Whether that host may be starting the domU. Normally the domU's lock shows that. In a cold move
+/// it shows nothing, because the command holds it all the time. The starts at the two ends of such
+/// a move take a second lock, the receive lock, so that one counts.
 fn may_be_starting_domu(
     there: &DomuSnapshot,
     cause: StartCause,
@@ -629,6 +656,7 @@ pub(crate) fn should_wait_for_rivals(
     others: &[DomuSnapshot],
     cause: StartCause,
 ) -> bool {
+    // The lowest rank wins, and `false` sorts before `true`.
     let rank = |snapshot: &DomuSnapshot| {
         let belongs = snapshot.is_visiting() || DomuOnHost::of(snapshot).has_own_entry();
         (!belongs, snapshot.host.clone())

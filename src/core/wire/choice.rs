@@ -1,8 +1,16 @@
-//! Chooses for each piece of the memory stream how it is compressed.
+//! Chooses for each piece of a migration's memory stream how it is compressed: its *packing*.
 //!
-//! It compresses in time that would otherwise be spent waiting for the link. While the link has
-//! work, pieces get LZ4, and if it stays full even so, zstd. When the processor falls behind, the
-//! link runs empty and the choice goes back down. So no speed has to be known or measured.
+//! The source cuts the stream into *pieces*, and sends each as one *frame*. The target sends
+//! *receipts* for what has arrived. The bytes without a receipt show how much work the link has.
+//!
+//! The idea is to compress only in time that would otherwise be spent waiting for the link:
+//!
+//! * While the link keeps up, pieces are sent plain.
+//! * When it is *busy* ([`BUSY_LINK`]), they get LZ4.
+//! * When it stays *full* even so ([`FULL_LINK`]), they get zstd, which is slower but packs better.
+//!
+//! When the processor falls behind, the link runs empty and the choice goes back down. So no speed
+//! has to be known or measured.
 
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::Compression;
@@ -23,7 +31,8 @@ const FULL_LINK: u64 = 1536 * KIB;
 /// the time to empty it.
 const BUSY_PIECES: u32 = 16;
 
-/// After a wait the link counts as full for so many pieces, and as busy for [`BUSY_PIECES`].
+/// After a piece has had to wait ([`Backlog::has_waited`]), the link counts as full for so many
+/// pieces, and as busy for [`BUSY_PIECES`].
 const FULL_PIECES: u32 = 4;
 
 /// After pieces that compression did not make shorter, at most so many are sent without trying it.
@@ -45,6 +54,7 @@ pub(crate) struct PackingChooser {
     /// The strongest packing that the target can unpack.
     strongest: Packing,
     unconfirmed: UnconfirmedPieces,
+    /// How many pieces have come since the last one that had to wait. `u32::MAX` if none has.
     pieces_since_wait: u32,
     /// How many pieces in a row have found the link busy.
     busy_pieces: u32,
@@ -63,8 +73,10 @@ impl PackingChooser {
         }
     }
 
+    /// The packing of the next piece. Call it once for each piece, and then `record_sent`.
     pub(crate) fn choose(&mut self, backlog: Backlog, piece: &[u8]) -> Packing {
         let by_link = self.packing_for_backlog(backlog);
+        // The packing if the piece is compressed at all: LZ4, or more if the target can unpack it.
         let compressed = by_link.clamp(Packing::Lz4, self.strongest.max(Packing::Lz4));
         match self.mode {
             Compression::Never => Packing::Plain,
@@ -85,7 +97,7 @@ impl PackingChooser {
         if packing != Packing::Plain {
             self.backoff.record_attempt(frame_length < piece_length);
         }
-        // Without frames there are no receipts.
+        // Without compression the backlog does not matter, and there may be no receipts at all.
         if self.mode != Compression::Never {
             self.unconfirmed
                 .add(piece_length as u64, frame_length as u64);
@@ -146,7 +158,9 @@ impl UnconfirmedPieces {
 /// Spares the processor the attempts to compress memory that is encrypted or compressed already.
 #[derive(Debug, Default)]
 struct Backoff {
+    /// How many attempts in a row have not made their piece shorter.
     failures: u32,
+    /// How many pieces are sent plain before the next attempt.
     to_skip: u32,
 }
 

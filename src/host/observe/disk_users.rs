@@ -1,6 +1,11 @@
 //! Finds out which domUs on this host write to which parts of the resources that allow two
 //! Primaries. DRBD does not keep two guests from writing to the same volume there, so starts and
 //! cold moves check that with these facts.
+//!
+//! A [`DiskUser`] is one domU with one *extent*: the part of a resource that a disk takes up, such
+//! as a logical volume or a whole DRBD device. A disk is *stacked* if it lies on DRBD through other
+//! layers, such as LVM. A user is *imminent* if the toolstack does not show its disks yet, but it
+//! may be starting, rebooting or migrating.
 
 use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::domu_of;
@@ -33,18 +38,22 @@ impl HostState {
             return;
         }
         snapshot.disk_users = self.current_and_imminent_disk_users(system);
-        // A guest whose disks the toolstack has not shown may be using any of them.
+        snapshot.has_unread_disks = self.has_guest_with_unread_disks(system);
+    }
+
+    /// Whether there is a guest whose disks the toolstack has not shown. It may be using any disk.
+    fn has_guest_with_unread_disks(&self, system: &dyn System) -> bool {
         let with_disks = self.domains_with_disks(system);
         let ids_with_disks: Vec<u32> = with_disks.map(|(domain, _)| domain.id).collect();
         let mut guests = self
             .domains
             .iter()
             .filter(|domain| domain.is_guest(&self.domains));
-        snapshot.has_unread_disks = guests.any(|domain| {
+        guests.any(|domain| {
             writing_domu(domain).is_some()
                 && domain.name != XENSTORE
                 && !ids_with_disks.contains(&domain.id)
-        });
+        })
     }
 
     /// The other domUs here that would keep this one from starting, which a cold move must know
@@ -85,10 +94,10 @@ impl HostState {
             let is_stacked = !config.shared_resources.is_empty() || config.one_host_disk.is_some();
             if is_stacked
                 && !running.contains(domu)
-                && let Some(how) = self.imminent_disk_use(system, domu)
+                && let Some(usage) = self.imminent_disk_use(system, domu)
             {
                 let (_, disks) = self.find_config(system, domu);
-                users.extend(self.users_of(system, domu, &disks, how));
+                users.extend(self.users_of(system, domu, &disks, usage));
             }
         }
         users
@@ -98,7 +107,7 @@ impl HostState {
         let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
             let is_stub = is_stub_domain(&domain.name, &self.domains);
-            if let Some(domu) = writing_domu(domain).filter(|_| !is_stub) {
+            if !is_stub && let Some(domu) = writing_domu(domain) {
                 users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
             }
         }
@@ -122,22 +131,24 @@ impl HostState {
         }
     }
 
+    /// One [`DiskUser`] for each extent that the domU writes to through these disks, and that
+    /// another host may be using.
     fn users_of(
         &self,
         system: &dyn System,
         domu: &DomuName,
         disks: &[DiskSnapshot],
-        how: DiskUse,
+        usage: DiskUse,
     ) -> Vec<DiskUser> {
         let mut users = Vec::new();
-        for (disk, is_first) in writable_drbd_disks(disks) {
+        for (disk, is_first_disk) in writable_drbd_disks(disks) {
             for extent in self.shareable_extents(system, disk) {
                 users.push(DiskUser {
                     domu: domu.clone(),
                     extent,
-                    is_first_disk: is_first,
+                    is_first_disk,
                     is_own_resource: matches!(disk.kind(), DiskKind::OwnResource(_)),
-                    usage: how,
+                    usage,
                 });
             }
         }
@@ -165,9 +176,10 @@ impl HostState {
             .iter()
             .flat_map(|file| &file.volumes)
         {
-            for (uuid, name) in block_layers::logical_volumes_on(system, volume.minor) {
+            // The extent of a logical volume is named by its uuid.
+            for (uuid, volume_name) in block_layers::logical_volumes_on(system, volume.minor) {
                 if !named.contains(&uuid) {
-                    names.push(name);
+                    names.push(volume_name);
                 }
             }
         }
@@ -179,6 +191,7 @@ impl HostState {
         if let Some(stack) = &disk.stack {
             return vec![stack.extent.clone()];
         }
+        // The disk is a resource of its own. Another host can use that only with two Primaries.
         let file = disk
             .resource
             .as_ref()
@@ -186,6 +199,7 @@ impl HostState {
         let Some(file) = file.filter(|file| file.options.two_primaries) else {
             return Vec::new();
         };
+        // If the path of a device tells which of several volumes it is, only that one counts.
         if file.volumes.len() > 1
             && disk.target.starts_with('/')
             && let Ok(top) = self.layers_below_path(system, &disk.target)

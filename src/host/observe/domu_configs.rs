@@ -1,4 +1,7 @@
 //! Reads the config files of domUs, with the toolstack that would start them.
+//!
+//! `xl` parses a config in a dry run of `xl create`. That takes a process for each file, so
+//! [`ConfigReader`] runs them in parallel and caches the results.
 
 use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
 use crate::core::plain_text;
@@ -55,6 +58,15 @@ impl ConfigText {
     }
 }
 
+/// The file, and what its plain text defines for `xm`.
+fn parse_xm_config(file: ConfigText) -> (ConfigText, Result<DomuConfig, ConfigError>) {
+    let config = xm_config::config(&plain_text::normalized_text(&file.bytes));
+    let config = config.ok_or_else(|| {
+        ConfigError::refused(&file.path, "there is no line like name = \"web\" in it")
+    });
+    (file, config)
+}
+
 /// Parses config files, and keeps the results by the digest of each file. A file is parsed again
 /// only if it has changed, or was not understood. Clones share the results.
 #[derive(Debug, Clone, Default)]
@@ -72,15 +84,9 @@ impl ConfigReader {
         files: Vec<ConfigText>,
     ) -> Vec<(ConfigText, Result<DomuConfig, ConfigError>)> {
         if toolstack == Toolstack::Xm {
-            let read = |file: ConfigText| {
-                let config = xm_config::config(&plain_text::normalized_text(&file.bytes));
-                let config = config.ok_or_else(|| {
-                    ConfigError::refused(&file.path, "there is no line like name = \"web\" in it")
-                });
-                (file, config)
-            };
-            return files.into_iter().map(read).collect();
+            return files.into_iter().map(parse_xm_config).collect();
         }
+        // Forget the failures, so that those files are tried again.
         self.0.borrow_mut().retain(|_, config| config.is_ok());
         // Files with the same contents are read once.
         let mut seen_digests = HashSet::new();

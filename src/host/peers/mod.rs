@@ -3,6 +3,9 @@
 //!
 //! The hosts of one question are asked in parallel, so those that are down cost one time limit
 //! together. A host that shows any sign of life no longer counts as dead.
+//!
+//! There are three kinds of question: for snapshots of certain domUs ([`Peers::ask_all`],
+//! [`Peers::ask_each`]), for inventories, and a *probe*, which only finds out whether a host is up.
 
 mod probe;
 pub(crate) mod signs_of_life;
@@ -49,7 +52,7 @@ pub(crate) struct Peers {
 /// Another host, and what it has shown so far.
 #[derive(Debug)]
 struct KnownPeer {
-    /// The name under which the host is contacted. A table may have an address.
+    /// The name under which the host is contacted. It may differ from the host's own name.
     address: HostName,
     /// The host's own name, once it has answered.
     name: Option<HostName>,
@@ -157,6 +160,8 @@ impl Peers {
             return;
         }
         let remotes = self.remotes(system, questions.iter().map(|(host, _)| host));
+        // A host gets several calls if its domUs do not fit into one request. For each call,
+        // `parts` has the index of its host, and the domUs that it asks about.
         let (mut calls, mut parts) = (Vec::new(), Vec::new());
         for (index, (remote, (_, domus))) in remotes.iter().zip(questions).enumerate() {
             for (call, part) in remote.snapshot_calls(domus) {
@@ -204,8 +209,10 @@ impl Peers {
         let mut outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS).into_iter();
         let mut answers = Vec::new();
         for remote in &remotes {
-            let parts = outputs.by_ref().take(scopes.len());
-            let parts = parts.map(|output| remote.parse_inventory(output));
+            // The outputs are in the order of the calls. Those of one host are merged into one
+            // inventory, or into its first error. Without scopes there is nothing to merge.
+            let outputs_of_host = outputs.by_ref().take(scopes.len());
+            let parts = outputs_of_host.map(|output| remote.parse_inventory(output));
             let Some(answer) = parts.reduce(|all, more| Ok(all?.merged_with(more?))) else {
                 continue;
             };

@@ -1,5 +1,9 @@
 //! The last probe of each dead host, which the processes of a `failover ALL` share.
 //!
+//! A *probe* is an attempt to reach a host that was declared dead. `failover ALL` starts many
+//! domUs, and the host may come back meanwhile, so each start needs a recent probe that found it
+//! silent. With this file a process can use the probe of another, and learns of any sign of life.
+//!
 //! Errors are only logged: a process that finds no recent probe here makes its own.
 
 use crate::core::failover::LastProbe;
@@ -20,8 +24,9 @@ pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
 }
 
 /// Starts an empty record for each of these hosts, in place of any earlier one. Probes and signs of
-/// life are noted only for hosts that have a record.
-pub(crate) fn begin(system: &dyn System, hosts: &[HostName], own_resources: &[ResourceName]) {
+/// life are noted only for hosts that have a record. `already_primary` are the resources that were
+/// Primary here before the `failover ALL`.
+pub(crate) fn begin(system: &dyn System, hosts: &[HostName], already_primary: &[ResourceName]) {
     update(system, |probes| {
         probes.retain(|probe| !has_host(hosts, &probe.host));
         for host in hosts {
@@ -29,7 +34,7 @@ pub(crate) fn begin(system: &dyn System, hosts: &[HostName], own_resources: &[Re
                 host: host.clone(),
                 last_silent_at: None,
                 has_responded: false,
-                already_primary_resources: own_resources.to_vec(),
+                already_primary_resources: already_primary.to_vec(),
             });
         }
     });
@@ -41,7 +46,7 @@ pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
     });
 }
 
-/// Notes that another probe has found these hosts silent.
+/// Notes that a probe, which `ended` at that time, has found these hosts silent.
 pub(crate) fn note_silence(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
     update(system, |probes| {
         for probe in probes

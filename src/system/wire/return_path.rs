@@ -1,8 +1,15 @@
-//! The answers of the target, from ssh to xl, and the receipts among them.
+//! On the source of a migration: copies what the target answers from ssh to `xl migrate`, and takes
+//! the receipts out of it.
 //!
-//! The thread that watches ssh copies them. It also runs the programs of the follower, and
-//! meanwhile the sending thread fetches its receipts itself. A stream that stood still would make
-//! the round longer, and the guest seem busier than it is.
+//! The target's `xl` prints a banner, and then nothing until it reports that it is ready. In
+//! between, our receiver there sends *receipts*, each for some bytes of the memory stream that have
+//! arrived. `xl` must not see them. They go to the thread that sends the stream, which waits for
+//! them.
+//!
+//! Normally the thread that watches ssh does the copying. But that thread also runs other programs,
+//! such as the one that sets the guest's cap, and meanwhile the sending thread copies for itself.
+//! Otherwise the stream would stand still, which makes the round longer, and the guest seem busier
+//! than it is.
 
 use crate::core::wire::receipts::ReceiptFilter;
 use crate::system::signals::is_readable;
@@ -22,29 +29,40 @@ pub(super) struct ReturnPath(Arc<Mutex<Option<OpenPath>>>);
 
 /// The two ends of a [`ReturnPath`] that is still open.
 struct OpenPath {
-    from: File,
-    to: File,
+    from_ssh: File,
+    to_xl: File,
+    /// How far the answers have come: in the banner, among the receipts, or past them.
     filter: ReceiptFilter,
     /// Takes the receipts to the sending thread. `None`: no more will come.
     receipt_sender: Option<Sender<u64>>,
+    /// How many bytes of the stream all receipts so far stand for.
     confirmed: u64,
 }
 
 impl ReturnPath {
-    pub(super) fn new(from: File, to: File, confirm: Option<Sender<u64>>) -> ReturnPath {
+    /// `receipt_sender` is `None` if the target sends no receipts. Then everything goes to xl.
+    pub(super) fn new(
+        from_ssh: File,
+        to_xl: File,
+        receipt_sender: Option<Sender<u64>>,
+    ) -> ReturnPath {
         ReturnPath(Arc::new(Mutex::new(Some(OpenPath {
-            from,
-            to,
+            from_ssh,
+            to_xl,
             filter: ReceiptFilter::Banner,
-            receipt_sender: confirm,
+            receipt_sender,
             confirmed: 0,
         }))))
     }
 
-    /// Copies what is there. Returns the bytes of all receipts so far, or `None` if it is closed.
+    /// Copies what ssh has delivered, without waiting for more. Returns how many bytes of the
+    /// stream are confirmed so far, or `None` if the path is closed.
     pub(super) fn forward_answers(&self) -> Option<u64> {
         let mut path = self.lock();
-        path.take_if(|path| !path.forward_answers());
+        let is_still_open = path.as_mut()?.forward_answers();
+        if !is_still_open {
+            *path = None;
+        }
         Some(path.as_ref()?.confirmed)
     }
 
@@ -70,8 +88,8 @@ impl OpenPath {
     /// Copies what is there. False: ssh or xl has closed its end.
     fn forward_answers(&mut self) -> bool {
         let mut buffer = [0; 4096];
-        while is_readable(iter::once(self.from.as_fd()), Duration::ZERO) == Ok(true) {
-            let Some(bytes) = read_some(&mut self.from, &mut buffer) else {
+        while is_readable(iter::once(self.from_ssh.as_fd()), Duration::ZERO) == Ok(true) {
+            let Some(bytes) = read_some(&mut self.from_ssh, &mut buffer) else {
                 return false;
             };
             let (answers, confirmed) = match &self.receipt_sender {
@@ -79,13 +97,13 @@ impl OpenPath {
                 None => (bytes.to_vec(), 0),
             };
             self.confirmed += confirmed;
-            if let Some(confirm) = &self.receipt_sender {
-                let _ = confirm.send(confirmed);
+            if let Some(sender) = &self.receipt_sender {
+                let _ = sender.send(confirmed);
             }
             if self.filter == ReceiptFilter::PastReceipts {
                 self.receipt_sender = None;
             }
-            if self.to.write_all(&answers).is_err() {
+            if self.to_xl.write_all(&answers).is_err() {
                 return false;
             }
         }

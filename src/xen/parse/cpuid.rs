@@ -1,8 +1,13 @@
-//! Reads `xen-cpuid -p`: for each policy a heading, and a line for each leaf that is not empty.
+//! Reads `xen-cpuid -p`, whose output tells whether the CPU of another host will do for a guest.
+//!
+//! A *policy* is the set of CPU features that a domain has, or the most that a kind of domain can
+//! get. Each has a heading, a line `leaf:subleaf -> eax:ebx:ecx:edx` for each CPUID leaf that is
+//! not empty, and a line `index -> value` for each model-specific register (MSR).
 //!
 //! ```text
 //! HVM Max policy: 53 leaves, 2 MSRs
 //!   00000007:00000000 -> 00000002:01880189:00000004:00000000
+//!   0000010a -> 400000000c000000
 //! ```
 
 use crate::core::cpu::{ARCH_CAPS, Cpuid, Leaf};
@@ -32,7 +37,8 @@ fn leaf(line: &str) -> Option<Leaf> {
     })
 }
 
-/// Parses a line of the policy's registers: `0000010a -> 400000000c000000`.
+/// Parses the line of the MSR `IA32_ARCH_CAPABILITIES`; `None` for any other line. Its 64 bits are
+/// stored like a leaf: the low half in eax, and the high half in edx.
 fn arch_caps(line: &str) -> Option<Leaf> {
     let (index, value) = line.split_once("->")?;
     let (high, low) = value.trim().split_at_checked(8)?;
@@ -44,6 +50,7 @@ fn arch_caps(line: &str) -> Option<Leaf> {
     })
 }
 
+/// Exactly `N` hexadecimal numbers with colons between them.
 fn numbers<const N: usize>(text: &str) -> Option<[u32; N]> {
     let numbers: Option<Vec<u32>> = text
         .trim()

@@ -1,5 +1,14 @@
-//! The checks before a cold move. Whatever could refuse the start on the target, or the start on
-//! the source after a failure, must refuse the move while the guest still runs.
+//! The checks before a cold move, which shuts the domU down on the source and starts it from a
+//! config file on the target. If that start fails, the *rollback* starts it on the source again.
+//!
+//! Whatever could refuse one of these two starts must refuse the move while the guest still runs.
+//! So the checks work on edited snapshots, which show the hosts as they will be then.
+//! [`objections`] runs them in this order:
+//!
+//! 1. The checks of a live migration, on the domU [`as_it_will_boot`].
+//! 2. Both hosts support cold moves, and their configs have the disks that the guest uses.
+//! 3. No host with a disk is absent, unless it is a third that can be disconnected for the move.
+//! 4. The gate would permit both starts.
 
 use crate::core::advice::Advice;
 use crate::core::asked::IfRequested;
@@ -35,24 +44,8 @@ pub(super) fn objections(
     target: &DomuSnapshot,
     migration: &Migration,
 ) -> Vec<Objection> {
-    // Only DRBD keeps both hosts from starting the domU, so it needs a disk on DRBD that both can
-    // use.
-    if source.running_domain().is_some()
-        && source.read_errors.is_empty()
-        && storage::all_resources_of(source.disks.iter().as_slice()).is_empty()
-    {
-        if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
-            let advice = storage::own_resource_advice();
-            return vec![Objection::new(Check::Disks, disk.why_local(), advice).unignorable()];
-        }
-        let what = msg!(
-            "{} has no disk on DRBD, so nothing would keep it from starting twice",
-            source.domu
-        );
-        let advice = Advice::Do(msg!(
-            "If both hosts share its disks, migrate it live with --ignore disks."
-        ));
-        return vec![Objection::new(Check::Disks, what, advice).unignorable()];
+    if let Some(objection) = no_drbd_disk_objection(source) {
+        return vec![objection];
     }
     // The checks of a live migration are made on the domU as it will boot, and those about copying
     // its memory are dropped.
@@ -72,11 +65,7 @@ pub(super) fn objections(
     }
     checks.check_configs_can_boot(source, target);
     checks.check_no_new_shared_disk(source, target);
-    if checks
-        .objections
-        .iter()
-        .all(|objection| objection.check != Check::Drbd)
-    {
+    if !checks.has_objection_of(Check::Drbd) {
         checks.check_absent_hosts(source, target);
     }
     // The gate is asked only if nothing serious was found. It would repeat what is wrong with the
@@ -84,14 +73,34 @@ pub(super) fn objections(
     if checks.objections.iter().all(Objection::can_be_ignored) {
         checks.check_both_starts(source, target);
     }
-    if checks
-        .objections
-        .iter()
-        .all(|objection| objection.check != Check::Config)
-    {
+    if !checks.has_objection_of(Check::Config) {
         checks.check_config_differences(target);
     }
     checks.objections
+}
+
+/// The objection if a running domU has no disk on DRBD that both hosts can use. Only DRBD keeps the
+/// two from both starting it.
+fn no_drbd_disk_objection(source: &DomuSnapshot) -> Option<Objection> {
+    let is_known_to_have_none = source.running_domain().is_some()
+        && source.read_errors.is_empty()
+        && storage::all_resources_of(source.disks.iter().as_slice()).is_empty();
+    if !is_known_to_have_none {
+        return None;
+    }
+    // A disk with a `stack` does lie on DRBD, but through layers that tie it to one host.
+    if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
+        let advice = storage::own_resource_advice();
+        return Some(Objection::new(Check::Disks, disk.why_local(), advice).unignorable());
+    }
+    let what = msg!(
+        "{} has no disk on DRBD, so nothing would keep it from starting twice",
+        source.domu
+    );
+    let advice = Advice::Do(msg!(
+        "If both hosts share its disks, migrate it live with --ignore disks."
+    ));
+    Some(Objection::new(Check::Disks, what, advice).unignorable())
 }
 
 /// Sets `can_move_cold` in the objections to a live migration, if a cold move would pass all
@@ -154,6 +163,7 @@ pub(super) fn as_it_will_boot(
     let mut booted = source.clone();
     // The Xen that builds the domain decides how large its page tables are.
     booted.xen_version.clone_from(&target.xen_version);
+    // What the guest needs of a host comes from the config, and so do its new local disks.
     if let Some(boot) = owner.config_requirements() {
         if owner.toolstack == Toolstack::Xl {
             booted.needs = boot.needs.clone();
@@ -210,7 +220,23 @@ fn config_owner<'a>(
     }
 }
 
+/// One of the two starts that a cold move may need, as the gate is asked about it beforehand.
+struct ForeseenStart<'a> {
+    /// The host that would start the domU.
+    host: &'a DomuSnapshot,
+    /// The other end of the move.
+    partner: &'a DomuSnapshot,
+    disks: &'a [DiskSnapshot],
+    /// What the state file of `host` will say of the domU.
+    entry: &'a StateEntry,
+    cause: StartCause,
+}
+
 impl Checks<'_> {
+    fn has_objection_of(&self, check: Check) -> bool {
+        self.objections.iter().any(|found| found.check == check)
+    }
+
     /// Checks that both hosts have a version that knows cold moves, and that the domU is not marked
     /// as stopped on either.
     fn check_cold_move_support(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
@@ -260,8 +286,8 @@ impl Checks<'_> {
     }
 
     /// Checks that both hosts have a config that can start the domU. Only DRBD keeps the two hosts
-    /// from both starting the domU, so each config needs all disks in use. Without one it would
-    /// also boot on old data. That cannot be ignored.
+    /// from both starting the domU, so each config needs all disks in use. A config that lacks
+    /// one could also boot the guest on old data. So `--ignore` does not apply.
     fn check_configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         if source.config.is_known_absent() {
             let what = msg!("{} has no config file for {}", source.host, source.domu);
@@ -276,10 +302,7 @@ impl Checks<'_> {
         }
         for host in hosts {
             let Some(config) = host.config.found() else {
-                let is_reported = self
-                    .objections
-                    .iter()
-                    .any(|other| other.check == Check::Config);
+                let is_reported = self.has_objection_of(Check::Config);
                 if !is_reported && let Some(source_config) = source.config.found() {
                     let objection =
                         precheck::no_config_objection(source, source_config, &host.host);
@@ -319,13 +342,14 @@ impl Checks<'_> {
     fn check_absent_hosts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let with_absent_thirds = thirds::resources_to_disconnect(source, target);
         for resource in &source.replicas {
+            if with_absent_thirds.contains(&resource.replica.resource) {
+                continue;
+            }
             let links = resource.links();
             let absent = links
                 .iter()
                 .find(|link| !link.is_connected() && !link.is_diskless);
-            if let Some(link) =
-                absent.filter(|_| !with_absent_thirds.contains(&resource.replica.resource))
-            {
+            if let Some(link) = absent {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
                     resource.replica.resource,
@@ -349,21 +373,7 @@ impl Checks<'_> {
             home: Some(leaving.home.clone().unwrap_or_else(|| source.host.clone())),
             ..leaving.clone()
         };
-        // The target as it will be when the source has demoted the disks.
-        let mut released = target.clone();
-        for resource in &mut released.replicas {
-            for peer in &mut resource.replica.peers {
-                let is_source =
-                    DrbdLink::of(peer, Some(&resource.configured)).is_to_partner(&source.host);
-                if is_source
-                    && leaving
-                        .resources_to_restore
-                        .contains(&resource.replica.resource)
-                {
-                    peer.role = Role::Secondary;
-                }
-            }
-        }
+        let target_after_shutdown = with_source_demoted(target, source, &leaving);
         // The host that does not run this command must also accept the request for its part of the
         // move.
         self.objections.extend(if self.migration.is_reverse {
@@ -372,46 +382,70 @@ impl Checks<'_> {
             permission::refusal_to_boot(source, target, self.migration)
         });
         let in_use = source.disks.iter().as_slice();
-        let disks = config_disks(config_owner(source, target, self.migration)).unwrap_or(in_use);
+        let owner = config_owner(source, target, self.migration);
         let with_absent_thirds = thirds::resources_to_disconnect(source, target);
-        let arrival = StartCause::ColdArrival;
-        if self.check_start(
-            &released,
-            source,
-            disks,
-            &arriving,
-            arrival,
-            &with_absent_thirds,
-        ) {
-            let disks = config_disks(source).unwrap_or(in_use);
-            self.check_start(
-                source,
-                target,
-                disks,
-                &leaving,
-                StartCause::ColdRollback,
-                &with_absent_thirds,
-            );
+        let arrival = ForeseenStart {
+            host: &target_after_shutdown,
+            partner: source,
+            disks: config_disks(owner).unwrap_or(in_use),
+            entry: &arriving,
+            cause: StartCause::ColdArrival,
+        };
+        if let Some(objection) = arrival.objection(&with_absent_thirds) {
+            self.objections.push(objection);
+            return;
+        }
+        let rollback = ForeseenStart {
+            host: source,
+            partner: target,
+            disks: config_disks(source).unwrap_or(in_use),
+            entry: &leaving,
+            cause: StartCause::ColdRollback,
+        };
+        self.objections
+            .extend(rollback.objection(&with_absent_thirds));
+    }
+}
+
+/// The target as it will be when the source has demoted the resources of its entry `leaving`.
+fn with_source_demoted(
+    target: &DomuSnapshot,
+    source: &DomuSnapshot,
+    leaving: &StateEntry,
+) -> DomuSnapshot {
+    let mut target = target.clone();
+    for resource in &mut target.replicas {
+        let name = &resource.replica.resource;
+        if !leaving.resources_to_restore.contains(name) {
+            continue;
+        }
+        for peer in &mut resource.replica.peers {
+            if DrbdLink::of(peer, Some(&resource.configured)).is_to_partner(&source.host) {
+                peer.role = Role::Secondary;
+            }
         }
     }
+    target
+}
 
-    /// Asks the gate whether `host` could start the domU after its shutdown, and returns the
-    /// answer. Adds an objection if not.
-    fn check_start(
-        &mut self,
-        host: &DomuSnapshot,
-        partner: &DomuSnapshot,
-        disks: &[DiskSnapshot],
-        entry: &StateEntry,
-        cause: StartCause,
-        with_absent_thirds: &[ResourceName],
-    ) -> bool {
+impl ForeseenStart<'_> {
+    /// The objection if the gate would refuse this start after the shutdown. On the resources
+    /// `with_absent_thirds`, the absent hosts will have been disconnected by then.
+    fn objection(&self, with_absent_thirds: &[ResourceName]) -> Option<Objection> {
+        let ForeseenStart {
+            host,
+            partner,
+            disks,
+            entry,
+            cause,
+        } = *self;
         let mut own = host.replicas.clone();
         for resource in &mut own {
             if with_absent_thirds.contains(&resource.replica.resource) {
                 resource.disconnect_absent_thirds(&entry.host);
             }
         }
+        // The config may name any resource, so the gate gets all that the snapshot has.
         let others = host
             .config_requirements()
             .into_iter()
@@ -458,7 +492,7 @@ impl Checks<'_> {
             },
         });
         let Err(decision) = permit else {
-            return true;
+            return None;
         };
         let evidence = decision.evidence();
         let what = msg!(
@@ -475,13 +509,13 @@ impl Checks<'_> {
             Some(advice) => advice.on(&host.host),
             None => fix_that(),
         };
-        self.add_objection(Check::Drbd, what, advice);
-        false
+        Some(Objection::new(Check::Drbd, what, advice))
     }
 }
 
 /// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have, or
-/// does not let it write to.
+/// does not let it write to. `host` is the source or the target. Each disk is named as a message
+/// shows it: a shared one by its path, any other by its resource.
 fn disks_missing_in_config(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -491,7 +525,10 @@ fn disks_missing_in_config(
         target.config.found().is_some() && configs::difference(source, target).is_none();
     // If `host` has not reported the disks of its config, those of an equal config on the target
     // will do.
-    let disks = config_disks(host).or_else(|| config_disks(target).filter(|_| are_configs_equal));
+    let disks = match config_disks(host) {
+        None if are_configs_equal => config_disks(target),
+        reported => reported,
+    };
     let settings = host
         .config
         .found()
@@ -514,8 +551,9 @@ fn disks_missing_in_config(
         };
         let is_usable = match disks {
             Some(disks) => {
-                let enough = disks.iter().filter(|disk| disk.writable || !used.writable);
-                resources_of(enough).contains(&resource)
+                let with_enough_access =
+                    disks.iter().filter(|disk| disk.writable || !used.writable);
+                resources_of(with_enough_access).contains(&resource)
             }
             None => settings.is_some_and(|settings| settings.has_disk(&used.target)),
         };

@@ -1,5 +1,9 @@
 //! Decides from the snapshots of both hosts whether a migration may begin. A failed check becomes
 //! an [`Objection`]. All checks are made, so that all failed ones are printed at once.
+//!
+//! [`objections`] is the entry point. In the checks, `here` is the source of the migration and
+//! `there` is its target, whichever host runs the command. The submodules have the checks, and this
+//! file has their names, and the rules of `--ignore`.
 
 mod cold;
 mod guest;
@@ -25,7 +29,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// One of the checks before a migration. `--json` and `--ignore` use their names
-/// ([`fmt::Display`]).
+/// ([`fmt::Display`]). `Check::ALL` says what each of them expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
     Domu,
@@ -50,47 +54,93 @@ pub enum Check {
     Files,
 }
 
+/// Whose snapshots it takes to make a check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SnapshotsNeeded {
+    Source,
+    Both,
+}
+
 impl Check {
-    /// Each check, with the text that `--json` calls `expected`, and whether it needs the target's
-    /// snapshot.
-    const ALL: [(Check, &str, bool); 17] = [
+    /// Each check, with the text that `--json` calls `expected`, and the snapshots that it needs.
+    const ALL: [(Check, &str, SnapshotsNeeded); 17] = [
         (
             Check::Domu,
             "a running domU with an entry in migrate-tab.txt",
-            false,
+            SnapshotsNeeded::Source,
         ),
-        (Check::Interrupted, "no interrupted migration", false),
-        (Check::Host, "a reachable peer", true),
-        (Check::Protocol, "the same version on both hosts", true),
-        (Check::Toolstack, "the same toolstack on both hosts", true),
-        (Check::Busy, "no other command for the domU", false),
-        (Check::Name, "no copy of the domU on the target", true),
+        (
+            Check::Interrupted,
+            "no interrupted migration",
+            SnapshotsNeeded::Source,
+        ),
+        (Check::Host, "a reachable peer", SnapshotsNeeded::Both),
+        (
+            Check::Protocol,
+            "the same version on both hosts",
+            SnapshotsNeeded::Both,
+        ),
+        (
+            Check::Toolstack,
+            "the same toolstack on both hosts",
+            SnapshotsNeeded::Both,
+        ),
+        (
+            Check::Busy,
+            "no other command for the domU",
+            SnapshotsNeeded::Source,
+        ),
+        (
+            Check::Name,
+            "no copy of the domU on the target",
+            SnapshotsNeeded::Both,
+        ),
         (
             Check::Drbd,
             "every disk connected and UpToDate on both hosts",
-            false,
+            SnapshotsNeeded::Source,
         ),
         (
             Check::DualPrimary,
             "DRBD options that allow dual-primary mode",
-            false,
+            SnapshotsNeeded::Source,
         ),
         (
             Check::Versions,
             "the same Xen on the target, or a newer one",
-            true,
+            SnapshotsNeeded::Both,
         ),
-        (Check::Memory, "enough free memory on the target", true),
-        (Check::Config, "the same config on both hosts", true),
+        (
+            Check::Memory,
+            "enough free memory on the target",
+            SnapshotsNeeded::Both,
+        ),
+        (
+            Check::Config,
+            "the same config on both hosts",
+            SnapshotsNeeded::Both,
+        ),
         (
             Check::Bridges,
             "every bridge of the domU on the target",
-            true,
+            SnapshotsNeeded::Both,
         ),
-        (Check::Disks, "every disk on DRBD", false),
-        (Check::Cpu, "a CPU with all that the domU booted with", true),
-        (Check::Devices, "no tie to the hardware of its host", false),
-        (Check::Files, "every image and device on the target", true),
+        (Check::Disks, "every disk on DRBD", SnapshotsNeeded::Source),
+        (
+            Check::Cpu,
+            "a CPU with all that the domU booted with",
+            SnapshotsNeeded::Both,
+        ),
+        (
+            Check::Devices,
+            "no tie to the hardware of its host",
+            SnapshotsNeeded::Source,
+        ),
+        (
+            Check::Files,
+            "every image and device on the target",
+            SnapshotsNeeded::Both,
+        ),
     ];
 
     /// The checks that `--ignore` accepts. Without them the migration may fail, or the domU may
@@ -121,6 +171,8 @@ impl Check {
     }
 }
 
+/// The name in `--json` and `--ignore`. Programs read it, so it stays as it is even where the
+/// variant has a plainer name.
 impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -220,9 +272,9 @@ pub(crate) fn objections(
     migration: &Migration,
     ignored: &[Check],
 ) -> Vec<Objection> {
-    let ignored = ignored_checks(here, there, ignored);
+    let all_ignored = ignored_checks(here, there, ignored);
     let mut found = all_objections(here, there, migration);
-    found.retain(|o| !o.is_ignored(&ignored));
+    found.retain(|o| !o.is_ignored(&all_ignored));
     found
 }
 
@@ -298,7 +350,7 @@ impl<'a> Checks<'a> {
 /// ignored ones.
 pub(crate) fn passed_checks(there: Option<&DomuSnapshot>, ignored: &[Check]) -> Vec<Check> {
     let all = Check::ALL.into_iter();
-    let made = all.filter(|(_, _, needs_target)| there.is_some() || !needs_target);
+    let made = all.filter(|(_, _, needed)| there.is_some() || *needed == SnapshotsNeeded::Source);
     made.map(|(check, ..)| check)
         .filter(|check| !ignored.contains(check))
         .collect()
@@ -365,6 +417,7 @@ pub(crate) fn no_config_objection(
 }
 
 /// The objection that `migrate2` on the host that has the domU would not send it to `us`.
+/// This is for `reverse`, so `there` is the source, and `us` the target.
 pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
     if there.has_unfinished_migration() || there.may_be_fetched_by(us) {
         return None;
