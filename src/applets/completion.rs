@@ -1,5 +1,8 @@
-//! Completion in the shell. The names come from files of this host, so that TAB runs no program and
-//! asks no peer.
+//! Completion in the shell. On TAB, the shell runs this program with the words typed so far, after
+//! a `--`, and `clap_complete` prints the candidates for the last one. This module adds the names
+//! of domUs and hosts to those candidates.
+//!
+//! The names come from files of this host, so that TAB runs no other program and asks no peer.
 
 use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
 use crate::cli::xen_migrate::XenMigrateCli;
@@ -39,7 +42,8 @@ pub(crate) fn complete(system: &dyn System, applet: &str, argv: &[String]) {
         .try_complete(argv, std::env::current_dir().ok().as_deref());
 }
 
-/// The `--root` in a command line that is being typed, which clap cannot parse yet.
+/// The value of `--root DIR` or `--root=DIR` in the words after `--`. They are a command line that
+/// is still being typed, so clap cannot parse them.
 pub(crate) fn root_option_in(argv: &[String]) -> Option<String> {
     let mut typed = argv.iter().skip_while(|word| *word != "--");
     while let Some(word) = typed.next() {
@@ -57,17 +61,14 @@ pub(crate) fn root_option_in(argv: &[String]) -> Option<String> {
 fn names_for_migrate(system: &dyn System) -> CompletionNames {
     let read = |path: &str| system.read(Path::new(path)).unwrap_or_default();
     let table = migrate_tab::parse(&plain_text::normalized_text(&read(migrate_tab::PATH)));
-    let status = status_file::parse(&plain_text::normalized_text(&read(status_file::PATH)));
+    let state_file = status_file::parse(&plain_text::normalized_text(&read(status_file::PATH)));
     let mut names = CompletionNames::default();
     for entry in table.entries {
         names.domus.push(entry.domu.to_string());
         let hosts = entry.hosts.iter().map(HostName::to_string);
         names.hosts.extend(hosts);
     }
-    for state_entry in status
-        .map(|status| status.state_entries)
-        .unwrap_or_default()
-    {
+    for state_entry in state_file.unwrap_or_default().state_entries {
         names.domus.push(state_entry.domu.to_string());
         names.hosts.push(state_entry.host.to_string());
     }
@@ -82,7 +83,8 @@ fn names_for_migrate(system: &dyn System) -> CompletionNames {
     names
 }
 
-/// The domUs by the names of the config files in /etc/xen/drbd-auto.
+/// The domUs by the names of the config files in /etc/xen/drbd-auto, and the same hosts as for
+/// `xen-migrate`.
 fn names_for_autostart(system: &dyn System) -> CompletionNames {
     let files = autostart_files::config_file_names(system).unwrap_or_default();
     let stem = |file: &String| Some(Path::new(file).file_stem()?.to_string_lossy().into_owned());
@@ -95,6 +97,7 @@ fn names_for_autostart(system: &dyn System) -> CompletionNames {
 /// Adds the names as candidates to a command and its verbs. Options are hidden unless one is being
 /// typed (`wants_options`), so that only names and verbs are offered.
 fn with_names(command: Command, names: &CompletionNames, wants_options: bool) -> Command {
+    // `migrate2` is what a peer runs over ssh, so it is not offered.
     let hidden = command.get_name() == "migrate2" || command.is_hide_set();
     command
         .hide(hidden)

@@ -1,4 +1,5 @@
-//! Keeps the pause between the starts of two domUs.
+//! Spaces out the starts of `xen-drbd-auto`: after it has started one domU, it waits for the
+//! configured pause before it starts the next.
 
 use crate::core::settings::SettingsFile;
 use crate::host::context::Context;
@@ -30,12 +31,16 @@ impl StartPause {
         self.last_start = Some(context.system.clock());
     }
 
-    /// Waits until the next domU may be started.
+    /// Waits for what is left of the pause since the last start.
     pub(crate) fn wait(&mut self, context: Context<'_>) {
-        let Some(last_start) = self.last_start.take().filter(|_| self.is_set()) else {
+        let Some(last_start) = self.last_start.take() else {
             return;
         };
+        if !self.is_set() {
+            return;
+        }
         let system = context.system;
+        // Tell systemd that this process is alive before it sleeps.
         system.notify_service_manager("WATCHDOG=1");
         context.sleep((last_start + self.length).saturating_sub(system.clock()));
     }

@@ -2,6 +2,13 @@
 //!
 //! A [`DomuSnapshot`] is plain data: hosts exchange it as JSON, and the decisions of
 //! [`crate::core::migration`] take two of them and nothing else.
+//!
+//! Its main parts are the domU's domains ([`DomainSnapshot`]), its disks ([`DiskSnapshot`]), the
+//! DRBD resources below them ([`ResourceSnapshot`]) and its config file ([`ConfigSnapshot`]). In
+//! the comments, "here" is the host that the snapshot describes.
+//!
+//! A peer can be asked for a short answer, which leaves out the fields of type [`IfRequested`].
+//! `#[serde(rename)]` keeps the keys that released versions use.
 
 use crate::core::advice::Advice;
 use crate::core::asked::IfRequested;
@@ -32,7 +39,7 @@ pub const PROTOCOL: u32 = 1;
 /// What one host shows of one domU at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuSnapshot {
-    /// [`PROTOCOL`] of the program there.
+    /// [`PROTOCOL`] of the program on this host.
     pub protocol: u32,
     /// The version of xen-drbd.
     pub version: String,
@@ -69,19 +76,21 @@ pub struct DomuSnapshot {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "guests_apart")]
     pub guests_while_disconnected: BTreeMap<ResourceName, Vec<DomuName>>,
-    /// The domUs here that may write to its shared disks. A host that is about to start the domU is
-    /// sent all users of disks.
+    /// The domUs here that may write to this domU's shared disks. In the answer to a host that is
+    /// about to start the domU, it has the users of all disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disk_users: Vec<storage::DiskUser>,
     /// The toolstack has not reported the disks of some domU.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_disks: bool,
-    /// For a host that is about to start it: the resources with two Primaries that have blocks out
-    /// of sync. Without the domU's config, this host cannot tell which of them matter.
+    /// The resources with two Primaries that have blocks out of sync, for a host that is about to
+    /// start the domU. Without the domU's config, this host cannot tell which of them matter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_replicas: Vec<ResourceSnapshot>,
+    /// The version of DRBD, if it is known.
     #[serde(rename = "generation")]
     pub major_version: Option<DrbdVersion>,
+    /// The domU's config file. `None`: the host has none.
     #[serde(default)]
     pub config: IfRequested<Option<ConfigSnapshot>>,
     /// Resources of the domU that another running domU uses, by that domU's config.
@@ -125,11 +134,12 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
-    /// The hosts that count as dead on this host, for those of the domU's disks that a third host
-    /// has as well.
+    /// The hosts that count as dead here. It covers only those of the domU's disks that a third
+    /// host has as well.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
-    /// For those same disks: each absent host that the disk's metadata shows it to be ahead of.
+    /// For the same disks: pairs of a resource and an absent host, where the metadata shows that
+    /// the replica here is ahead of that host's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead_of")]
     pub ahead_of_absent_hosts: Vec<(ResourceName, HostName)>,
@@ -141,10 +151,11 @@ pub struct DomuSnapshot {
     /// The notes that the host keeps about the domU. `None`: an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<DomuNotes>,
-    /// The abandoned data in these notes that a disk here holds again.
+    /// Data that `notes` records as abandoned, and that a disk here holds again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<AbandonedData>,
-    /// This host is its home and has run it since the boot, and it has ended without a migration.
+    /// The domU has run here, at its home, since the host booted, and has ended without a
+    /// migration.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_shut_down: bool,
     /// What the running domain needs on another host.
@@ -361,8 +372,8 @@ pub(crate) fn may_fetch_by_files(
 }
 
 impl DomuSnapshot {
-    /// Completes a snapshot that a peer has sent. A short answer has no version of Xen, and empty
-    /// values in place of what was not inspected, which become [`Asked::NotRequested`].
+    /// Marks what a peer has left out of a short answer as [`IfRequested::NotRequested`]. The peer
+    /// sends empty values for those fields. A short answer is recognised by its empty Xen version.
     pub(crate) fn with_omitted_fields_marked(mut self) -> DomuSnapshot {
         if self.xen_version.is_empty() {
             self.disks.treat_empty_as_not_requested();
@@ -375,9 +386,9 @@ impl DomuSnapshot {
 
     /// Whether nothing was left out that the checks before a migration need.
     pub(crate) fn is_complete(&self) -> bool {
-        let is_shared_known =
+        let are_other_users_known =
             self.resources_used_by_others.known().is_some() || self.domains.is_empty();
-        self.disks.known().is_some() && self.config.known().is_some() && is_shared_known
+        self.disks.known().is_some() && self.config.known().is_some() && are_other_users_known
     }
 
     /// The host to which the domU went, by the state file.
@@ -430,7 +441,10 @@ impl DomuSnapshot {
         let files = || self.all_replicas().map(|resource| &resource.configured);
         let hosts: Vec<&String> = files().flat_map(ResourceConfig::hosts).collect();
         let is_known = files().any(|file| file.has_host(name));
-        did_you_mean(name.as_str(), &hosts).filter(|_| !is_known)
+        if is_known {
+            return None;
+        }
+        did_you_mean(name.as_str(), &hosts)
     }
 
     /// What a start from the domU's config on this host would use, if that is known.
@@ -438,11 +452,11 @@ impl DomuSnapshot {
         self.config.found()?.requirements.as_ref()
     }
 
-    /// The resources that it uses, and those that only its config has.
+    /// The domU's own resources, followed by those that only its config file names.
     pub(crate) fn resources_with_those_of_config(&self) -> Vec<ResourceName> {
         let of_config = self
             .config_requirements()
-            .map(|boot| resources_of(&boot.disks));
+            .map(|requirements| resources_of(&requirements.disks));
         let all = self.resources().chain(of_config.unwrap_or_default());
         unique(all.cloned())
     }
@@ -479,16 +493,19 @@ impl DomuSnapshot {
         storage::shared_resources_of(&self.disks)
     }
 
-    /// Why a running domU is left out although it is on DRBD: only one host at a time can use its
-    /// disks. `None` for any other domU.
+    /// Why xen-drbd does not manage a running domU although it is on DRBD: only one host at a time
+    /// can use its disks. `None` for any other domU.
     pub(crate) fn why_tied_to_this_host(&self) -> Option<Message> {
         let disks = self.disks.iter().as_slice();
         let runs_on_drbd =
             self.running_domain().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
-        storage::why_unmanaged(disks).filter(|_| runs_on_drbd)
+        if !runs_on_drbd {
+            return None;
+        }
+        storage::why_unmanaged(disks)
     }
 
-    /// See [`storage::is_shared_only`].
+    /// Whether the domU is on a shared resource, or may be, and writes to no resource of its own.
     pub(crate) fn is_shared_only(&self) -> bool {
         storage::is_shared_only(self.disks.iter().as_slice())
     }
@@ -497,9 +514,9 @@ impl DomuSnapshot {
         self.replicas.iter().map(|r| &r.replica.resource)
     }
 
-    /// Whether `host` may fetch the domU: it came from there, or the entry here names that host. If
-    /// no file here knows the domU, it was started here by a failover or at boot: then its home is
-    /// a host that has all of its disks.
+    /// Whether `host` may fetch the domU: it came from there, or the table entry here names that
+    /// host. If no file here knows the domU, it was started here by a failover or at boot. Then any
+    /// host that has all of its disks may be its home, and may fetch it.
     pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
         let by_files =
             may_fetch_by_files(self.table_hosts.as_deref(), self.state_entry.as_ref(), host);
@@ -524,10 +541,9 @@ impl DomuSnapshot {
                     && config_there.digest != config_here.digest
             }
         };
-        let mut disks = self.resources().peekable();
-        let is_on_drbd = disks.peek().is_some() || !self.shared_replicas.is_empty();
+        let is_on_drbd = !self.replicas.is_empty() || !self.shared_replicas.is_empty();
         let mut shared = self.shared_replicas.iter();
-        let has_disks = disks.all(|name| there.replica(name).is_some())
+        let has_disks = self.resources().all(|name| there.replica(name).is_some())
             && shared.all(|resource| resource.configured.has_host(&there.host));
         let is_xl = [self.toolstack, there.toolstack] == [Toolstack::Xl; 2];
         is_needed
@@ -549,9 +565,9 @@ impl DomuSnapshot {
                 .filter_map(|name| name.parse().ok())
                 .collect()
         };
-        let mut disks = self.all_replicas().map(hosts_with_disk);
-        let mut hosts = disks.next().unwrap_or_default();
-        for others in disks {
+        let mut hosts_per_disk = self.all_replicas().map(hosts_with_disk);
+        let mut hosts = hosts_per_disk.next().unwrap_or_default();
+        for others in hosts_per_disk {
             hosts.retain(|host| others.iter().any(|other| other.same_host(host)));
         }
         hosts

@@ -3,7 +3,15 @@
 //!
 //! It looks like the table: `domU  state  host  since  [key=value…]`. Its header explains it, and
 //! its last line proves that the file is complete. A domU without an entry is at home, and nothing
-//! is left to do for it.
+//! is left to do for it. Without the explanations in its header, a file looks like this:
+//!
+//! ```text
+//! # version 1
+//! # record of alpha
+//! web   away     beta  2026-11-23T01:02:03Z
+//! mail  leaving  beta  2026-11-23T01:05:00Z open=r1
+//! # EOF rows=2
+//! ```
 
 use crate::core::file_error::Fault;
 use crate::core::message::Message;
@@ -46,6 +54,7 @@ pub enum MigrationState {
 }
 
 impl MigrationState {
+    /// Each state with its word in the file.
     pub const ALL: [(MigrationState, &'static str); 7] = [
         (MigrationState::Leaving, "leaving"),
         (MigrationState::Away, "away"),
@@ -94,7 +103,8 @@ impl fmt::Display for Moment {
     /// Formats the time as RFC 3339, in UTC.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // RFC 3339 ends with the year 9999.
-        let time = UNIX_EPOCH + Duration::from_secs(self.0.min(253_402_300_799));
+        const END_OF_YEAR_9999: u64 = 253_402_300_799;
+        let time = UNIX_EPOCH + Duration::from_secs(self.0.min(END_OF_YEAR_9999));
         f.pad(&humantime::format_rfc3339_seconds(time).to_string())
     }
 }
@@ -269,8 +279,8 @@ impl StateFile {
     }
 }
 
-/// Parses the state file. Any fault fails all of it: a part of the file would permit what the rest
-/// forbids.
+/// Parses the state file. One fault fails the whole file: a domU whose entry was skipped would seem
+/// to be at home, and could be started a second time.
 pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
     let mut status_file = StateFile::default();
     // 0: a file without a version line, written by hand or by an old script.
@@ -289,6 +299,7 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
         if let Some(comment) = line.strip_prefix('#') {
             let comment = comment.trim();
             if let Some(word) = comment.strip_prefix("version ") {
+                // A version that is no number counts as a newer one.
                 version = word.trim().parse().unwrap_or(u32::MAX);
                 if version > VERSION {
                     let what = format!("format version {word}, written by a newer xen-migrate");
@@ -338,7 +349,7 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
     }
 }
 
-/// Parses one line of the state file.
+/// Parses one entry, `DOMU STATE HOST SINCE [key=value…]`. `None` if any word is not understood.
 fn parse_state_entry(line: &str) -> Option<StateEntry> {
     let mut words = line.split_whitespace();
     let domu = words.next()?.parse().ok()?;

@@ -7,7 +7,8 @@ use crate::xen::{self, MonitorState};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// One `xl` process. It makes all calls for a reboot, or for a start with pygrub.
+/// One `xl` process. During a reboot, or a start with pygrub, the same `xl` calls the script
+/// several times, so its identity shows which calls belong together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct XlProcess {
     pid: u32,
@@ -23,37 +24,40 @@ impl XlProcess {
         XlProcess::with_pid(system, this.parent)
     }
 
+    /// The process with this pid, if it is an `xl` and no zombie.
     fn with_pid(system: &dyn System, pid: u32) -> Option<XlProcess> {
         let process = Process::parse(&read_text_or_empty(system, &format!("/proc/{pid}/stat")))?;
         let started = process.started;
         (process.name == "xl" && process.state != 'Z').then_some(XlProcess { pid, started })
     }
 
+    /// Whether this `xl` monitors a domU, and is restarting it because the guest reboots.
     pub(super) fn is_restarting(self, system: &dyn System) -> bool {
         xen::monitor_state(system, self.pid) == Some(MonitorState::Restarting)
     }
 
-    /// Whether it may still attach a disk. After a reboot it lives on, and waits for the new
-    /// domain.
+    /// Whether this `xl` may still attach a disk. It will not if it has ended, or if it only waits:
+    /// after a reboot it lives on as the monitor of the new domain.
     pub(super) fn may_still_attach(self, system: &dyn System) -> bool {
         XlProcess::with_pid(system, self.pid) == Some(self)
             && xen::monitor_state(system, self.pid) != Some(MonitorState::Waiting)
     }
 }
 
-/// Whether another host is connected to xend's relocation server. xend gives an arriving domain no
-/// special name.
+/// Whether another host is connected to xend's relocation server. That is the sign of a migration
+/// to this host, because xend gives an arriving domain no special name.
 pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
     let config = read_text_or_empty(system, "/etc/xen/xend-config.sxp");
     let ports = [
         xend_port(&config, "(xend-relocation-port").unwrap_or(8002),
         xend_port(&config, "(xend-relocation-ssl-port").unwrap_or(8003),
     ];
-    let ports = ports.map(|port| format!(":{port:04X}"));
+    // /proc/net/tcp has the ports in hex, at the end of each address.
+    let address_endings = ports.map(|port| format!(":{port:04X}"));
     for line in read_text_or_empty(system, "/proc/net/tcp").lines() {
         // The columns are: number, local address, remote address, state. 01 is ESTABLISHED.
         if let [_, local, _, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
-            && ports.iter().any(|port| local.ends_with(port))
+            && address_endings.iter().any(|ending| local.ends_with(ending))
         {
             return true;
         }
@@ -61,6 +65,7 @@ pub(super) fn xend_is_receiving(system: &dyn System) -> bool {
     false
 }
 
+/// The port in a line such as `(xend-relocation-port 8002)`. `key` includes the opening bracket.
 fn xend_port(config: &str, key: &str) -> Option<u16> {
     let rest = config.lines().find_map(|l| l.trim().strip_prefix(key))?;
     rest.split(')').next()?.trim().parse().ok()

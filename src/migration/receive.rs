@@ -1,13 +1,19 @@
 //! The target's side of `xl migrate`: `migrate2 … receive`.
 //!
-//! It relays the data between the two `xl` and holds it back twice:
+//! After the memory, the two `xl` exchange two messages: the target's says "ready", and the
+//! source's answers with the permission to run the domU. Until it hears "ready", the source resumes
+//! the domU if anything fails.
+//!
+//! This process relays the data between the two `xl`, and holds it back twice:
 //!
 //! * When the memory is complete, it promotes the disks that nobody else promotes. Earlier, both
 //!   hosts could write to them during the whole copy.
 //! * Before `xl` on the source hears "ready", all disks must be Primary here. If they are not, the
 //!   source never hears it, and the domU goes on there.
 //!
-//! Its lock shows other commands that the domU is being received.
+//! [`admit`] checks the request and takes a lock, which shows other commands that the domU is being
+//! received. [`relay`] runs `xl`, and calls [`Receiver::on_stage`] at each stage of the stream.
+//! After a failure, [`FailedReceive`] demotes what was promoted.
 
 use crate::core::action::{Action, ReceiveChecks};
 use crate::core::message::{Message, ToMessage};
@@ -33,15 +39,19 @@ use std::time::Duration;
 /// device, which may be some time after `xl` has attached the disk.
 const PROMOTION_WAIT_LIMIT: Duration = Duration::from_secs(10);
 
-/// Receives a domU. Returns the exit code, which is that of `xl` if that ran.
+/// The exit code of a refusal.
+const EXIT_REFUSED: i32 = 3;
+
+/// Receives a domU from `peer`. `announced` is what the source says it sends, and `xl_args` are the
+/// arguments for the receiving `xl`. Returns the exit code, which is that of `xl` if that ran.
 pub fn receive(
     context: Context<'_>,
     peer: Option<HostName>,
     announced: Option<IncomingDomu>,
-    words: &[String],
+    xl_args: &[String],
 ) -> i32 {
     match admit(context, peer, announced) {
-        Ok(receiver) => relay(context, receiver, words),
+        Ok(receiver) => relay(context, receiver, xl_args),
         Err(why) => refuse(context, &why),
     }
 }
@@ -54,11 +64,11 @@ fn refuse(context: Context<'_>, why: &Message) -> i32 {
     context
         .console
         .say(To::Err, &format!("{REFUSAL_PREFIX}{}", why.english()));
-    3
+    EXIT_REFUSED
 }
 
-/// Accepts a domU that the state file expects from that peer, and any plain `xl migrate`, which
-/// does not say what it sends (`None`).
+/// Decides whether to receive. An announced domU must be one that the state file expects from that
+/// peer. A plain `xl migrate` announces nothing; it is accepted, and gets no [`Receiver`].
 fn admit<'a>(
     context: Context<'a>,
     peer: Option<HostName>,
@@ -68,13 +78,15 @@ fn admit<'a>(
     if let Some(why) = maintenance::why_host_refuses_domus(system) {
         return Err(why);
     }
-    let Some(coming) = announced else {
+    let Some(incoming) = announced else {
         return Ok(None);
     };
     let peer = peer.ok_or_else(|| msg!("the request does not say who sends"))?;
-    let (domu, host) = (&coming.domu, &coming.host);
+    let (domu, host) = (&incoming.domu, &incoming.host);
     let us = hostname::host(system)?;
-    if !host.is_address() && !host.same_host(&us) && host.as_str() != hostname::fqdn(system, &us) {
+    let may_be_this_host =
+        host.is_address() || host.same_host(&us) || host.as_str() == hostname::fqdn(system, &us);
+    if !may_be_this_host {
         return Err(msg!("{} is meant for {}, and this is {}", domu, host, us));
     }
     let expected_entry = || {
@@ -98,29 +110,21 @@ fn admit<'a>(
     // An earlier transfer under the same entry has noted that the domU never ran here
     // ([`FailedReceive::note_never_ran`]). This one may let it run, so that note is removed.
     if entry.never_ran_here {
-        let never = false;
         status_file::update(system, |file| {
             file.set_entry(StateEntry {
-                never_ran_here: never,
+                never_ran_here: false,
                 ..entry
             })
         })?;
     }
-    let checks = &coming.checks;
-    // Only as much of DRBD is read as the checks need. The roles matter at this point only if this
-    // process promotes a disk itself, and not if a hotplug script does.
-    let drbd = match (&checks.to_promote[..], &checks.must_be_primary[..]) {
-        ([], []) if checks.shared_resources.is_empty() => DrbdState::default(),
-        ([], _) => inspect::read_drbd_conf(system, &us),
-        _ => inspect::drbd_state(system, &us),
-    };
+    let drbd = read_drbd_for_checks(system, &us, &incoming.checks);
     if !drbd.read_errors.is_empty() {
         return Err(Message::plain(drbd.read_errors.join("; ")));
     }
     let receiver = Receiver {
         context,
         peer,
-        coming,
+        incoming,
         drbd,
         promoted: vec![],
         never_ran: false,
@@ -128,38 +132,51 @@ fn admit<'a>(
         _lock: lock,
     };
     // Refuses before any memory is sent.
-    for name in &receiver.coming.checks.to_promote {
+    for name in &receiver.incoming.checks.to_promote {
         receive_checks::may_promote(&receiver.snapshot(name)?, receiver.drbd.major_version)?;
     }
     receiver.prepare_block_drbd();
     Ok(Some(receiver))
 }
 
+/// Reads only as much of DRBD as the checks need. Before the transfer, the roles matter only if
+/// this process promotes a disk itself, and not if a hotplug script does.
+fn read_drbd_for_checks(system: &dyn System, us: &HostName, checks: &ReceiveChecks) -> DrbdState {
+    if !checks.to_promote.is_empty() {
+        inspect::drbd_state(system, us)
+    } else if checks.must_be_primary.is_empty() && checks.shared_resources.is_empty() {
+        DrbdState::default()
+    } else {
+        inspect::read_drbd_conf(system, us)
+    }
+}
+
 /// Runs `xl migrate-receive` and checks each stage of the migration.
-fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[String]) -> i32 {
+fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[String]) -> i32 {
     let system = context.system;
     login_scope::leave_login_session(system);
-    let mut call = Call::new("xl", words.iter().cloned());
+    let mut call = Call::new("xl", xl_args.iter().cloned());
     call.stdin = Input::Inherited;
     call.limit = None;
+    // Unless compression is off, the source cuts the stream into frames, which are unpacked here.
     let has_frames = receiver
         .as_ref()
-        .is_some_and(|receiver| receiver.coming.has_frames);
-    let mut gate = |stage| {
+        .is_some_and(|receiver| receiver.incoming.has_frames);
+    let mut on_stage = |stage| {
         receiver
             .as_mut()
             .map_or(Flow::Continue, |receiver| receiver.on_stage(stage))
     };
     let ended = if has_frames {
-        system.relay_frames(&call, &mut gate)
+        system.relay_frames(&call, &mut on_stage)
     } else {
-        system.relay(&call, &mut gate)
+        system.relay(&call, &mut on_stage)
     };
-    if let Some(receiver) = receiver
-        .as_ref()
-        .filter(|receiver| receiver.has_disks_promoted_by_others())
+    // Remove what `prepare_block_drbd` has saved.
+    if let Some(receiver) = &receiver
+        && receiver.has_disks_promoted_by_others()
     {
-        arrival::remove(system, &receiver.coming.domu);
+        arrival::remove(system, &receiver.incoming.domu);
     }
     if let Ok(output) = &ended
         && !output.stderr.is_empty()
@@ -171,11 +188,11 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
         Ok(ExitStatus::Signal(signal)) => 128 + signal,
         Err(error) => refuse(context, &error.into()),
     };
-    // `xl` also exits with 0 after it was not given permission to run the domU and has destroyed
-    // its domain (`xl_migrate.c`, `migrate_receive`).
+    // The exit code alone does not show a failure: `xl` also exits with 0 if it got no permission
+    // to run the domU and has destroyed its domain (`xl_migrate.c`, `migrate_receive`).
     if let Some(receiver) = receiver.filter(|receiver| code != 0 || receiver.never_ran) {
         let leftovers = FailedReceive {
-            domu: receiver.coming.domu.clone(),
+            domu: receiver.incoming.domu.clone(),
             peer: receiver.peer.clone(),
             promoted: receiver.promoted.clone(),
             never_ran: receiver.never_ran,
@@ -189,7 +206,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, words: &[Stri
 struct Receiver<'a> {
     context: Context<'a>,
     peer: HostName,
-    coming: IncomingDomu,
+    incoming: IncomingDomu,
     /// DRBD as it was before the transfer. At its end the domU is suspended, so to save time only
     /// the roles and connections are read again.
     drbd: DrbdState,
@@ -206,7 +223,7 @@ struct Receiver<'a> {
 impl Receiver<'_> {
     /// Whether a disk has to become Primary that this process does not promote itself.
     fn has_disks_promoted_by_others(&self) -> bool {
-        let checks = &self.coming.checks;
+        let checks = &self.incoming.checks;
         checks
             .must_be_primary
             .iter()
@@ -223,14 +240,14 @@ impl Receiver<'_> {
                 major_version,
                 resources: self.drbd.conf.resources.clone(),
             };
-            arrival::write(self.context.system, &self.coming.domu, prepared);
+            arrival::write(self.context.system, &self.incoming.domu, prepared);
         }
     }
 
     /// Does what is due at a stage of the stream. [`Flow::Stop`] refuses the domU.
     fn on_stage(&mut self, stage: StreamStage) -> Flow {
-        let domu = self.coming.domu.clone();
-        if stage == StreamStage::UnknownFormat && !self.coming.checks.to_promote.is_empty() {
+        let domu = self.incoming.domu.clone();
+        if stage == StreamStage::UnknownFormat && !self.incoming.checks.to_promote.is_empty() {
             self.log(&format!("unknown format of the memory stream of {domu}: its disks are Primary during the whole copy"));
         }
         if stage == StreamStage::PermissionToRun && self.has_relayed_ready {
@@ -241,8 +258,11 @@ impl Receiver<'_> {
         let checked = self.check(stage);
         // From the moment at which the memory is complete until the permission above, it is certain
         // that the domU has not run here.
-        self.never_ran = stage != StreamStage::UnknownFormat
-            && (self.never_ran || stage == StreamStage::MemoryComplete);
+        match stage {
+            StreamStage::MemoryComplete => self.never_ran = true,
+            StreamStage::UnknownFormat => self.never_ran = false,
+            StreamStage::ReceiverReady | StreamStage::PermissionToRun => {}
+        }
         let checked = if self.context.should_stop() {
             Err(Message::plain(STOPPED_AS_ASKED))
         } else {
@@ -264,7 +284,8 @@ impl Receiver<'_> {
     /// Does the work of a stage: it promotes when the memory is complete, and checks the disks
     /// before "ready". An error refuses the domU.
     fn check(&mut self, stage: StreamStage) -> Result<(), Message> {
-        // Until the source hears "ready" it resumes the domU when this host refuses it.
+        // A host that has begun to refuse domUs meanwhile can still refuse this one: until the
+        // source hears "ready", it resumes the domU.
         if stage != StreamStage::PermissionToRun
             && let Some(why) = maintenance::why_host_refuses_domus(self.context.system)
         {
@@ -279,18 +300,19 @@ impl Receiver<'_> {
         }
     }
 
+    /// Promotes the disks that nobody else promotes, unless an earlier stage has done so.
     fn promote(&mut self) -> Result<(), Message> {
-        if self.promoted.len() == self.coming.checks.to_promote.len() {
+        if self.promoted.len() == self.incoming.checks.to_promote.len() {
             return Ok(());
         }
         self.refresh()?;
-        for name in self.coming.checks.to_promote.clone() {
+        for name in self.incoming.checks.to_promote.clone() {
             receive_checks::may_promote(&self.snapshot(&name)?, self.drbd.major_version)?;
             self.promoted.push(name.clone());
             actions::promote(self.context.system, &name)?;
             self.log(&format!(
                 "{name}: promoting for {}, its memory is complete",
-                self.coming.domu
+                self.incoming.domu
             ));
         }
         Ok(())
@@ -299,7 +321,7 @@ impl Receiver<'_> {
     /// Checks the disks before the source may hear "ready".
     fn may_say_ready(&mut self) -> Result<(), Message> {
         self.wait_for_own_resources()?;
-        for name in &self.coming.checks.shared_resources {
+        for name in &self.incoming.checks.shared_resources {
             let resource = self.drbd.replica_without_options(name);
             check_handover(
                 &resource.ok_or_else(|| unknown_resource_error(name))?,
@@ -314,28 +336,27 @@ impl Receiver<'_> {
         let system = self.context.system;
         let start = system.clock();
         loop {
-            let observed = self.refresh().and_then(|()| {
-                self.coming
-                    .checks
-                    .must_be_primary
-                    .iter()
-                    .try_for_each(|name| {
-                        let observed = self.drbd.kernel_replica(name);
-                        receive_checks::may_say_ready(
-                            observed.ok_or_else(|| resource_down_error(name))?,
-                        )
-                    })
-            });
-            if observed.is_ok() || system.clock().saturating_sub(start) >= PROMOTION_WAIT_LIMIT {
-                return observed;
+            let checked = self.check_own_resources();
+            if checked.is_ok() || system.clock().saturating_sub(start) >= PROMOTION_WAIT_LIMIT {
+                return checked;
             }
             system.sleep_uninterrupted(Duration::from_millis(200));
         }
     }
 
+    /// Checks once that the domU's own resources are Primary, connected and UpToDate.
+    fn check_own_resources(&mut self) -> Result<(), Message> {
+        self.refresh()?;
+        for name in &self.incoming.checks.must_be_primary {
+            let replica = self.drbd.kernel_replica(name);
+            receive_checks::may_say_ready(replica.ok_or_else(|| resource_down_error(name))?)?;
+        }
+        Ok(())
+    }
+
     /// Reads the roles and connections again, unless there is nothing to check.
     fn refresh(&mut self) -> Result<(), Message> {
-        if self.coming.checks == ReceiveChecks::default() {
+        if self.incoming.checks == ReceiveChecks::default() {
             return Ok(());
         }
         if self.drbd.major_version.is_none() {
@@ -361,7 +382,7 @@ pub struct FailedReceive {
     pub domu: DomuName,
     pub peer: HostName,
     pub promoted: Vec<ResourceName>,
-    /// As [`Receiver::never_ran`].
+    /// It is certain that the domU has not run here, see [`Receiver::never_ran`].
     pub never_ran: bool,
 }
 
@@ -383,7 +404,7 @@ impl FailedReceive {
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {
             self.note_never_ran(system);
         }
-        let cause = ActionContext {
+        let action_context = ActionContext {
             domu: domu.clone(),
             peer: self.peer.clone(),
             toolstack: context.toolstack,
@@ -395,7 +416,7 @@ impl FailedReceive {
             let here = here.as_ref().map_err(Message::clone);
             let done = here
                 .and_then(|here| permit(&action, here, &self.peer))
-                .and_then(|()| actions::perform_action(system, &cause, &action));
+                .and_then(|()| actions::perform_action(system, &action_context, &action));
             log(
                 system,
                 &match done {

@@ -1,5 +1,5 @@
-//! Ends the visit of a domU whose home has been retired, when `reverse` is run on the host that it
-//! visits.
+//! Ends the visit of a domU whose home has been *retired*: neither the table nor drbd.conf names
+//! that host any more. `reverse`, run on the host that the domU visits, makes that host its home.
 
 use crate::core::action::{Action, Step};
 use crate::core::exit::{CommandResult, failed};
@@ -25,12 +25,12 @@ pub(super) fn adopt_visitor(
     }
     let here = session.snapshot_from(host_state)?;
     let domu_here = DomuOnHost::of(&here);
-    let Some(former_home) = domu_here
-        .retired_home()
-        .filter(|_| domu_here.has_own_entry())
-    else {
+    let Some(former_home) = domu_here.retired_home() else {
         return Ok(false);
     };
+    if !domu_here.has_own_entry() {
+        return Ok(false);
+    }
     if is_dry_run {
         let text = msg!(
             "Dry run: no changes made. {} would become the home of {}.",
@@ -40,6 +40,7 @@ pub(super) fn adopt_visitor(
         session.context.out(text);
         return Ok(true);
     }
+    // Without a state entry, the domU is at home on the host whose table lists it.
     let clear = Step::here(Action::RemoveStateEntry);
     session.execute(former_home, &[clear]).map_err(failed)?;
     session.context.out(msg!(

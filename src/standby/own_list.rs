@@ -1,4 +1,8 @@
-//! Builds this host's list of domUs from its files, its domains and DRBD.
+//! Builds this host's list of domUs, which tells its standbys what to start if it dies.
+//!
+//! This module only gathers the [`ListFacts`] about each domU, from files, domains and DRBD.
+//! [`derive_record`] makes the domU's new record from them and from its previous one. The facts
+//! tell a missing file from an unreadable one, so that an error does not look like a removal.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::inventory::{ConfigSummary, domu_of};
@@ -33,11 +37,12 @@ pub(super) fn build(
     // Fail if the folder of configs cannot be read. The search below would take it for empty, and
     // its domUs for removed.
     autostart_files::config_file_names(system)?;
-    let configs = host_state.all_configs(system);
-    let configs: BTreeMap<&DomuName, &ConfigSummary> = configs
+    let all_configs = host_state.all_configs(system);
+    let configs: BTreeMap<&DomuName, &ConfigSummary> = all_configs
         .iter()
         .map(|config| (&config.domu, config))
         .collect();
+    // Consider every domU that was listed before, has a config, or has a domain.
     let mut names: BTreeSet<DomuName> = previous.domus.keys().cloned().collect();
     names.extend(configs.keys().map(|domu| (*domu).clone()));
     names.extend(
@@ -87,6 +92,9 @@ fn other_home(
     }
 }
 
+/// The domU's entry in the table, if it makes this host its home. An entry that names this host was
+/// copied from the real home. A missing or empty table may be an accident, and counts as
+/// unreadable.
 fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<ListedEntry> {
     let table = &host_state.table;
     match table.entry(domu) {
@@ -102,9 +110,11 @@ fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<Listed
     }
 }
 
-/// Finds the config file of a domU, and adds its text to `texts`. `config` is the first file that
-/// the toolstack accepts. While the right file has an error, that can be another one, which must
-/// not be listed in its place.
+/// Finds the config file of a domU, and adds its text to `texts`. `before` is its previous record.
+///
+/// `config` is the first of the domU's files that the toolstack accepts. While the right file has
+/// an error, `config` can be another file, which must not be listed in its place. So the result is
+/// then `Unreadable`.
 fn config_file(
     system: &dyn System,
     host_state: &HostState,
@@ -113,7 +123,7 @@ fn config_file(
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
 ) -> FileLookup<FoundConfigFile> {
-    let observed = host_state.find_config(system, domu).0;
+    let (observed, _disks) = host_state.find_config(system, domu);
     let has_error = observed
         .as_ref()
         .is_some_and(|observed| observed.read_error.is_some());
@@ -150,13 +160,14 @@ fn has_broken_boot_file(
     if before.is_removed || config.is_some_and(|config| config.path == path) {
         return false;
     }
-    let mut parsed = host_state
+    let mut accepted_files = host_state
         .all_configs(system)
         .iter()
         .flat_map(ConfigSummary::files);
-    system.read(Path::new(&path)).is_ok() && !parsed.any(|file| *file == path)
+    system.read(Path::new(&path)).is_ok() && !accepted_files.any(|file| *file == path)
 }
 
+/// Where the domU is, as far as this host can tell alone.
 fn presence(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Presence {
     if host_state.has_domain(domu) {
         let resources = disks_of_domain(system, host_state, domu).map(all_resources_of);
@@ -168,6 +179,7 @@ fn presence(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Pre
     }
 }
 
+/// The disks of the domU's domain here. `None`: it has no domain, or they are not known.
 fn disks_of_domain<'a>(
     system: &dyn System,
     host_state: &'a HostState,

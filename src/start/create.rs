@@ -1,4 +1,11 @@
 //! Creates a domU from the config that was checked, and finds out which domain is the new one.
+//!
+//! The caller has promoted the disks, and goes through these steps:
+//!
+//! 1. [`prepare`] builds the `xl create` or `xm create`, which the caller runs.
+//! 2. [`Creation::result`] compares the domains before and after it. The toolstack's answer is not
+//!    enough: it may have been killed, or another process may have started the same domU.
+//! 3. [`check`] watches the new domain until its disks are connected.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -64,8 +71,8 @@ pub(crate) fn prepare<'a>(
     planned: &'a PlannedStart,
 ) -> Result<Creation<'a>, CreateFailure> {
     let domu = &planned.domu;
-    let before = list_domains_with_retries(system, toolstack)?;
-    if let Some(other) = before.iter().find(|d| d.name == domu.as_str()) {
+    let domains_before = list_domains_with_retries(system, toolstack)?;
+    if let Some(other) = domains_before.iter().find(|d| d.name == domu.as_str()) {
         return Err(name_taken_failure(msg!(
             "already started by another process (id {})",
             other.id
@@ -81,13 +88,14 @@ pub(crate) fn prepare<'a>(
         call: xen::create_call(toolstack, &path, memory, &domu_lock::lock_name(domu))?,
         toolstack,
         planned,
-        domains_before: before,
+        domains_before,
     })
 }
 
 impl Creation<'_> {
-    /// Finds out what running [`Creation::call`] has done: the new domain, if it can be listed, and
-    /// a warning about it. After an error this start has left no domain but the unfinished one.
+    /// Finds out what running [`Creation::call`] has done. Returns the new domain, or `None` if the
+    /// domains cannot be listed, and a warning if there is one. After an error, the only domain
+    /// that this start has left is [`CreateFailure::unfinished_domain`].
     pub(crate) fn result(
         &self,
         system: &dyn System,
@@ -134,8 +142,8 @@ impl Creation<'_> {
 }
 
 /// Checks a new domU until its disks are connected. An error means that the domU is certainly dead.
-/// If the domU cannot be checked, that is only a warning, because a running domU must not be
-/// destroyed.
+/// `Ok(Some(_))` is a warning. A domU that cannot be checked gets only that, because a running domU
+/// must not be destroyed.
 pub(crate) fn check(
     system: &dyn System,
     toolstack: Toolstack,
@@ -159,9 +167,9 @@ pub(crate) fn check(
             return Ok(Some(msg!("rebooted at once (id {})", rebooted.id)));
         }
         let domain = domains.iter().filter(has_its_name).find(|d| d.id == id);
-        let blocks = match domain {
+        let disks = match domain {
             Some(domain) => match xen::vital_block_devices(system, toolstack, domain.id) {
-                Ok(blocks) => blocks,
+                Ok(disks) => disks,
                 Err(why) => {
                     return Ok(Some(msg!(
                         "running, but its disks cannot be checked: {}",
@@ -173,8 +181,9 @@ pub(crate) fn check(
         };
         let waited = system.clock().saturating_sub(start);
         let is_running = domain.is_some_and(|domain| domain.state.is_executing());
-        match new_domu_state(domain, &blocks) {
+        match new_domu_state(domain, &disks) {
             NewDomuState::Running => return Ok(None),
+            // A domain that still runs counts as dead only if its disks stay closed.
             NewDomuState::Dead(why) if !is_running || waited >= CLOSED_DISK_TIMEOUT => {
                 return Err(why);
             }
@@ -194,7 +203,9 @@ pub(crate) fn list_domains_with_retries(
     system: &dyn System,
     toolstack: Toolstack,
 ) -> Result<Vec<Domain>, XenError> {
-    for _ in 1..5 {
+    const ATTEMPTS: u32 = 5;
+    // The last attempt comes after the loop, and its error is returned.
+    for _ in 1..ATTEMPTS {
         if let Ok(domains) = xen::domains(system, toolstack) {
             return Ok(domains);
         }

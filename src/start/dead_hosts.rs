@@ -1,4 +1,9 @@
-//! Looks for the hosts that were declared dead, before and during a start that relies on that.
+//! A start does not wait for a host that was declared dead. These two steps make sure that such a
+//! host has not come back: [`wait_for_drbd`] before the decision to start, and
+//! [`check_still_absent`] after the promotion.
+//!
+//! A declaration is saved with DRBD's bitmap UUIDs for that host. A connection replaces them, so it
+//! counts only while the metadata still has the same ones.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::message::Message;
@@ -10,7 +15,8 @@ use std::time::Duration;
 /// How long DRBD gets to find a peer. It tries every ten seconds (`connect-int`).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Gives DRBD time to find a peer, if one of these resources has none.
+/// Waits until each of these resources has a connected peer, for at most [`CONNECT_TIMEOUT`]. A
+/// signal ends the wait too.
 pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[&ResourceName]) {
     let until = system.clock() + CONNECT_TIMEOUT;
     let mut replicas = drbd.replicas.clone();
@@ -18,7 +24,7 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
         let mut needed = replicas
             .iter()
             .filter(|replica| resources.contains(&&replica.resource));
-        if !needed.any(|replica| !replica.has_connected_peer())
+        if needed.all(|replica| replica.has_connected_peer())
             || system.clock() >= until
             || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
         {
@@ -39,11 +45,11 @@ pub(super) fn check_still_absent(
 ) -> Result<(), Message> {
     let relied_on = |peer: &&DeadPeer| peer.resource == *name && peer.check_still_counts().is_ok();
     for peer in peers.iter().filter(relied_on) {
-        let again = DeadPeer {
+        let with_current_uuids = DeadPeer {
             uuids_now: drbd.bitmap_uuids(system, name, &peer.host),
             ..peer.clone()
         };
-        again.check_still_counts()?;
+        with_current_uuids.check_still_counts()?;
     }
     Ok(())
 }

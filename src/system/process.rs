@@ -1,6 +1,10 @@
 //! Starts programs, reads their output, and ends those that take too long. No other module starts a
 //! program.
 //!
+//! A [`Call`] describes a program with its arguments and its time limit. [`run`] is the usual way
+//! to run one; [`command`] and [`spawn`] are its parts, for callers with their own pipes.
+//!
+//! Some programs must hold a lock of this process, such as that of a domU, for as long as they run.
 //! A child keeps a lock by inheriting the descriptor of the lock file. Without `unsafe` nothing can
 //! run between fork and exec, so that descriptor has no CLOEXEC while the child is being started. A
 //! program that another thread starts at the same time would inherit it too, and hold the lock as
@@ -38,7 +42,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// end.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Runs a program until it ends or breaks its limit, see
+/// Runs a program until it ends or exceeds its time limit, see
 /// [`System::run`](crate::system::System::run).
 ///
 /// At its limit only the program itself is ended, not its children: one of them may be a domU's
@@ -52,16 +56,18 @@ pub(crate) fn run(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
     // installed. So that is checked here.
     find(call, &search_path(real))?;
     if call.hides_lock_from_children {
+        // The helper holds the lock in place of the program, whose children would inherit it.
         let keeper = service::lock_keeper_call(call);
         let output = run_command(real, &keeper, service::helper_command(real, &keeper)?)?;
         service::keeper_result(call, output)
     } else {
+        // The helper asks the kernel to kill it when this process dies, and becomes the program.
         let bound = service::helper_command(real, &service::parent_bound_call(call))?;
         run_command(real, call, bound)
     }
 }
 
-/// Runs a prepared command until it ends or breaks its limit.
+/// Runs a prepared command until it ends, exceeds its time limit, or prints too much.
 fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Output, CallError> {
     let mut program = ChildProgram::start(real, call, command)?;
     let deadline = call.limit.and_then(|limit| now().checked_add(limit));
@@ -98,17 +104,20 @@ fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Outpu
     }
 }
 
-/// Runs programs in parallel. Each thread takes the next call when its last one has ended.
+/// Runs programs in parallel, and returns their answers in the order of `calls`. Each thread takes
+/// the next call when its last one has ended.
 pub(crate) fn run_all(
     real: &RealSystem,
     calls: &[Call],
     max_parallel: usize,
 ) -> Vec<Result<Output, CallError>> {
-    let next = Mutex::new(calls.iter().enumerate());
-    let take = || next.lock().ok()?.next();
+    let pending = Mutex::new(calls.iter().enumerate());
+    let take_next = || pending.lock().ok()?.next();
     let work = || -> Vec<_> {
-        let calls = iter::from_fn(take);
-        calls.map(|(at, call)| (at, run(real, call))).collect()
+        let taken = iter::from_fn(take_next);
+        taken
+            .map(|(index, call)| (index, run(real, call)))
+            .collect()
     };
     let mut answers = thread::scope(|scope| {
         // This thread works as well, so a thread that cannot be started only makes it slower.
@@ -122,11 +131,12 @@ pub(crate) fn run_all(
         }
         answers
     });
-    answers.sort_by_key(|(at, _)| *at);
+    answers.sort_by_key(|(index, _)| *index);
     answers.into_iter().map(|(_, answer)| answer).collect()
 }
 
-/// Runs a program in another thread while this one does `work`.
+/// Runs a program in another thread while this one does `work`. If no thread can be started, the
+/// program runs afterwards.
 pub(crate) fn run_beside(
     real: &RealSystem,
     call: &Call,
@@ -144,6 +154,7 @@ pub(crate) fn run_beside(
     })
 }
 
+/// Makes an [`Output`] of the status of a program, its standard output and its standard error.
 pub(crate) fn output(status: process::ExitStatus, out: Vec<u8>, err: Vec<u8>) -> Output {
     // An answer can have megabytes: it is copied only if it is not UTF-8.
     let text = |bytes| {
@@ -160,8 +171,8 @@ pub(crate) fn output(status: process::ExitStatus, out: Vec<u8>, err: Vec<u8>) ->
     }
 }
 
-/// The program with its arguments, environment and standard input. Its outputs are those of this
-/// process until the caller sets others.
+/// Prepares the program with its arguments, environment and standard input. Its outputs are those
+/// of this process until the caller sets others.
 #[expect(
     clippy::disallowed_methods,
     reason = "this is where programs are started"
@@ -190,7 +201,8 @@ pub(crate) fn command(real: &RealSystem, call: &Call) -> Result<Command, CallErr
     Ok(command)
 }
 
-/// Starts a program, and hands it the locks that it keeps. Without them it is not started.
+/// Starts a program, which inherits the locks that `call` needs. If they cannot be handed over,
+/// it is not started.
 pub(crate) fn spawn(
     real: &RealSystem,
     call: &Call,
@@ -230,7 +242,8 @@ pub(crate) fn exit_fd(child: &Child) -> Option<OwnedFd> {
 
 /// The PATH that a program gets and is searched in.
 fn search_path(real: &RealSystem) -> OsString {
-    // An empty or relative entry means the caller's current folder, where root starts no programs.
+    // Empty and relative entries are dropped. They depend on the current folder, from which root
+    // must not start programs.
     let mut folders: Vec<PathBuf> = env::split_paths(&real.path)
         .filter(|folder| folder.is_absolute())
         .collect();
@@ -243,7 +256,8 @@ fn search_path(real: &RealSystem) -> OsString {
     env::join_paths(folders).unwrap_or_default()
 }
 
-/// Finds the program's file. If the kernel then says "not found", the interpreter is missing.
+/// Finds the program's file in `path`. Searching here tells a missing program from a script with a
+/// missing interpreter, for both of which the kernel says "not found".
 fn find(call: &Call, path: &OsStr) -> Result<PathBuf, CallError> {
     let candidates: Vec<PathBuf> = if call.program.contains('/') {
         vec![PathBuf::from(&call.program)]
@@ -273,7 +287,7 @@ pub(crate) fn not_started(call: &Call, why: &dyn fmt::Display) -> CallError {
     }
 }
 
-/// The error for a program that has broken its limit and still runs.
+/// The error for a program that has exceeded its limit and still runs.
 pub(crate) fn unkillable_error(call: &Call) -> CallError {
     CallError::ExitUnknown {
         call: call.to_string(),

@@ -9,14 +9,15 @@ use crate::system::System;
 use crate::xen::XenInfo;
 use std::path::Path;
 
-/// How many MiB of what Linux calls available are not counted. xl itself would shrink Domain-0 to
-/// 128 MiB, whatever it uses.
+/// How many MiB of its available memory Domain-0 keeps as a reserve. xl has no such care: it would
+/// shrink Domain-0 to 128 MiB, however much of it is in use.
 const RESERVE_MIB: u64 = 128;
 
 /// What Domain-0 keeps at least, in MiB.
 const DOM0_MIN_MIB: u64 = 256;
 
-/// How many MiB Domain-0 can give up. `dom0_mib` is the memory that it has now.
+/// How many MiB Domain-0 can give up: what it does not use, as long as it keeps its minimum size.
+/// It is 0 if the toolstack does not shrink it. `dom0_mib` is the memory that it has now.
 pub(crate) fn spare_memory(
     system: &dyn System,
     toolstack: Toolstack,
@@ -27,6 +28,7 @@ pub(crate) fn spare_memory(
         let bytes = system.read(Path::new(path)).ok()?;
         Some(String::from_utf8_lossy(&bytes).into_owned())
     };
+    // The size below which Domain-0 must not shrink. `None`: it does not shrink at all.
     let floor = match toolstack {
         Toolstack::Xl => {
             let conf = text("/etc/xen/xl.conf").unwrap_or_default();
@@ -43,9 +45,10 @@ pub(crate) fn spare_memory(
 }
 
 /// Whether xl takes memory from Domain-0, by `autoballoon` in xl.conf. By default it does unless
-/// Domain-0 has a fixed size.
+/// Domain-0 has a fixed size, by `dom0_mem=` on Xen's `command_line`. If that line is unknown, it
+/// is assumed not to.
 fn xl_balloons(conf: &str, command_line: Option<&str>) -> bool {
-    let setting = settings(conf).rev().find_map(|line| {
+    let setting = lines_without_comments(conf).rev().find_map(|line| {
         let (key, value) = line.split_once('=')?;
         (key.trim() == "autoballoon").then(|| value.trim_matches([' ', '\t', '"', '\'', ';']))
     });
@@ -63,7 +66,7 @@ fn xl_balloons(conf: &str, command_line: Option<&str>) -> bool {
 /// What xend leaves Domain-0, in MiB. `None`: it takes nothing.
 fn xend_floor(conf: &str) -> Option<u64> {
     let setting = |key: &str| {
-        settings(conf).find_map(|line| {
+        lines_without_comments(conf).find_map(|line| {
             let (name, value) = line.trim_matches(['(', ')']).split_once([' ', '\t'])?;
             (name == key).then(|| value.trim())
         })
@@ -78,8 +81,7 @@ fn xend_floor(conf: &str) -> Option<u64> {
     (least > 0).then_some(least.max(DOM0_MIN_MIB))
 }
 
-/// The lines without their comments.
-fn settings(conf: &str) -> impl DoubleEndedIterator<Item = &str> {
+fn lines_without_comments(conf: &str) -> impl DoubleEndedIterator<Item = &str> {
     conf.lines()
         .map(|line| line.split('#').next().unwrap_or_default().trim())
 }

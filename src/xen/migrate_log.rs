@@ -163,50 +163,68 @@ const REASONS: &[KnownFailure] = &[
     },
 ];
 
+/// How many characters of a message are quoted.
+const MAX_QUOTED: usize = 300;
+
+/// How many characters of a reason from our `block-drbd` are quoted.
+const MAX_QUOTED_OF_BLOCK_DRBD: usize = 500;
+
 /// The reason of a failure: its meaning, and the message in brackets. `None` if no message looks
 /// like a reason.
 pub fn migration_failure_reason(stderr: &str) -> Option<String> {
-    // A refusal of `migrate2` on the target comes first: all messages of xl follow from it.
+    // A refusal of `migrate2` on the target comes first: all messages of xl follow from it. Only a
+    // domU in an undefined state matters more.
+    let is_state_undefined = stderr.contains("Domain state is now undefined");
     let refused = messages(stderr).find_map(|message| message.split_once(REFUSAL_PREFIX));
-    if let Some((_, reason)) = refused.filter(|_| !stderr.contains("Domain state is now undefined"))
+    if let Some((_, reason)) = refused
+        && !is_state_undefined
     {
-        return Some(format!("the target refused: {}", shortened(reason, 300)));
+        return Some(format!(
+            "the target refused: {}",
+            shortened(reason, MAX_QUOTED)
+        ));
     }
     // Our block-drbd gives its own reason.
     if let Some((_, reason)) = messages(stderr).find_map(|m| m.split_once(" script: disk ")) {
-        return Some(format!("disk {}", shortened(reason, 500)));
+        return Some(format!(
+            "disk {}",
+            shortened(reason, MAX_QUOTED_OF_BLOCK_DRBD)
+        ));
     }
     let find = |text: &str| messages(stderr).find(|message| message.contains(text));
     for KnownFailure { meaning, parts } in REASONS {
         if let Some(message) = parts.iter().find_map(|part| find(part)) {
-            let message = shortened(message, 300);
+            let message = shortened(message, MAX_QUOTED);
             if meaning.is_empty() {
                 return Some(message);
             }
             return Some(format!("{meaning} ({message})"));
         }
     }
+    // No known reason fits, so quote the first message that looks like an error.
     let error = messages(stderr).find(|message| message.starts_with("Error: "));
     let error = error.or_else(|| find(": error: "));
-    error.map(|message| shortened(message, 300))
+    error.map(|message| shortened(message, MAX_QUOTED))
 }
 
-/// The lines, and where a line has texts of both hosts, its parts.
+/// The messages in the output: its lines, cut in two where a line has texts of both hosts.
 fn messages(stderr: &str) -> impl Iterator<Item = &str> {
     stderr
         .split(['\n', '\r'])
         .flat_map(|line| {
-            let cut = ["migration sender: ", "migration target: "]
-                .iter()
-                .filter_map(|text| {
-                    line.match_indices(text)
-                        .map(|(at, _)| at)
-                        .find(|at| *at > 0)
-                })
-                .min()
-                .unwrap_or(line.len());
+            let cut = start_of_second_message(line).unwrap_or(line.len());
             [&line[..cut], &line[cut..]]
         })
         .map(|message| without_source_location(message.trim()))
         .filter(|message| !message.is_empty())
+}
+
+/// Where a message of xl begins in the middle of a line, if one does.
+fn start_of_second_message(line: &str) -> Option<usize> {
+    ["migration sender: ", "migration target: "]
+        .into_iter()
+        .flat_map(|prefix| line.match_indices(prefix))
+        .map(|(start, _)| start)
+        .filter(|start| *start > 0)
+        .min()
 }

@@ -8,6 +8,7 @@ use crate::system::{Call, System};
 /// The message of `xl` for a pool with another scheduler (`xl_sched.c`, `sched_domain_get`).
 const OTHER_SCHEDULER: &str = "libxl_domain_sched_params_get returned";
 
+/// The command that shows the parameters of the domain `id`. With more arguments, it sets them.
 fn call(scheduler: Scheduler, id: u32) -> Call {
     let command = match scheduler {
         Scheduler::Credit2 => "sched-credit2",
@@ -41,13 +42,15 @@ pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<
 /// Parses the cap from a heading and a line for the domain (`xl_sched.c`). Before Xen 4.10, credit2
 /// has no caps.
 fn parse(text: &str) -> Option<u32> {
-    let mut last_column = text.lines().map(|line| line.split_whitespace().last());
-    if last_column.next()? != Some("Cap") {
+    let mut lines = text.lines();
+    let (heading, domain_line) = (lines.next()?, lines.next()?);
+    if heading.split_whitespace().last() != Some("Cap") {
         return None;
     }
-    last_column.next()??.parse().ok()
+    domain_line.split_whitespace().last()?.parse().ok()
 }
 
+/// Sets the cap, in percent of one CPU. 0 removes it.
 pub(crate) fn set_cap(
     system: &dyn System,
     scheduler: Scheduler,
@@ -57,7 +60,7 @@ pub(crate) fn set_cap(
     let mut call = call(scheduler, id);
     call.args.extend(["-c".to_string(), cap.to_string()]);
     // A command that sets a cap dies with this process. Otherwise it could take effect after
-    // another process has cleaned up.
+    // another process has cleaned up, and leave the domU slowed. One that removes a cap may go on.
     call.dies_with_parent = cap != 0;
     run_checked(system, Toolstack::Xl, &call).map(drop)
 }

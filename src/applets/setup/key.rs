@@ -8,34 +8,37 @@ use crate::core::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::ssh;
-use crate::system::{Call, To};
+use crate::system::{Call, System, To};
 use std::path::Path;
 use std::time::Duration;
 
-/// The public half of the migration key, which is created if it is missing.
+/// Returns the public half of the migration key, as one line. A missing key is created first, with
+/// `key_type` for `ssh-keygen -t`. It fails if the key has a passphrase, or if its public half is
+/// unreadable, malformed or that of another key.
 pub(super) fn ensure_public_key(
     context: Context<'_>,
     us: &HostName,
-    kind: &str,
+    key_type: &str,
 ) -> Result<String, Failure> {
     let system = context.system;
     let path = ssh::key_path(us);
     let public_path = format!("{path}.pub");
     if !ssh::has_key(system, us) {
         rename::warn_of_old_key(context, us);
-        create_key(context, us, kind, &public_path)?;
+        create_key(context, us, key_type, &public_path)?;
     }
     let renew = Advice::Fix(format!("ssh-keygen -y -f {path} > {public_path}"));
-    let wrong = |text| failed(text).with_advice(renew.clone());
-    let bytes = system.read(Path::new(&public_path));
-    let bytes = bytes.map_err(|why| wrong(msg!("{}: {}", public_path, why)))?;
-    let text = String::from_utf8_lossy(&bytes).trim().to_string();
-    let words: Vec<&str> = text.split(' ').collect();
-    let is_plain = text.chars().all(|c| c == ' ' || c.is_ascii_graphic());
-    let is_kind = text.starts_with("ssh-") || text.starts_with("ecdsa-");
-    if words.len() < 2 || !is_plain || !is_kind {
-        return Err(wrong(msg!("{} is not one public key", public_path)));
-    }
+    let bad_public_half = |text| failed(text).with_advice(renew.clone());
+    let bytes = system
+        .read(Path::new(&public_path))
+        .map_err(|why| bad_public_half(msg!("{}: {}", public_path, why)))?;
+    let public_key = String::from_utf8_lossy(&bytes).trim().to_string();
+    let Some(stored) = type_and_data(&public_key) else {
+        return Err(bad_public_half(msg!(
+            "{} is not one public key",
+            public_path
+        )));
+    };
     if ssh::has_passphrase(system, us) {
         return Err(failed(msg!(
             "{} has a passphrase, which nobody could type\n  Remove it: ssh-keygen -p -f {}",
@@ -45,29 +48,46 @@ pub(super) fn ensure_public_key(
     }
     // If ssh-keygen cannot read the private half, the two are not compared: ssh will report the
     // reason.
-    let file = system.real_path(&path);
-    let derived = system.run(&Call::new("ssh-keygen", ["-y", "-P", "", "-f", &file]));
-    let derived = derived.ok().filter(|output| output.is_success());
-    let derived = derived.map_or(String::new(), |output| output.stdout);
-    let mut derived = derived.split_whitespace();
-    if let (Some(kind), Some(blob)) = (derived.next(), derived.next())
-        && (kind, blob) != (words[0], words[1])
+    let derived = derive_public_key(system, &path).unwrap_or_default();
+    let mut derived_words = derived.split_whitespace();
+    if let (Some(derived_type), Some(derived_data)) = (derived_words.next(), derived_words.next())
+        && (derived_type, derived_data) != stored
     {
         let text = msg!(
             "{} is the public half of another key than {}",
             public_path,
             path
         );
-        return Err(wrong(text));
+        return Err(bad_public_half(text));
     }
-    Ok(text)
+    Ok(public_key)
+}
+
+/// The first two words of a public key, `TYPE DATA [COMMENT]`. `None` if the text is not one line
+/// of printable ASCII in that form.
+fn type_and_data(public_key: &str) -> Option<(&str, &str)> {
+    let is_printable = public_key.chars().all(|c| c == ' ' || c.is_ascii_graphic());
+    let has_known_type = public_key.starts_with("ssh-") || public_key.starts_with("ecdsa-");
+    if !is_printable || !has_known_type {
+        return None;
+    }
+    let mut words = public_key.split(' ');
+    Some((words.next()?, words.next()?))
+}
+
+/// The public key that ssh-keygen derives from the private one. `None` if ssh-keygen fails.
+fn derive_public_key(system: &dyn System, private_path: &str) -> Option<String> {
+    let file = system.real_path(private_path);
+    let call = Call::new("ssh-keygen", ["-y", "-P", "", "-f", &file]);
+    let output = system.run(&call).ok()?;
+    output.is_success().then_some(output.stdout)
 }
 
 /// Creates the migration key. It refuses if only the public half of an older one is left.
 fn create_key(
     context: Context<'_>,
     us: &HostName,
-    kind: &str,
+    key_type: &str,
     public_path: &str,
 ) -> Result<(), Failure> {
     let system = context.system;
@@ -81,8 +101,8 @@ fn create_key(
     }
     let file = system.real_path(&path);
     let comment = format!("xen-migrate@{us}");
-    let mut words = vec!["-q", "-t", kind, "-N", "", "-C", &comment, "-f", &file];
-    if kind == "rsa" {
+    let mut words = vec!["-q", "-t", key_type, "-N", "", "-C", &comment, "-f", &file];
+    if key_type == "rsa" {
         words.extend(["-b", "3072"]);
     }
     let call = Call::new("ssh-keygen", words).with_time_limit(Duration::from_secs(120));

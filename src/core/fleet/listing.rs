@@ -1,4 +1,11 @@
 //! Lists the domUs of a fleet, and builds a [`Domu`] for each from the inventories of the hosts.
+//!
+//! An inventory is what one host shows of all domUs, and a [`Domu`] is what all hosts show of one.
+//! The way from one to the other has three steps:
+//!
+//! 1. An [`InventoryIndex`] for each host makes its inventory searchable by name.
+//! 2. [`Fleet::domus_including`] chooses the names to list.
+//! 3. [`Fleet::assemble`] takes a [`DomuOnHost`] from each index, and completes its disks.
 
 use super::hosts::Fleet;
 use super::links::DrbdLink;
@@ -12,7 +19,8 @@ use crate::core::status_file::StateEntry;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 impl Fleet {
-    /// The domUs of the table and the state file here, then all others on DRBD by name.
+    /// The domUs of this host's table and state file, in the order of those files. All other domUs
+    /// on DRBD follow, sorted by name.
     pub fn domus(&self) -> Vec<Domu<'_>> {
         self.domus_including(&[])
     }
@@ -41,7 +49,8 @@ impl Fleet {
             .iter()
             .filter(|domu| indexes.iter().any(|index| index.configs.contains_key(domu)));
         let mut seen = HashSet::new();
-        indexes[0]
+        let this_host = &indexes[0];
+        this_host
             .domus_with_entry()
             .chain(others)
             .chain(with_config)
@@ -64,6 +73,7 @@ impl Fleet {
         self.assemble(name, &self.indexes())
     }
 
+    /// An index for each host that has answered, this one first.
     fn indexes(&self) -> Vec<InventoryIndex<'_>> {
         self.inventories()
             .into_iter()
@@ -76,52 +86,28 @@ impl Fleet {
     fn assemble<'a>(&'a self, domu: &DomuName, indexes: &[InventoryIndex<'a>]) -> Domu<'a> {
         let mut hosts: Vec<DomuOnHost<'a>> =
             indexes.iter().map(|index| index.on_host(domu)).collect();
-        // A host without a config, or with an old one, does not know which disks are the domU's. So
-        // each host also gets those that the others know.
-        let known: Vec<DiskOnHost<'a>> = hosts
+        let known_disks: Vec<DiskOnHost<'a>> = hosts
             .iter()
             .flat_map(|on_host| on_host.disks.clone())
             .collect();
         // A disk counts as shareable only if it is so on every host that knows it.
-        let mut read_only: Vec<&ResourceName> = known.iter().map(DiskOnHost::name).collect();
-        read_only.retain(|name| {
-            known
+        let mut shareable: Vec<&ResourceName> = known_disks.iter().map(DiskOnHost::name).collect();
+        shareable.retain(|name| {
+            known_disks
                 .iter()
                 .all(|other| other.name() != *name || other.is_shareable)
         });
         for (on_host, index) in hosts.iter_mut().zip(indexes) {
-            for disk in &known {
-                if on_host.disk(disk.name()).is_none() && disk.may_be_on(on_host.host) {
-                    match index.disk(disk.name()) {
-                        Some(added) if disk.is_shared => on_host.disks.push(added.into_shared()),
-                        Some(added) => on_host.disks.push(added),
-                        None => {}
-                    }
-                }
-            }
+            index.add_missing_disks(on_host, &known_disks);
             // A resource that is shared on this host is so even for a domU whose config names the
             // whole device: its role does not tell where that domU is, and must not be changed.
             for disk in &mut on_host.disks {
                 disk.is_shared |= index.shared.contains(disk.name());
             }
-            on_host.mark_shareable(&read_only);
+            on_host.mark_shareable(&shareable);
             on_host.mark_disconnected_for_move();
-            // Add what only the inventory knows about each disk.
             for disk in &mut on_host.disks {
-                let (name, inventory) = (disk.name(), index.inventory);
-                disk.used_by = index.users.get(name).copied();
-                disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
-                let guests = inventory
-                    .guests_while_disconnected
-                    .get(name)
-                    .map(Vec::as_slice);
-                disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
-                disk.is_ahead_of_absent_peers = inventory.consistent_but_newest.contains(name);
-                for dead in &inventory.dead_hosts {
-                    if dead.disks.contains_key(name) {
-                        disk.dead_hosts.push(&dead.host);
-                    }
-                }
+                index.add_inventory_facts(disk);
             }
         }
         Domu::new(domu.clone(), hosts, Some(self))
@@ -163,12 +149,14 @@ struct InventoryIndex<'a> {
     snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
     activities: HashMap<&'a DomuName, Activity>,
     awaiting_autostart: HashSet<&'a DomuName>,
-    /// The domUs that have a domain here, by the resources in their configs.
+    /// For each resource, a domU that has it in its config and has a domain here.
     users: HashMap<&'a ResourceName, &'a DomuName>,
     /// The resources on which some domU has a volume or an image.
     shared: HashSet<&'a ResourceName>,
     replicas: HashMap<&'a ResourceName, &'a Replica>,
     resource_configs: HashMap<&'a ResourceName, &'a ResourceConfig>,
+    /// For each resource, the hosts of the peers that the kernel does not name. Older releases send
+    /// them instead of drbd.conf. `None`: the name is missing or invalid.
     unnamed_peer_hosts: HashMap<&'a ResourceName, Vec<Option<HostName>>>,
 }
 
@@ -185,23 +173,23 @@ impl<'a> InventoryIndex<'a> {
                     .push(DomuDomain { name_kind, domain });
             }
         }
-        let mut unshown: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
+        let mut unnamed_peer_hosts: HashMap<&ResourceName, Vec<Option<HostName>>> = HashMap::new();
         for (resource, host) in &inventory.peers_with_unknown_role {
             let host = host.as_ref().and_then(|host| host.parse().ok());
-            unshown.entry(resource).or_default().push(host);
+            unnamed_peer_hosts.entry(resource).or_default().push(host);
         }
         let mut activities = HashMap::new();
         activities.extend(
             inventory
                 .busy_domus
                 .iter()
-                .map(|holder| (holder, Activity::Working)),
+                .map(|domu| (domu, Activity::Working)),
         );
         for domu in &inventory.receiving {
             activities.insert(domu, Activity::Receiving);
         }
-        let checked = inventory.health.iter().flat_map(|health| &health.snapshots);
-        let snapshots = inventory.snapshots.iter().chain(checked);
+        let snapshots_for_check = inventory.health.iter().flat_map(|health| &health.snapshots);
+        let snapshots = inventory.snapshots.iter().chain(snapshots_for_check);
         let mut users = HashMap::new();
         for config in &inventory.configs {
             if domains.contains_key(&config.domu) {
@@ -250,7 +238,7 @@ impl<'a> InventoryIndex<'a> {
                 .iter()
                 .map(|file| (&file.resource, file))
                 .collect(),
-            unnamed_peer_hosts: unshown,
+            unnamed_peer_hosts,
         }
     }
 
@@ -284,12 +272,12 @@ impl<'a> InventoryIndex<'a> {
     /// inventory.
     fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
         let inventory = self.inventory;
-        let is_awaited = self.awaiting_autostart.contains(domu);
-        let damaged_mark = inventory.damaged_marks.get(domu).map(String::as_str);
+        let awaits_autostart = self.awaiting_autostart.contains(domu);
+        let stop_mark_error = inventory.damaged_marks.get(domu).map(String::as_str);
         if let Some(snapshot) = self.snapshots.get(domu) {
             return DomuOnHost {
-                awaits_autostart: is_awaited,
-                stop_mark_error: damaged_mark,
+                awaits_autostart,
+                stop_mark_error,
                 bridges: Some(&inventory.bridges),
                 read_errors: &inventory.read_errors,
                 ..DomuOnHost::of(snapshot)
@@ -312,9 +300,9 @@ impl<'a> InventoryIndex<'a> {
                 .collect(),
             missing_disk: config.and_then(|config| config.missing_disk.as_ref()),
             activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
-            awaits_autostart: is_awaited,
+            awaits_autostart,
             stop_mark: inventory.marks.get(domu),
-            stop_mark_error: damaged_mark,
+            stop_mark_error,
             takeover: inventory.taken_over.get(domu),
             is_in_maintenance: inventory.maintenance.is_some(),
             release: inventory.release(),
@@ -329,6 +317,38 @@ impl<'a> InventoryIndex<'a> {
         let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
         on_host.mark_shareable(&read_only);
         on_host
+    }
+
+    /// Gives `on_host` those of `known_disks` that it lacks and of which this host has a replica.
+    /// A host without a config, or with an old one, does not know which disks are the domU's.
+    fn add_missing_disks(&self, on_host: &mut DomuOnHost<'a>, known_disks: &[DiskOnHost<'a>]) {
+        for disk in known_disks {
+            if on_host.disk(disk.name()).is_none() && disk.may_be_on(on_host.host) {
+                match self.disk(disk.name()) {
+                    Some(added) if disk.is_shared => on_host.disks.push(added.into_shared()),
+                    Some(added) => on_host.disks.push(added),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Adds what only the inventory knows about a disk.
+    fn add_inventory_facts(&self, disk: &mut DiskOnHost<'a>) {
+        let (name, inventory) = (disk.name(), self.inventory);
+        disk.used_by = self.users.get(name).copied();
+        disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
+        let guests = inventory
+            .guests_while_disconnected
+            .get(name)
+            .map(Vec::as_slice);
+        disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
+        disk.is_ahead_of_absent_peers = inventory.consistent_but_newest.contains(name);
+        for dead in &inventory.dead_hosts {
+            if dead.disks.contains_key(name) {
+                disk.dead_hosts.push(&dead.host);
+            }
+        }
     }
 
     /// The resource on this host, with its links. `None`: the host does not have it.

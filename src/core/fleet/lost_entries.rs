@@ -1,5 +1,12 @@
 //! Detects that a host has lost the table entries or boot configs of its domUs, as after it was
 //! replaced. The other hosts still know them, from its lists and from their own state files.
+//!
+//! Throughout, `home` is the host that is examined, and `home_list` is its current list of domUs,
+//! if the caller has it. A list keeps a record even of a domU that was removed on purpose. So a
+//! domU that others attribute to `home`, and of which `home_list` has no record, was lost.
+//!
+//! A host *hosts* a domU for `home` if the domU is visiting from there, or was taken over from
+//! there.
 
 use super::hosts::Fleet;
 use crate::core::advice::Note;
@@ -13,20 +20,21 @@ use crate::msg;
 use std::collections::BTreeSet;
 
 impl Fleet {
-    /// The problem of a host that lacks entries or boot configs of which the others know. For
-    /// `home_list` see [`Fleet::domus_with_lost_entry`].
+    /// The problem of a host that lacks entries or boot configs of which the others know.
     pub(crate) fn lost_entries_problem(
         &self,
         home: &Inventory,
         home_list: Option<&DomuList>,
     ) -> Option<HostProblem> {
-        // The host may have found that out itself.
+        // If the host already reports that `init` has to restore its files, that is not repeated.
         if home.problems.iter().any(HostProblem::is_fixed_by_init) {
             return None;
         }
         let lost = self.domus_with_lost_entry(home, home_list);
         if lost.is_empty() {
-            return lost_starts_at_boot(&self.no_longer_at_boot(home, home_list?));
+            // Lost boot configs can be recognised only with the current list.
+            let home_list = home_list?;
+            return lost_starts_at_boot(&self.no_longer_at_boot(home, home_list));
         }
         let what = msg!(
             "no longer has the entries of its domUs: {}",
@@ -35,8 +43,8 @@ impl Fleet {
         Some(HostProblem::new(what, Some(OwnCommand::InitWrite.as_fix())))
     }
 
-    /// The domUs that started at boot by the list that `home` once sent, and that have got a new
-    /// entry since it lost that list.
+    /// The domUs that `home` has in its table again, but no longer starts at boot. An earlier list,
+    /// which another host still has, says that they started at boot, and `home_list` lacks them.
     fn no_longer_at_boot(&self, home: &Inventory, home_list: &DomuList) -> BTreeSet<&DomuName> {
         let mut domus = BTreeSet::new();
         for other in self.inventories() {
@@ -72,8 +80,8 @@ impl Fleet {
     }
 
     /// The domUs that belong to `home` according to the files of other hosts, and that no table
-    /// has. `home_list` is the current list of `home`, which tells what was removed on purpose.
-    /// Without it, only the domUs count that another host keeps for `home`.
+    /// has. Without `home_list`, an entry may have been removed on purpose. Then a domU counts only
+    /// if another host both hosts it and has received a list with its entry.
     fn domus_with_lost_entry<'a>(
         &'a self,
         home: &'a Inventory,
@@ -81,22 +89,23 @@ impl Fleet {
     ) -> BTreeSet<&'a DomuName> {
         let mut lost = BTreeSet::new();
         for other in self.inventories() {
-            let kept = other.domus_hosted_for(&home.host);
+            let hosted = other.domus_hosted_for(&home.host);
             let received_list = other.received_lists.get(&home.host).into_iter();
             for (domu, list_item) in received_list.flat_map(DomuList::current_records) {
-                let is_kept = kept.contains(&domu) || other.taken_over.contains_key(domu);
-                if list_item.entry.is_some() && (is_kept || home_list.is_some()) {
+                let is_hosted = hosted.contains(&domu) || other.taken_over.contains_key(domu);
+                if list_item.entry.is_some() && (is_hosted || home_list.is_some()) {
                     lost.insert(domu);
                 }
             }
             if home_list.is_some() {
-                lost.extend(kept);
+                lost.extend(hosted);
             }
         }
         if let Some(home_list) = home_list {
-            lost.extend(home.kept_elsewhere_by_lists());
+            lost.extend(home.hosted_elsewhere_by_lists());
             lost.retain(|domu| !home_list.domus.contains_key(*domu));
         }
+        // Nothing is lost if `home` still has the domU in a file, or another host is its home now.
         lost.retain(|domu| {
             home.state_entry(domu).is_none()
                 && home.table_entries.iter().all(|entry| entry.domu != **domu)
@@ -128,8 +137,9 @@ impl Inventory {
         domus
     }
 
-    /// The domUs that other hosts keep for this one, by the lists that they have sent.
-    fn kept_elsewhere_by_lists(&self) -> Vec<&DomuName> {
+    /// The domUs whose home is this host according to the lists that other hosts have sent, unless
+    /// one of those lists has a table entry for the domU.
+    fn hosted_elsewhere_by_lists(&self) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for (domu, list_item) in self
             .received_lists

@@ -1,5 +1,8 @@
-//! Chooses the peer that `recover` works with, and corrects a state entry that names the wrong
-//! host.
+//! Two decisions for `xen-migrate recover`, which cleans up a domU together with one other host:
+//!
+//! * [`Domu::recovery_peer`] chooses that host.
+//! * [`Domu::state_entry_correction`] corrects a state entry that names the wrong host. For
+//!   example, the entry says "away on beta", but the domU has since been started on gamma.
 
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
@@ -17,16 +20,29 @@ pub(crate) struct EntryCorrection {
     pub former_hosts: Vec<HostName>,
 }
 
+/// Whether `from` is StandAlone towards `to` on a disk that only this domU uses.
 fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
     let mut links = from.exclusive_disk_links();
     links.any(|link| link.is_standalone() && link.leads_to(to.host))
 }
 
 impl Domu<'_> {
-    /// The host with which `recover` works: the other host of an unfinished migration, else the one
-    /// whose domain matters, else the one that the domU went to or would go to.
+    /// The domU on each other host that has answered. `hosts` begins with this one.
+    fn on_other_answering_hosts(&self) -> &[DomuOnHost<'_>] {
+        &self.hosts[1..]
+    }
+
+    /// The host with which `recover` works. It is the first of these that exists:
+    ///
+    /// 1. the other host of an unfinished migration in the state file here;
+    /// 2. a host with a second domain of the domU;
+    /// 3. the host that the state entry here names;
+    /// 4. a host that has an unfinished migration with this one;
+    /// 5. a host with a domain of the domU, if the table here has the domU;
+    /// 6. the other side of a split brain, or a host that has disconnected from this one;
+    /// 7. the first host of the table entry, or else the only other host with all the disks.
     pub(crate) fn recovery_peer(&self) -> Option<HostName> {
-        let (here, others) = (self.here(), &self.hosts[1..]);
+        let (here, others) = (self.here(), self.on_other_answering_hosts());
         let recorded = here.state_entry.map(|entry| &entry.host);
         if here.state_entry.is_some_and(StateEntry::is_unfinished) {
             return recorded.cloned();
@@ -75,8 +91,8 @@ impl Domu<'_> {
         }
     }
 
-    /// A host of the domU's entry that is StandAlone towards this one. From here, that looks the
-    /// same as a host that is off.
+    /// A host of the domU's table entry that is StandAlone towards this one, while this one is not
+    /// StandAlone towards it. To DRBD here, such a host looks as if it were off.
     fn disconnected_table_host(&self) -> Option<&HostName> {
         let here = self.here();
         here.table_hosts?.iter().find(|host| {
@@ -92,7 +108,7 @@ impl Domu<'_> {
         let here = self.here();
         let has_connected_peer =
             |on_host: &DomuOnHost<'_>| on_host.exclusive_disk_links().any(DrbdLink::is_connected);
-        let other = self.hosts[1..].iter().find(|on_host| {
+        let other = self.on_other_answering_hosts().iter().find(|on_host| {
             let are_disconnected =
                 is_standalone_towards(here, on_host) || is_standalone_towards(on_host, here);
             are_disconnected && has_connected_peer(here) && has_connected_peer(on_host)
@@ -107,11 +123,12 @@ impl Domu<'_> {
         let entry = here.state_entry.filter(|entry| !entry.is_unfinished())?;
         let host = self.location.host()?;
         let domain_count: usize = self.hosts.iter().map(|on_host| on_host.domains.len()).sum();
-        let is_settled = match self.location {
+        let is_location_certain = match self.location {
             Location::On(_, domain) => domain.state.is_executing() && domain_count == 1,
             _ => self.is_shown_by_drbd(),
         };
-        if here.sent_to().is_none() || !is_settled || self.is_in_migration() || self.is_at_home() {
+        let was_sent_away = here.sent_to().is_some();
+        if !was_sent_away || !is_location_certain || self.is_in_migration() || self.is_at_home() {
             return None;
         }
         if !self.is_entry_outdated(here, entry) {

@@ -1,4 +1,5 @@
-//! How urgent a problem is, in the terms of monitoring systems.
+//! Turns the problems of a domU into [`Diagnostic`]s for monitoring, and decides how urgent each
+//! one is: a warning, critical, or unknown.
 
 use super::drbd_column::DrbdHealth;
 use super::location::Domu;
@@ -31,7 +32,8 @@ impl Problem {
     pub(crate) fn severity(&self, state: &DomuState) -> Severity {
         match self {
             Problem::ReadError(_) => Severity::Unknown,
-            // The next check tells whether a migration has only ended between two answers.
+            // The hosts answer at different moments, so a migration that ends in between shows the
+            // domU on both. The next check tells whether it really runs twice.
             Problem::SeenTwiceWhileMigrating(_) => Severity::Warning,
             Problem::RunningTwice(_)
             | Problem::ProbablyRunningTwice(_)
@@ -66,7 +68,8 @@ impl DomuProblem {
     /// The problem as a [`Diagnostic`]. `state` is that of its domU, and `reader` is the host on
     /// which it is printed.
     pub(crate) fn diagnostic(&self, state: &DomuState, reader: &HostName) -> Diagnostic {
-        // Every domU on a shared resource has its split brain, so DRBD is named and not the domU.
+        // The split brain of a shared resource affects every domU on it, so its subject is DRBD
+        // and not this domU.
         let subject = match self.problem {
             Problem::SharedSplit(_) => Subject::Drbd,
             _ => Subject::Domu(self.domu.clone()),
@@ -99,16 +102,19 @@ impl Domu<'_> {
         Some(Diagnostic::new(&self.name, Severity::Critical, note))
     }
 
-    /// Whether a missing host or another problem is reported in place of the domU's stop.
+    /// For a stopped domU: whether a missing host or another problem is reported, and no problem
+    /// says that it is stopped.
     fn is_stop_unreported(&self) -> bool {
         let mut problems = self.problems();
+        // This problem is reported for DRBD, so it does not name the domU.
         problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
         let misses_a_host = self.has_silent_host()
             || matches!(
                 self.drbd_health(),
                 DrbdHealth::NotConnected | DrbdHealth::Degraded
             );
-        (misses_a_host || !problems.is_empty())
-            && !problems.iter().any(|found| found.problem.is_only_a_stop())
+        let reports_something = misses_a_host || !problems.is_empty();
+        let reports_the_stop = problems.iter().any(|found| found.problem.is_only_a_stop());
+        reports_something && !reports_the_stop
     }
 }

@@ -1,5 +1,13 @@
 //! The part of `check` that examines DRBD's options: those in drbd.conf, those in force, and the
 //! policies for a split brain.
+//!
+//! [`check_drbd_options`] runs the checks, each of which adds to `findings`. Most look at one host,
+//! through its `inventory` and its `health`, the part of the inventory that only `check` asks for.
+//! `health.resources` are the resources of single domUs; the shared resources come from
+//! [`shared_replicas`].
+//!
+//! The word after the host in a finding, such as `"fencing"`, names the check in `--json`.
+//! `"window"` stands for the options in force, which a migration changes for a while.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect;
@@ -49,8 +57,8 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Findi
     out_of_sync_third_replicas(facts, findings);
 }
 
-/// Reports blocks that differ on a host to which the domU does not migrate. On its partners they
-/// prevent a migration, and are reported with the domU.
+/// Reports blocks that are out of sync with a third host. The hosts to which a domU migrates, its
+/// partners, are left out: there such blocks prevent a migration, and are reported with the domU.
 fn out_of_sync_third_replicas(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let host = &facts.here.host;
     let Some(health) = facts.here.health.as_deref() else {
@@ -88,6 +96,12 @@ fn out_of_sync_third_replicas(facts: &HostFacts<'_>, findings: &mut Vec<Finding>
     }
 }
 
+/// The shared resources below the checked domUs. Each appears once for every domU on it.
+fn shared_replicas(health: &Health) -> impl Iterator<Item = &ResourceSnapshot> {
+    let snapshots = health.snapshots.iter();
+    snapshots.flat_map(|snapshot| &snapshot.shared_replicas)
+}
+
 /// The names of the resources that match, separated by spaces. `None`: none does.
 fn names_where(
     resources: &[ResourceSnapshot],
@@ -103,7 +117,8 @@ fn names_where(
     (!names.is_empty()).then_some(names)
 }
 
-/// Reports the options that differ from drbd.conf although no migration is running.
+/// Reports the options that differ from drbd.conf although no migration is running, those that
+/// cannot be read, and the resources that are down.
 fn options_in_force(
     facts: &HostFacts<'_>,
     inventory: &Inventory,
@@ -167,16 +182,7 @@ fn options_in_force(
         findings.push(Finding::warning(host, "window", Note::new(what, [show])));
     }
     if let Some(names) = names_where(&health.resources, |resource| !resource.replica.is_up()) {
-        let up = facts.fix_on(host, format!("drbdadm up {names}"));
-        let mut advice = vec![if_safe_to_connect(health, up.clone())];
-        if advice.contains(&up) {
-            let replicas = health.resources.iter().map(|resource| &resource.replica);
-            let down = replicas
-                .filter(|replica| !replica.is_up())
-                .map(|replica| &replica.resource);
-            let create = Advice::bring_up_on_new_disks(&unique(down));
-            advice.push(create.on(host).as_seen_from(&facts.here.host));
-        }
+        let advice = advice_for_down_resources(facts, inventory, health, &names);
         findings.push(Finding::fault(
             host,
             "drbd",
@@ -185,16 +191,35 @@ fn options_in_force(
     }
 }
 
-/// Returns `advice`, which may connect any resource on any host, if that is safe. Otherwise returns
-/// what has to be done first.
+/// The advice to bring up the resources that are down, which `names` lists.
+fn advice_for_down_resources(
+    facts: &HostFacts<'_>,
+    inventory: &Inventory,
+    health: &Health,
+    names: &str,
+) -> Vec<Advice> {
+    let host = &inventory.host;
+    let up = facts.fix_on(host, format!("drbdadm up {names}"));
+    let mut advice = vec![if_safe_to_connect(health, up.clone())];
+    let is_safe_to_bring_up = advice.contains(&up);
+    if is_safe_to_bring_up {
+        let replicas = health.resources.iter().map(|resource| &resource.replica);
+        let down = replicas
+            .filter(|replica| !replica.is_up())
+            .map(|replica| &replica.resource);
+        let create = Advice::bring_up_on_new_disks(&unique(down));
+        advice.push(create.on(host).as_seen_from(&facts.here.host));
+    }
+    advice
+}
+
+/// Guards advice such as `drbdadm adjust`, which also connects resources that are disconnected.
+/// Returns `advice` if all of them may be connected, and otherwise what has to be done first.
 fn if_safe_to_connect(health: &Health, advice: Advice) -> Advice {
-    let shared = health
-        .snapshots
-        .iter()
-        .flat_map(|snapshot| &snapshot.shared_replicas);
+    let shared = shared_replicas(health);
     for resource in health.resources.iter().chain(shared) {
         // The end that is StandAlone may be on the other host, whose state is not known here. So
-        // the check is also made without a replica.
+        // the check is also made with `None`, which judges by drbd.conf alone.
         if !resource.replica.is_connected()
             && let Err(refusal) = connect::may_adjust(&resource.configured, None).and(
                 connect::may_adjust(&resource.configured, Some(&resource.replica)),
@@ -280,11 +305,9 @@ fn fencing_section(health: &Health) -> &'static str {
     }
 }
 
+/// Warns of shared resources whose two Primaries would both go on writing if their link failed.
 fn shared_without_fencing(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
-    let shared = health
-        .snapshots
-        .iter()
-        .flat_map(|snapshot| &snapshot.shared_replicas);
+    let shared = shared_replicas(health);
     // While the hosts are disconnected, the advice could reconnect a split brain.
     let connected = shared.filter(|resource| resource.replica.is_connected());
     let unfenced = connected.filter(|resource| both_go_on_writing(&resource.configured));
@@ -311,10 +334,7 @@ fn shared_without_fencing(inventory: &Inventory, health: &Health, findings: &mut
 /// Warns of shared resources with our `fence-peer` handler. Our handler switches no host off, so
 /// two Primaries that lose each other both wait.
 fn shared_with_our_handler(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
-    let shared = health
-        .snapshots
-        .iter()
-        .flat_map(|snapshot| &snapshot.shared_replicas);
+    let shared = shared_replicas(health);
     // While the hosts are disconnected, the advice could reconnect a split brain.
     let connected = shared.filter(|resource| resource.replica.is_connected());
     let waiting =
@@ -399,10 +419,7 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, findings: &mut
 /// Warns of resources that LINSTOR manages. It runs `drbdadm adjust` whenever it checks a resource,
 /// and so takes back the options of a migration.
 fn linstor(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
-    let shared = health
-        .snapshots
-        .iter()
-        .flat_map(|snapshot| &snapshot.shared_replicas);
+    let shared = shared_replicas(health);
     let used = health.resources.iter().chain(shared);
     let disks = health.snapshots.iter().flat_map(|snapshot| &snapshot.disks);
     let stacks = disks.filter_map(|disk| disk.stack.as_ref());
@@ -428,10 +445,7 @@ fn linstor(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) 
 
 /// Reports the shared resources whose hosts drbd.conf does not name.
 fn shared_with_unnamed_hosts(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
-    let shared = health
-        .snapshots
-        .iter()
-        .flat_map(|snapshot| &snapshot.shared_replicas);
+    let shared = shared_replicas(health);
     for file in unique(shared.map(|resource| &resource.configured)) {
         if let Some((what, advice)) = unnamed_hosts_problem(file) {
             findings.push(Finding::fault(
@@ -469,21 +483,19 @@ fn can_split(file: &ResourceConfig) -> bool {
 /// Reports each `after-sb` option that is set, with a warning if it can discard data.
 fn split_brain_policies(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     let settings = &health.after_split_brain;
-    let is_in_question = |setting: &&AfterSplitBrain| {
-        let shared = health
-            .snapshots
-            .iter()
-            .flat_map(|snapshot| &snapshot.shared_replicas);
+    let is_of_checked_resource = |setting: &&AfterSplitBrain| {
+        let shared = shared_replicas(health);
         let mut resources = health.resources.iter().chain(shared);
         resources.any(|resource| resource.replica.resource == setting.resource)
     };
-    for set in settings.iter().filter(is_in_question) {
-        let (name, option, policy) = (&set.resource, &set.option, &set.policy);
-        let policies = SplitBrainPolicies::read(|option| {
-            let set = settings
+    for setting in settings.iter().filter(is_of_checked_resource) {
+        let (name, option, policy) = (&setting.resource, &setting.option, &setting.policy);
+        // Whether one option can discard data is judged with all policies of its resource.
+        let policies = SplitBrainPolicies::read(|wanted| {
+            let found = settings
                 .iter()
-                .find(|setting| setting.resource == *name && setting.option == option)?;
-            Some(set.policy.as_str())
+                .find(|other| other.resource == *name && other.option == wanted)?;
+            Some(found.policy.as_str())
         });
         findings.push(if !policies.can_discard_changes(option) {
             Finding::ok(
@@ -499,7 +511,7 @@ fn split_brain_policies(inventory: &Inventory, health: &Health, findings: &mut V
     }
 }
 
-/// Reports the options that differ between the hosts, for which DRBD refuses to connect
+/// Reports `after-sb` options that differ between the hosts, because DRBD then refuses to connect
 /// (`drbd_receiver.c`, `receive_protocol`).
 fn differing_policies(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let policies_of = |health: &Health, resource: &ResourceSnapshot| -> Vec<AfterSplitBrain> {
@@ -511,6 +523,7 @@ fn differing_policies(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let Some(own) = facts.here.health.as_deref() else {
         return;
     };
+    // The first host is this one, with which the others are compared.
     for (inventory, health) in facts.answered_hosts().into_iter().skip(1) {
         for resource in &own.resources {
             let name = &resource.replica.resource;

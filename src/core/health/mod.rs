@@ -1,5 +1,8 @@
 //! What `check` finds: everything that would prevent a migration, or make the next failure worse.
 //!
+//! [`findings`] takes the [`HostFacts`] that `check` has gathered, and returns a list of
+//! [`Finding`]s. The checks are in these modules:
+//!
 //! * `host`: the key, the connection to each peer and back, versions, clocks, what starts at boot.
 //! * `hotplug`: the script for `drbd:` disks, and xendomains.
 //! * `disks`: DRBD's options, in drbd.conf and in force.
@@ -30,6 +33,7 @@ use crate::msg;
 use serde::Serialize;
 use std::time::Duration;
 
+/// The [`Finding::check`] for a domain that xen-drbd does not manage.
 const LEFT_OUT: &str = "left-out";
 
 /// The [`Severity`] of a finding, in the words of `check`.
@@ -48,11 +52,11 @@ pub(crate) enum Level {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub diagnostic: Diagnostic,
-    /// A fixed word for `--json`: `key`, `peer`, `clock`, `window`, …
+    /// The name of the check, a fixed word for `--json`: `key`, `peer`, `clock`, `window`, …
     pub check: &'static str,
-    /// A peer is unreachable, so its other problems are unknown.
+    /// The finding says that a peer is unreachable, so its other problems are unknown.
     pub unreachable: bool,
-    /// This domU could migrate now.
+    /// The finding says that its domU could migrate now.
     pub ready: bool,
 }
 
@@ -77,7 +81,9 @@ pub(crate) struct HostFacts<'a> {
     pub domus: Vec<CheckedDomu>,
     /// The deadline of the evacuation at shutdown, if that is enabled.
     pub evacuation_deadline: Option<Duration>,
+    /// How fast migrations are, for estimating whether the evacuation meets its deadline.
     pub speeds: MigrationSpeeds,
+    /// What `failover ALL` would do if a host died now.
     pub rehearsal: Rehearsal,
 }
 
@@ -85,13 +91,13 @@ pub(crate) struct HostFacts<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CheckedDomu {
     pub domu: DomuName,
-    /// The hosts of its entry, and the home of a visitor.
+    /// The hosts that it migrates to: those of its entry, and its home if it is visiting.
     pub partners: Vec<HostName>,
     /// The hosts among which `migrate` would choose, also for a domU without an entry.
     pub route: Vec<HostName>,
     /// The domU's entry has its own transport (`xl -s`).
     pub own_transport: bool,
-    /// The line of its entry in the table, also of one with an error.
+    /// The line number of its entry in the table, even if that entry has an error.
     pub table_line: Option<u32>,
 }
 
@@ -112,7 +118,7 @@ pub(crate) enum KeyState {
     HasPassphrase,
     /// The key belongs to another user than root.
     NotOwnedByRoot,
-    /// The permission bits.
+    /// The key has none of these problems. The number is its permission bits.
     Mode(u32),
 }
 
@@ -136,7 +142,8 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     found
 }
 
-/// Whether a migration would be refused or fail.
+/// Whether a migration would be refused or fail. An unreachable peer does not count here, see
+/// [`has_unreachable_peer`].
 pub(crate) fn has_faults(found: &[Finding]) -> bool {
     found
         .iter()
@@ -187,8 +194,8 @@ impl Finding {
         Finding::new(Level::Ok, about, check, what.into())
     }
 
-    /// The finding for a domain that is left out. It is no warning, because a domU may be meant to
-    /// stay on its host.
+    /// The finding for a domain that xen-drbd does not manage. It is no warning, because a domU may
+    /// be meant to stay on its host.
     pub(crate) fn of_unmanaged_domain(domain: &UnmanagedDomain) -> Finding {
         Finding::ok(
             Subject::DomainOrResource(domain.name.clone()),
@@ -227,17 +234,17 @@ impl Finding {
 }
 
 impl HostFacts<'_> {
-    /// A command that is typed on `host`.
+    /// The advice to run a command on `host` that fixes the problem.
     fn fix_on(&self, host: &HostName, command: String) -> Advice {
         Advice::Fix(command).on(host).as_seen_from(&self.here.host)
     }
 
-    /// The advice to run a command on that host that only shows something.
+    /// The advice to run a command on `host` that only shows something.
     fn see_on(&self, host: &HostName, command: String) -> Advice {
         Advice::See(command).on(host).as_seen_from(&self.here.host)
     }
 
-    /// The answer of a peer, if it has sent its health.
+    /// The inventory of a peer, if it has sent one with the facts for `check`, its [`Health`].
     fn answer(&self, host: &HostName) -> Option<(&Inventory, &Health)> {
         let found = self
             .peer_answers

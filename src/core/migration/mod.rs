@@ -1,5 +1,8 @@
 //! Decisions about a migration, from snapshots of both hosts.
 //!
+//! This file has [`Migration`], which describes one migration and derives the source's state entry
+//! for each way in which it can end. The decisions are in the modules:
+//!
 //! * [`route`]: the hosts to which it may go.
 //! * [`precheck`]: whether it may begin.
 //! * [`plan`]: the steps up to the migration itself.
@@ -54,8 +57,8 @@ pub struct Migration {
     pub transfer: Transfer,
     /// The target has asked for it, with `reverse`.
     pub is_reverse: bool,
-    /// The migration is part of a `migrate ALL` that a person has typed, and that can still fail
-    /// without harm.
+    /// The migration is part of a `migrate ALL` that a person has typed. Unlike an evacuation at
+    /// shutdown, that can fail without harm.
     pub empties_source: bool,
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,
@@ -110,18 +113,19 @@ impl Migration {
     /// Rebuilds a migration from its entry in the state file, which is still there because the
     /// migration is unfinished or its options are not restored yet.
     pub(crate) fn of_entry(entry: &StateEntry, now: Moment) -> Migration {
-        let home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
-        let (home, from) = match entry.state {
-            // If the domU runs on the target after all, it is a visitor there.
+        // A visitor's entry leaves out the home if that is the host which the entry names.
+        let visitor_home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
+        let (home, came_from) = match entry.state {
+            // An arriving domU counts as a visitor, which it is if it runs here after all.
             MigrationState::Visiting | MigrationState::Arriving => {
-                (home(), Some(entry.host.clone()))
+                (visitor_home(), Some(entry.host.clone()))
             }
-            MigrationState::Passed => (home(), home()),
+            MigrationState::Passed => (visitor_home(), visitor_home()),
             _ => (entry.home.clone(), entry.previous_host.clone()),
         };
         Migration {
             home,
-            came_from: from,
+            came_from,
             affected_resources: entry.resources_to_restore.clone(),
             ..Migration::to(&entry.host, now)
         }
@@ -130,10 +134,13 @@ impl Migration {
     /// An entry of this migration. Only a leaving domU keeps the host that it came from, so that
     /// its visit can be restored if the migration fails.
     fn state_entry(&self, domu: &DomuName, state: MigrationState, host: &HostName) -> StateEntry {
-        let leaving = state == MigrationState::Leaving;
+        let previous_host = match state {
+            MigrationState::Leaving => self.came_from.clone(),
+            _ => None,
+        };
         StateEntry {
             home: self.home.clone(),
-            previous_host: self.came_from.clone().filter(|_| leaving),
+            previous_host,
             ..StateEntry::new(domu, state, host, self.now)
         }
     }
@@ -190,9 +197,9 @@ impl Migration {
 }
 
 impl DomuSnapshot {
-    /// The domU's resources whose replica here has a property.
-    fn resources_where(&self, has: impl Fn(&ResourceSnapshot) -> bool) -> Vec<ResourceName> {
-        let replicas = self.replicas.iter().filter(|resource| has(resource));
+    /// The names of the domU's own resources that match.
+    fn resources_where(&self, matches: impl Fn(&ResourceSnapshot) -> bool) -> Vec<ResourceName> {
+        let replicas = self.replicas.iter().filter(|resource| matches(resource));
         replicas
             .map(|resource| resource.replica.resource.clone())
             .collect()
@@ -215,12 +222,14 @@ pub(crate) fn describe_unfinished(entry: &StateEntry) -> Message {
 /// promotes when the disks are attached, migrate2 when the memory is complete, DRBD 9 when the
 /// device is opened. But `xend` does not use migrate2, and before Xen 4.6 migrate2 cannot find the
 /// end of the memory stream.
+///
+/// `here` is the source, and `there` the target.
 fn is_promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &ResourceName) -> bool {
-    let by_migrate2 = || {
+    let needs_migrate2 = || {
         let mut disks = there.disks.iter();
         disks.any(|d| d.resource.as_ref() == Some(resource) && d.promoter == Promoter::Nobody)
     };
-    here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen_version, "4.6") && by_migrate2())
+    here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen_version, "4.6") && needs_migrate2())
 }
 
 /// Whether version `a` is older than `b`, by the first two numbers.

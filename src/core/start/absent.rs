@@ -1,5 +1,10 @@
 //! Finds the proof that lets a domU start although a peer is not connected: the peer was declared
 //! dead, has no current data, or was disconnected for a cold move.
+//!
+//! The gate asks [`proof`] about one resource at a time. A *link* is the connection of that
+//! resource to one peer, and the peer is *absent* if the link is not connected. With three or more
+//! disks, an absent peer may have caught up through another host. So every connected host with a
+//! disk is a *witness*, whose snapshot must confirm what this host sees.
 
 use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
 use crate::core::fleet::{DrbdLink, links};
@@ -11,7 +16,7 @@ use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
 
 /// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one
-/// of them may be using the resource.
+/// of them may be using the resource. `file` is the resource as drbd.conf defines it.
 pub(super) fn proof(
     facts: &StartFacts<'_>,
     replica: &Replica,
@@ -24,11 +29,11 @@ pub(super) fn proof(
     let all_links = links(replica, Some(file));
     let (connected, mut absent): (Vec<_>, Vec<_>) =
         all_links.iter().cloned().partition(DrbdLink::is_connected);
-    if facts.cause.is_for_cluster()
-        || absent.is_empty()
-        || !absent.iter().all(is_waiting_for_peer)
-        || !connected.iter().all(DrbdLink::is_secondary)
-    {
+    // Pacemaker has its own rules for absent hosts.
+    if facts.cause.is_for_cluster() || absent.is_empty() {
+        return None;
+    }
+    if !absent.iter().all(is_waiting_for_peer) || !connected.iter().all(DrbdLink::is_secondary) {
         return None;
     }
     // Absent hosts without a disk need no proof. They cannot write while they are cut off from all
@@ -39,13 +44,13 @@ pub(super) fn proof(
     }
     // Otherwise every absent disk must be Outdated, as seen from here and from each connected host
     // with a disk. There must be at least one such host.
-    let connected_disks: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
-    if connected_disks.is_empty() || file.lacks_quorum(replica) {
+    let witnesses: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
+    if witnesses.is_empty() || file.lacks_quorum(replica) {
         return None;
     }
     let is_outdated_everywhere = |link: &DrbdLink<'_>| {
         link.is_outdated()
-            && connected_disks
+            && witnesses
                 .iter()
                 .all(|witness| is_outdated_there(facts, name, witness, link))
     };
@@ -76,22 +81,28 @@ pub(super) fn are_declared_dead(
     !facts.cause.is_for_cluster() && !absent.is_empty() && absent.iter().all(is_dead_everywhere)
 }
 
-/// Whether both ends of a cold move have disconnected the absent hosts. [`thirds`] explains why the
-/// absent hosts cannot have started the domU. DRBD decides between the two ends of the move.
+/// Whether both ends of a cold move have disconnected the absent hosts. They did so while the guest
+/// still ran, so those hosts cannot have started the domU (see [`thirds`]). DRBD itself keeps the
+/// two ends from both becoming Primary.
 fn is_disconnected_for_move(
     facts: &StartFacts<'_>,
     replica: &Replica,
     file: &ResourceConfig,
 ) -> bool {
-    let Some(entry) = facts.state_entry.filter(|_| facts.cause.is_cold_move()) else {
+    if !facts.cause.is_cold_move() {
+        return false;
+    }
+    let Some(entry) = facts.state_entry else {
         return false;
     };
+    let other_end = &entry.host;
     let links = links(replica, Some(file));
-    facts
+    let have_both_ends_disconnected = facts
         .answers
         .disconnected_for_move
-        .contains(&replica.resource)
-        && thirds::are_thirds_disconnected(&links, &entry.host)
+        .contains(&replica.resource);
+    have_both_ends_disconnected
+        && thirds::are_thirds_disconnected(&links, other_end)
         && links
             .iter()
             .all(|link| link.is_secondary() || !link.is_connected())
@@ -111,8 +122,8 @@ pub(super) fn why_declaration_has_lapsed(
     dead.check_still_counts().err()
 }
 
-/// The replica with its Consistent volumes as UpToDate: it is ahead of the hosts that were declared
-/// dead.
+/// Counts the Consistent volumes of a replica as UpToDate. This is for a replica whose absent peers
+/// were declared dead: DRBD cannot tell whether they have newer data, but it is ahead of them.
 pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
     for volume in &mut replica.volumes {
         if volume.disk == Disk::Consistent {
@@ -132,6 +143,7 @@ fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
     ) && !link.is_primary()
 }
 
+/// Whether the host behind this link was declared dead, and that still counts for this resource.
 pub(super) fn is_declared_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,

@@ -14,7 +14,8 @@ use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::all_resources_of;
 use crate::msg;
 
-/// Why the domU must not start on what this host has of its disks outside DRBD.
+/// Why the domU must not start on this host's disks outside DRBD. `None`: it has no such disk, they
+/// hold its data, or this kind of start may use them.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_local())?;
     if facts.placement.has_local_data() {
@@ -23,32 +24,41 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let domu = facts.domu;
     let what = disk.why_local();
     match facts.cause {
-        // These starts are refused below if the domU's home is, or may be, another host.
-        StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator => {}
-        StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => {
-            return None;
+        // These starts are refused if the domU's home is, or may be, another host.
+        StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator => {
+            objection_away_from_home(facts, what)
         }
+        StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => None,
+        // `failover ALL` leaves the decision to the operator, who can fail the domU over by name.
         StartCause::FailoverOfHost => {
             let advice =
                 OwnCommand::failover(domu).as_fix_if(msg!("that disk is good enough here"));
-            return Some(Note::new(what, [advice]));
+            Some(Note::new(what, [advice]))
         }
-        // Somebody has chosen this host for it. A cold move has the check `disks`.
+        // A person or Pacemaker has chosen this host for the domU. A cold move has already examined
+        // its disks, in the check `disks` before the migration.
         StartCause::Cluster
         | StartCause::ClusterWithOutdatedPeers
         | StartCause::Hotplug
         | StartCause::Failover
         | StartCause::Fenced
         | StartCause::ColdArrival
-        | StartCause::ColdRollback => return None,
+        | StartCause::ColdRollback => None,
     }
+}
+
+/// The objection if another host is the domU's home, or may be. `what` says which disk is outside
+/// DRBD.
+fn objection_away_from_home(facts: &StartFacts<'_>, what: Message) -> Option<Note> {
+    let domu = facts.domu;
     if let Some(home) = facts
         .answers
         .snapshots
         .iter()
         .find(|there| there.is_at_home())
     {
-        // The operator has said that both hosts share the disk.
+        // With `--ignore disks` in the home's table entry, the operator has said that both hosts
+        // share the disk.
         if ignored_checks(home, None, &[]).contains(&Check::Disks) {
             return None;
         }
@@ -60,6 +70,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         "If its home is here, give it an entry in {}.",
         migrate_tab::PATH
     ));
+    // A host that has not answered may be the home, if it has a replica.
     if let Some(host) = facts
         .answers
         .silent_hosts

@@ -1,4 +1,5 @@
-//! `--compress` and `--bwlimit`.
+//! The options for the memory stream of a live migration, which travels over the *wire* between the
+//! two hosts: `--compress` ([`Compression`]) and `--bwlimit` ([`Rate`]).
 
 use crate::core::message::Message;
 use crate::msg;
@@ -57,7 +58,11 @@ impl WireOptions {
             let option = word
                 .strip_prefix("--")
                 .and_then(|rest| rest.split_once('='));
-            if option.and_then(|(name, value)| options.set(name, value)) != Some(Ok(())) {
+            let was_set = match option {
+                Some((name, value)) => options.set(name, value) == Some(Ok(())),
+                None => false,
+            };
+            if !was_set {
                 others.push(word.clone());
             }
         }
@@ -72,7 +77,7 @@ pub enum Compression {
     #[default]
     Auto,
     Always,
-    /// The stream stays as `xl` writes it, without frames.
+    /// The stream stays as `xl` writes it. It is not even cut into frames, as it is otherwise.
     Never,
 }
 
@@ -119,6 +124,7 @@ impl Rate {
         Rate(Rate::LOWEST.0.max(share as u32))
     }
 
+    /// How long these bytes take at this rate. Zero if it is unlimited.
     pub(crate) fn time_for(self, bytes: usize) -> Duration {
         let seconds = bytes as f64 / 1024.0 / f64::from(self.0);
         Duration::try_from_secs_f64(seconds).unwrap_or_default()
@@ -132,17 +138,19 @@ impl FromStr for Rate {
     /// tools disagree on what it means without one.
     fn from_str(text: &str) -> Result<Rate, Self::Err> {
         let expected = || msg!("e.g. 50M or 400Mbit");
-        let at = text.find(char::is_alphabetic).unwrap_or(text.len());
-        let (number, unit) = text.split_at(at);
+        let unit_start = text.find(char::is_alphabetic).unwrap_or(text.len());
+        let (number, unit) = text.split_at(unit_start);
         let number: f64 = number.trim().parse().map_err(|_| expected())?;
+        // Only 0 needs no unit. If it has one, that must still be valid.
         if number == 0.0 && unit.is_empty() {
             return Ok(Rate::UNLIMITED);
         }
-        let unit = bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or_else(expected)?;
+        let bytes_per_unit =
+            bytes_in(unit.strip_suffix("/s").unwrap_or(unit)).ok_or_else(expected)?;
         if number == 0.0 {
             return Ok(Rate::UNLIMITED);
         }
-        let rate = Rate((number * unit / 1024.0).round() as u32);
+        let rate = Rate((number * bytes_per_unit / 1024.0).round() as u32);
         if rate.0 < Rate::LOWEST.0 {
             return Err(msg!("at least 100K"));
         }

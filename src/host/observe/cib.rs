@@ -25,7 +25,7 @@ pub(super) struct PacemakerResource {
 }
 
 /// The domUs that Pacemaker starts and stops, with any agent. Pacemaker itself is asked only if
-/// its file cannot be read. An error names the file.
+/// its file cannot be read. An error has the path of that file, and the reason.
 pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'static str, String)> {
     let error = match read_file(system) {
         Ok(resources) => return Ok(resources),
@@ -40,17 +40,20 @@ pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'sta
     }
 }
 
+/// Reads the first of [`PATHS`] that exists. Without any, there are no resources.
 fn read_file(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'static str, String)> {
     for path in PATHS {
-        return match system.read(Path::new(path)) {
+        let bytes = match system.read(Path::new(path)) {
+            Ok(bytes) => bytes,
             Err(why) if why.kind() == ErrorKind::NotFound => continue,
-            Err(why) => Err((path, why.to_string())),
-            Ok(text) => resources(&String::from_utf8_lossy(&text)).map_err(|why| (path, why)),
+            Err(why) => return Err((path, why.to_string())),
         };
+        return resources(&String::from_utf8_lossy(&bytes)).map_err(|why| (path, why));
     }
     Ok(vec![])
 }
 
+/// Parses the XML of a CIB, and returns the resources that run domUs.
 pub(super) fn resources(text: &str) -> Result<Vec<PacemakerResource>, String> {
     let document = Document::parse(text).map_err(|why| why.to_string())?;
     let nodes = document.descendants();
@@ -60,15 +63,27 @@ pub(super) fn resources(text: &str) -> Result<Vec<PacemakerResource>, String> {
         .collect())
 }
 
-/// Reads a `primitive` of the CIB. `None` if it runs no domU.
-fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<PacemakerResource> {
-    let has_id = |node: &Node<'_, '_>| node.attribute("id") == primitive.attribute("template");
-    let mut templates = document
+/// The `template` that a primitive refers to, if any.
+fn template_of<'a, 'input>(
+    document: &'a Document<'input>,
+    primitive: Node<'_, '_>,
+) -> Option<Node<'a, 'input>> {
+    let id = primitive.attribute("template")?;
+    document
         .descendants()
-        .filter(|node| node.has_tag_name("template"));
-    let template = primitive
-        .attribute("template")
-        .and_then(|_| templates.find(has_id));
+        .find(|node| node.has_tag_name("template") && node.attribute("id") == Some(id))
+}
+
+/// Reads a `primitive`, which is the CIB's element for one resource. `None` if it runs no domU, or
+/// Pacemaker does not manage it. For example:
+///
+/// ```xml
+/// <primitive id="vm-web" class="ocf" provider="heartbeat" type="Xen">
+///   <instance_attributes><nvpair name="xmfile" value="/etc/xen/web.cfg"/></instance_attributes>
+/// </primitive>
+/// ```
+fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<PacemakerResource> {
+    let template = template_of(document, primitive);
     // What the primitive does not set itself comes from its template.
     let nodes: Vec<Node<'_, '_>> = [Some(primitive), template].into_iter().flatten().collect();
     let attribute = |name: &str| {
@@ -85,10 +100,11 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
         return None;
     }
     let id = primitive.attribute("id").unwrap_or_default();
-    let names = ["domu", "name", "xmfile", "config"];
-    let mut words = nvpair_values(&nodes, "instance_attributes", &names);
-    if words.is_empty() {
-        words.push(id);
+    // The parameters in which the various agents take the name or the config file of the domU.
+    let parameters = ["domu", "name", "xmfile", "config"];
+    let mut identifiers = nvpair_values(&nodes, "instance_attributes", &parameters);
+    if identifiers.is_empty() {
+        identifiers.push(id);
     }
     let mut agent = vec![attribute("class"), provider, kind];
     agent.retain(|word| !word.is_empty());
@@ -96,7 +112,7 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
     Some(PacemakerResource {
         id: id.to_string(),
         agent: agent.join(":"),
-        domu_identifiers: words.into_iter().map(file_name).collect(),
+        domu_identifiers: identifiers.into_iter().map(file_name).collect(),
     })
 }
 

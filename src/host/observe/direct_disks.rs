@@ -13,8 +13,10 @@ use crate::system::System;
 use std::collections::BTreeSet;
 
 impl HostState {
-    /// The stack of a disk that is a device of this resource. `None`: no other domU lies on top of
-    /// the resource.
+    /// For a disk that is a DRBD device of the resource `name`: its stack, which describes the way
+    /// from a disk down to DRBD, if that resource is shared. It is shared if drbd.conf allows two
+    /// Primaries and a domU has a volume or an image on it. `None` otherwise, or if the device
+    /// cannot be examined.
     pub(super) fn stack_if_part_of_shared_resource(
         &self,
         system: &dyn System,
@@ -28,15 +30,17 @@ impl HostState {
         // The kernel is asked first, so that a domU with a resource of its own does not have to
         // wait until all configs are read.
         let mut volumes = file.volumes.iter();
-        if !volumes.any(|volume| block_layers::has_active_volume_or_mount(system, volume.minor))
-            || !self.resources_with_guests_on_top(system).contains(name)
-        {
+        let has_something_on_top =
+            volumes.any(|volume| block_layers::has_active_volume_or_mount(system, volume.minor));
+        if !has_something_on_top || !self.resources_with_guests_on_top(system).contains(name) {
             return None;
         }
         if !disk.has_block_drbd() {
             let device = self.layers_below_path(system, &disk.target).ok()?;
             return device.stack(&self.drbd.conf.resources);
         }
+        // A disk for `block-drbd` names a resource instead of a path, so its stack is built here.
+        // Without a volume number, it is the first volume.
         let number = match disk.drbd_use() {
             Ok(DrbdUse::ResourceVolume(_, number)) => number,
             _ => file.volumes.first()?.number,
@@ -62,9 +66,8 @@ impl HostState {
             let configured = &self.drbd.conf.resources;
             let mut names = BTreeSet::new();
             for top in self.layers_of_all_disks(system) {
-                if top.resource(configured).is_none()
-                    && let Some(stack) = top.stack(configured)
-                {
+                let is_drbd_device = top.resource(configured).is_some();
+                if !is_drbd_device && let Some(stack) = top.stack(configured) {
                     names.extend(stack.resources);
                 }
             }

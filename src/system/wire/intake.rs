@@ -1,7 +1,10 @@
-//! Reads the memory stream from `xl migrate`, and follows its rounds.
+//! Reads the memory stream from `xl migrate` on the source, in pieces, and puts them into the queue
+//! from which another thread sends them to ssh. On the way it parses the stream, and tells the
+//! [`Reporter`] how far each round is. The reporter can hold the stream back, or stop it.
 //!
-//! Positions count what xl has written, and only the target's receipts confirm them. So bytes that
-//! wait in the queue count as under way, like those on the wire, also for `--max-pause`.
+//! A position is the number of bytes that xl has written. Those bytes count as under way until the
+//! target confirms them with a *receipt*, whether they are on the wire or still in the queue. So
+//! `--max-pause` takes the queue into account too.
 
 use crate::core::migration::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::wire::pace;
@@ -25,41 +28,46 @@ pub(super) struct StreamPosition {
 pub(super) struct StreamReader {
     pub from: File,
     pub queue: QueueInlet<StreamPosition>,
-    /// The latest [`pace::read_ahead`], from the thread that gets the receipts.
+    /// How many bytes may wait in the queue. The sending thread updates it from the receipts, see
+    /// [`pace::read_ahead`].
     pub read_ahead: Arc<AtomicUsize>,
     pub reporter: Reporter,
 }
 
 impl StreamReader {
-    /// Passes on each piece as soon as it is read: after some of them xl waits for an answer.
+    /// Reads until the stream ends or is stopped. Each piece is passed on as soon as it is read,
+    /// because after some of them xl waits for an answer.
     pub(super) fn run(mut self) {
-        let mut stream = StreamParser::default();
+        let mut parser = StreamParser::default();
         let mut position = 0;
         loop {
             let mut piece = self.queue.spare_piece();
-            let room = self.reporter.fillable_part(&stream, piece.buffer_mut());
+            let room = self.reporter.fillable_part(&parser, piece.buffer_mut());
             let Some(length) = read_some(&mut self.from, room).map(<[u8]>::len) else {
                 return;
             };
             piece.set_length(length);
             position += length as u64;
-            let (_, mark) = stream.feed(piece.content());
+            let (_, mark) = parser.feed(piece.content());
             let place = StreamPosition {
-                round: stream.round(),
+                round: parser.round(),
                 is_end: mark == Some(StreamMark::Complete),
             };
-            let most_queued = self.most_queued(&stream);
-            if self.reporter.on_read(&stream, position, mark) == Flow::Stop
-                || self.queue.push(piece, place, most_queued).is_none()
-                || self.reporter.on_sent(&stream, position) == Flow::Stop
-            {
+            let most_queued = self.most_queued(&parser);
+            if self.reporter.on_read(&parser, position, mark) == Flow::Stop {
+                return;
+            }
+            let has_sender_ended = self.queue.push(piece, place, most_queued).is_none();
+            if has_sender_ended || self.reporter.on_sent(&parser, position) == Flow::Stop {
                 return;
             }
         }
     }
 
-    fn most_queued(&self, stream: &StreamParser) -> usize {
-        if pace::may_read_ahead(stream) {
+    /// How many bytes may stay in the queue before the next read. At the end of a round it is none,
+    /// because the domU may be suspended then, and what still waits would add to its pause.
+    fn most_queued(&self, parser: &StreamParser) -> usize {
+        if pace::may_read_ahead(parser) {
             self.read_ahead.load(Ordering::Relaxed)
         } else {
             0

@@ -1,9 +1,17 @@
-//! The source's end of the wire: runs ssh for `xl migrate`, see
-//! [`System::send_stream`].
+//! The source's end of the wire. `xl migrate` runs this process as its transport, and this process
+//! runs ssh, see [`System::send_stream`]. Three threads do the work:
 //!
-//! One thread takes the memory stream from xl ([`StreamReader`]), and one packs it for ssh. The
-//! third takes the answers back, and watches ssh and the signals. Each direction ends for xl when
-//! it ends for ssh.
+//! ```text
+//! xl ──► StreamReader ──► queue ──► PieceSender ──► ssh     the memory stream
+//! xl ◄──────────────── supervise ◄───────────────── ssh     the answers
+//! ```
+//!
+//! [`supervise`] also watches ssh and the signals. Each direction ends for xl when it ends for ssh.
+//!
+//! Unless compression is off, each piece of the stream is packed into a *frame*, and the target
+//! sends *receipts* for the bytes that it has passed on. They arrive among the answers, and limit
+//! how much is under way. The *follower* is the caller's code that is told how the copy goes,
+//! through the [`Listener`], and that can hold or stop the stream.
 
 use crate::core::migration::stream::CopyRound;
 use crate::core::wire::WireTotals;
@@ -37,8 +45,11 @@ const RECEIPTS_ARE_LATE: Duration = Duration::from_millis(2);
 
 /// What connects this process with `xl migrate`.
 pub(crate) struct XlPipes {
+    /// Standard input: the memory stream.
     pub(crate) stream: File,
+    /// Standard output: what the target's xl answers.
     pub(crate) answers: File,
+    /// Standard error, which goes to xl's log.
     pub(crate) log: File,
 }
 
@@ -57,6 +68,8 @@ impl XlPipes {
     }
 }
 
+/// Sends the stream from standard input through `ssh`. `strongest` is the strongest compression
+/// that the target can unpack.
 pub(crate) fn send(
     real: &RealSystem,
     ssh: &Call,
@@ -69,6 +82,7 @@ pub(crate) fn send(
     send_between(real, ssh, options, strongest, xl, follower)
 }
 
+/// Like [`send`], with the given pipes: starts ssh and the threads, and waits until ssh has ended.
 pub(crate) fn send_between(
     real: &RealSystem,
     ssh: &Call,
@@ -87,12 +101,17 @@ pub(crate) fn send_between(
     let (Some(to_ssh), Some(from_ssh)) = (child.stdin.take(), child.stdout.take()) else {
         return Err(process::not_started(ssh, &"it has no pipes"));
     };
-    let (confirm, receipts) = channel();
+    let (receipt_sender, receipts) = channel();
     let from_ssh = OwnedFd::from(from_ssh);
-    let watched = from_ssh.try_clone();
-    let watched = watched.map_err(|why| process::not_started(ssh, &why))?;
-    let answers = ReturnPath::new(from_ssh.into(), xl.answers, has_frames.then_some(confirm));
-    let tally = Arc::new(Mutex::new(TotalsCounter {
+    let from_ssh_to_poll = from_ssh
+        .try_clone()
+        .map_err(|why| process::not_started(ssh, &why))?;
+    let answers = ReturnPath::new(
+        from_ssh.into(),
+        xl.answers,
+        has_frames.then_some(receipt_sender),
+    );
+    let counter = Arc::new(Mutex::new(TotalsCounter {
         totals: WireTotals::default(),
         log: Some(xl.log),
     }));
@@ -108,13 +127,13 @@ pub(crate) fn send_between(
     }
     let (inlet, outlet) = queue();
     let read_ahead = Arc::new(AtomicUsize::new(0));
-    let intake = StreamReader {
+    let reader = StreamReader {
         from: xl.stream,
         queue: inlet,
         read_ahead: Arc::clone(&read_ahead),
         reporter,
     };
-    let mut pump = PieceSender {
+    let mut sender = PieceSender {
         to: to_ssh,
         compression,
         chooser: PackingChooser::new(compression, strongest),
@@ -127,23 +146,26 @@ pub(crate) fn send_between(
         recent_receipts: RecentReceipts::default(),
         began: now(),
         read_ahead,
-        tally: Arc::clone(&tally),
+        counter: Arc::clone(&counter),
     };
-    // They are not waited for: after the end of ssh they may still wait for xl.
+    // The two threads are not joined: after the end of ssh they may still wait for xl.
     thread::Builder::new()
-        .spawn(move || outlet.drain(|piece, place| pump.send(piece, place)))
-        .and_then(|_| thread::Builder::new().spawn(move || intake.run()))
+        .spawn(move || outlet.drain(|piece, place| sender.send(piece, place)))
+        .and_then(|_| thread::Builder::new().spawn(move || reader.run()))
         .map_err(|why| process::not_started(ssh, &why))?;
-    let status = supervise(real, ssh, &mut child, &answers, watched, listener);
+    let status = supervise(real, ssh, &mut child, &answers, from_ssh_to_poll, listener);
     answers.close();
     let status = status?;
-    // The end of a stream of an unknown format is known only now.
-    lock(&tally).report();
+    // If the format of the stream is unknown, its end was not recognised, and the totals are still
+    // to be reported.
+    lock(&counter).report();
     Ok(process::output(status, Vec::new(), Vec::new()))
 }
 
-/// Copies the answers until ssh has ended. SIGTERM ends it, and so does the listener. `from_ssh` is
-/// only waited for.
+/// Passes the answers on to xl until ssh has ended. It ends ssh when this process is asked to stop,
+/// or when the follower gives up before the target is ready: with SIGTERM, and later with SIGKILL.
+///
+/// `from_ssh` is the pipe that `answers` reads. Here it only serves to wake up when there is data.
 fn supervise(
     real: &RealSystem,
     ssh: &Call,
@@ -152,7 +174,7 @@ fn supervise(
     from_ssh: OwnedFd,
     mut listener: Listener<'_>,
 ) -> Result<ExitStatus, CallError> {
-    let exit = process::exit_fd(child);
+    let exit_fd = process::exit_fd(child);
     let mut from_ssh = Some(from_ssh);
     let mut kill_at = None;
     loop {
@@ -173,6 +195,7 @@ fn supervise(
             None => false,
         };
         let is_given_up = follower_wants_stop && answers.close_unless_target_ready();
+        // No more answers are read once their path is closed, so they must not end the wait below.
         if confirmed.is_none() || is_given_up {
             from_ssh = None;
         }
@@ -183,12 +206,22 @@ fn supervise(
         if kill_at.is_some_and(|time| now() >= time) {
             let _ = child.kill();
         }
-        let at_most = exit
-            .as_ref()
-            .map_or(process::POLL_INTERVAL, |_| real.timeouts.tick);
-        let bell = listener.wakeup().filter(|_| from_ssh.is_some());
-        let fds = from_ssh.iter().chain(&exit).map(AsFd::as_fd).chain(bell);
-        real.signals.wait_for(fds, at_most.min(listener.interval()));
+        // Wait for an answer, the end of ssh, an event for the follower, or a signal.
+        let longest_wait = match exit_fd {
+            Some(_) => real.timeouts.tick,
+            None => process::POLL_INTERVAL,
+        };
+        let follower_wakeup = match from_ssh {
+            Some(_) => listener.wakeup(),
+            None => None,
+        };
+        let fds = from_ssh
+            .iter()
+            .chain(&exit_fd)
+            .map(AsFd::as_fd)
+            .chain(follower_wakeup);
+        real.signals
+            .wait_for(fds, longest_wait.min(listener.interval()));
     }
 }
 
@@ -207,9 +240,9 @@ struct PieceSender {
     confirmed: u64,
     recent_receipts: RecentReceipts,
     began: Instant,
-    /// See [`StreamReader::read_ahead`].
+    /// Tells the [`StreamReader`] how many bytes may wait in the queue.
     read_ahead: Arc<AtomicUsize>,
-    tally: Arc<Mutex<TotalsCounter>>,
+    counter: Arc<Mutex<TotalsCounter>>,
 }
 
 impl PieceSender {
@@ -223,11 +256,11 @@ impl PieceSender {
             Compression::Auto | Compression::Always => self.encoder.encode_in_place(piece, packing),
         };
         self.chooser.record_sent(packing, length, bytes.len());
-        lock(&self.tally).add(length, bytes.len());
+        lock(&self.counter).add(length, bytes.len());
         // The totals are reported before the last piece is written, because xl does not wait for
         // this process to end.
         if place.is_end {
-            lock(&self.tally).report();
+            lock(&self.counter).report();
         }
         self.to.write_all(bytes)?;
         self.was_held_back = match &mut self.bandwidth {
@@ -240,7 +273,7 @@ impl PieceSender {
     /// Waits while the target is too far behind. Returns how far it is.
     fn wait_for_room(&mut self, round: CopyRound) -> Backlog {
         self.confirm(self.receipts.try_iter().sum());
-        let sent = lock(&self.tally).totals.memory;
+        let sent = lock(&self.counter).totals.memory;
         let mut has_waited = false;
         while sent.saturating_sub(self.confirmed) >= self.window(round)
             && let Some(bytes) = self.next_receipt()
@@ -254,7 +287,8 @@ impl PieceSender {
         }
     }
 
-    /// Waits for the next receipt. `None`: no more will come.
+    /// Waits for the next receipt. If [`supervise`] is slow to deliver one, this thread reads the
+    /// answers itself. `None`: no more will come.
     fn next_receipt(&self) -> Option<u64> {
         loop {
             match self.receipts.recv_timeout(RECEIPTS_ARE_LATE) {
@@ -265,6 +299,7 @@ impl PieceSender {
         }
     }
 
+    /// Counts the bytes of a receipt, and adapts the read-ahead to the recent receipts.
     fn confirm(&mut self, bytes: u64) {
         if bytes > 0 {
             self.confirmed += bytes;
@@ -274,7 +309,7 @@ impl PieceSender {
         }
     }
 
-    /// How many bytes may be without a receipt.
+    /// How many bytes may be under way, which means sent and not yet confirmed.
     fn window(&mut self, round: CopyRound) -> u64 {
         let most = pace::window(round, self.confirmed);
         most.min(self.recent_receipts.window(now() - self.began))
@@ -288,6 +323,7 @@ struct TotalsCounter {
 }
 
 impl TotalsCounter {
+    /// Counts a piece that has `memory` bytes as xl wrote it, and `wire` bytes as it is sent.
     fn add(&mut self, memory: usize, wire: usize) {
         self.totals.memory += memory as u64;
         self.totals.wire += wire as u64;
@@ -300,6 +336,6 @@ impl TotalsCounter {
     }
 }
 
-fn lock(tally: &Mutex<TotalsCounter>) -> MutexGuard<'_, TotalsCounter> {
-    tally.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(counter: &Mutex<TotalsCounter>) -> MutexGuard<'_, TotalsCounter> {
+    counter.lock().unwrap_or_else(PoisonError::into_inner)
 }
