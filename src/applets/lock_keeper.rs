@@ -19,12 +19,12 @@ const NOT_RUN: i32 = 126;
 
 /// Runs the program, and prints its output when it has ended. The output is collected first: if the
 /// program wrote to our own streams, SIGPIPE would kill it once the process that reads them is
-/// gone. `limit` is in milliseconds, and 0 is no limit. Returns the program's exit code, or 128
+/// gone. A `limit_ms` of 0 means no time limit. Returns the program's exit code, or 128
 /// plus the number of its signal.
 pub(crate) fn run_holding_lock(
     system: &dyn System,
     console: &dyn Console,
-    limit: u64,
+    limit_ms: u64,
     words: &[String],
 ) -> i32 {
     let Some((program, args)) = words.split_first() else {
@@ -32,7 +32,7 @@ pub(crate) fn run_holding_lock(
     };
     let mut call = Call::new(program, args.iter().cloned());
     call.dies_with_parent = true;
-    call.limit = (limit > 0).then(|| Duration::from_millis(limit));
+    call.limit = (limit_ms > 0).then(|| Duration::from_millis(limit_ms));
     match system.run(&call) {
         Ok(output) => {
             for (to, text) in [
@@ -66,13 +66,7 @@ pub(crate) fn run_bound_to_parent(console: &dyn Console, parent: u32, words: &[S
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };
-    console.print_message(
-        To::Err,
-        &msg!(
-            "{}: {}",
-            program,
-            exec_bound_to_parent(parent, program, args)
-        ),
-    );
+    let error = exec_bound_to_parent(parent, program, args);
+    console.print_message(To::Err, &msg!("{}: {}", program, error));
     NOT_RUN
 }

@@ -1,4 +1,7 @@
 //! `xen-migrate ping HOST`: tests the connection to a peer the way `reverse` uses it.
+//!
+//! It logs in with the migration key, and checks that the host which answers is the one that was
+//! named. If the login fails, it looks for the cause. `setup` uses some of these steps too.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -27,7 +30,8 @@ pub(super) fn own_name_unless_peer(
     }
 }
 
-/// Adds the advice to use a similar name from migrate-tab.txt, if there is one.
+/// Turns the error into a failure. If migrate-tab.txt has a host with a similar name, the failure
+/// advises that name.
 pub(super) fn failure_with_name_suggestion(
     system: &dyn System,
     host: &HostName,
@@ -85,6 +89,25 @@ fn diagnose_failure(
     }
 }
 
+/// Fails if the answer to a ping of `host` has come from this host, or from one with another name.
+fn check_who_answered(us: &HostName, host: &HostName, there: &Pong) -> CommandResult<()> {
+    let is_this_host = there.host == *us;
+    let is_address = host.as_str().parse::<std::net::IpAddr>().is_ok();
+    let has_expected_name = is_address || there.host.same_host(host) || there.fqdn == host.as_str();
+    let check_address = Advice::Do(msg!("Check its address: getent hosts {}", host));
+    if is_this_host {
+        let text = msg!("{} leads to this host", host);
+        return Err(Failure::new(Exit::Refused, text).with_advice(check_address));
+    }
+    if !has_expected_name {
+        // A migration there would be refused for the same reason.
+        let text = msg!("{} says that it is {}", host, there.host);
+        let advice = login::advice_for_network_alias(host, &there.host).unwrap_or(check_address);
+        return Err(Failure::new(Exit::Refused, text).with_advice(advice));
+    }
+    Ok(())
+}
+
 /// Prints the answer to a ping, and notes it as a sign of life of that host. Fails if there is no
 /// answer, or if it comes from the wrong host.
 pub(super) fn report_answer(
@@ -95,22 +118,7 @@ pub(super) fn report_answer(
 ) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let there = answer.map_err(|error| diagnose_failure(system, us, host, error))?;
-    let is_address = host.as_str().parse::<std::net::IpAddr>().is_ok();
-    let wrong = if there.host == *us {
-        Some(msg!("{} leads to this host", host))
-    } else if !is_address && !there.host.same_host(host) && there.fqdn != host.as_str() {
-        // A migration there would be refused for the same reason.
-        Some(msg!("{} says that it is {}", host, there.host))
-    } else {
-        None
-    };
-    if let Some(text) = wrong {
-        let check = msg!("Check its address: getent hosts {}", host);
-        let second_name =
-            login::advice_for_network_alias(host, &there.host).filter(|_| there.host != *us);
-        let advice = second_name.unwrap_or(Advice::Do(check));
-        return Err(Failure::new(Exit::Refused, text).with_advice(advice));
-    }
+    check_who_answered(us, host, &there)?;
     signs_of_life::record(system, host, "it answers");
     console.print_message(To::Out, &msg!("PONG from {} ...", there.fqdn));
     let our_version = env!("CARGO_PKG_VERSION");

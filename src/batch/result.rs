@@ -1,4 +1,8 @@
-//! How the migrations of one run have ended.
+//! The result of a run that migrates several domUs, such as `migrate ALL`.
+//!
+//! [`BatchResult`] collects an exit code for each domU while the run goes on. From those it derives
+//! the exit code of the whole run, the summary for `--json`, and whether another attempt may help.
+//! An argument `still_here` has the domains that remain on this host after the migrations.
 
 use crate::batch::remaining::RemainingDomain;
 use crate::batch::setbacks::RetryHistory;
@@ -14,7 +18,7 @@ use std::collections::BTreeSet;
 /// How a run has ended.
 pub(crate) struct BatchEnd {
     pub exit: Exit,
-    /// Some domUs have failed for a reason that can pass without a person.
+    /// Some domUs have failed for a reason that may go away by itself.
     pub may_succeed_later: bool,
 }
 
@@ -50,12 +54,14 @@ pub(super) struct BatchResult {
 
 impl BatchResult {
     /// A result in which only the domUs that cannot migrate have ended, as failed.
-    pub(super) fn new(not_tried: Vec<BlockedDomu>) -> BatchResult {
-        let ends = not_tried.iter();
-        let ends = ends.map(|blocked| (blocked.domu.clone(), exit_of_refusal(blocked)));
+    pub(super) fn new(blocked_domus: Vec<BlockedDomu>) -> BatchResult {
+        let exits = blocked_domus
+            .iter()
+            .map(|blocked| (blocked.domu.clone(), exit_of_refusal(blocked)))
+            .collect();
         BatchResult {
-            exits: ends.collect(),
-            blocked_domus: not_tried,
+            exits,
+            blocked_domus,
             ..BatchResult::default()
         }
     }
@@ -81,7 +87,8 @@ impl BatchResult {
         Some(*exit)
     }
 
-    /// Notes why these domUs cannot migrate now, unless a failed migration has said it.
+    /// Stores the newest reason why each of these domUs cannot migrate. A domU whose migration was
+    /// tried is not added, because that migration has reported its own reason.
     pub(crate) fn update_reasons(&mut self, refused: &[BlockedDomu]) {
         for blocked in refused {
             if let Some(older) = self
@@ -96,23 +103,27 @@ impl BatchResult {
         }
     }
 
-    /// Adds the ends of this run to what `--wait` remembers for its next attempt.
-    pub(super) fn add_to_setbacks(&self, setbacks: &mut RetryHistory) {
+    /// Adds the exit codes of this run to what `--wait` remembers for its next attempt.
+    pub(super) fn add_to_setbacks(&self, history: &mut RetryHistory) {
         for (domu, exit) in &self.exits {
-            setbacks.record_exit(domu, *exit);
+            history.record_exit(domu, *exit);
             if *exit == Exit::Failed {
                 let has_crashed = self.crashes.iter().any(|(_, crashed)| crashed == domu);
-                setbacks.count_failure(domu, has_crashed || self.cancelled.contains(domu));
+                let is_final = has_crashed || self.cancelled.contains(domu);
+                history.count_failure(domu, is_final);
             }
         }
     }
 
-    /// Whether a domU has failed for a reason that can pass without a person.
+    /// Whether another attempt may move more domUs: some were not begun, or have failed for a
+    /// reason that may go away by itself. The `hopeless` domUs, which the caller has given up, do
+    /// not count as such failures. After a crash of a guest the answer is always no.
     pub(crate) fn may_succeed_later(&self, hopeless: &[DomuName]) -> bool {
-        let can_pass = |(domu, exit): &(DomuName, Exit)| {
+        let is_worth_retry = |(domu, exit): &(DomuName, Exit)| {
             !matches!(exit, Exit::Done | Exit::Undecided) && !hopeless.contains(domu)
         };
-        self.crashes.is_empty() && (!self.not_begun.is_empty() || self.exits.iter().any(can_pass))
+        self.crashes.is_empty()
+            && (!self.not_begun.is_empty() || self.exits.iter().any(is_worth_retry))
     }
 
     /// Whether any domU may have moved. One can arrive although its migration has failed, as when
@@ -142,12 +153,12 @@ impl BatchResult {
 
     /// The exit code of the run.
     pub(super) fn exit(&self) -> Exit {
-        let mut ends: Vec<Exit> = self.exits.iter().map(|(_, exit)| *exit).collect();
-        ends.extend(self.not_begun.iter().map(|_| Exit::Failed));
-        match recover::combined_exit(&ends) {
+        let mut exits: Vec<Exit> = self.exits.iter().map(|(_, exit)| *exit).collect();
+        exits.extend(self.not_begun.iter().map(|_| Exit::Failed));
+        match recover::combined_exit(&exits) {
             // A domU that crashed on its target has left this host all the same. So if there were
             // other domUs too, the run counts as partly done.
-            Exit::Failed if ends.len() > self.crashes.len() && !self.crashes.is_empty() => {
+            Exit::Failed if exits.len() > self.crashes.len() && !self.crashes.is_empty() => {
                 Exit::PartlyFailed
             }
             exit => exit,

@@ -17,6 +17,7 @@ pub struct StartCapacity {
     pub accepts_low_memory: bool,
     /// All network interfaces.
     pub interfaces: Vec<String>,
+    /// What each domU needs for which the host has a config.
     pub configs: BTreeMap<DomuName, DomuStartNeeds>,
 }
 
@@ -28,6 +29,7 @@ pub struct DomuStartNeeds {
     pub memory: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bridges: Vec<String>,
+    /// Its disks that lie on a shared resource.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<SharedVolume>,
     /// Why the start would fail, such as a missing kernel.

@@ -1,5 +1,12 @@
-//! Carries out `--max-pause` in the transport of `xl migrate`. The transport goes on if
-//! `xen-migrate` is killed, and so the limit still holds and the cap is still lifted.
+//! Enforces `--max-pause`, the limit on how long a live migration may pause the guest.
+//!
+//! The transport reports each event of the memory stream to a [`PauseGovernor`]. Its
+//! [`PauseController`] decides whether the guest must be slowed or the migration cancelled. The
+//! governor carries that out: it slows the guest with a cap, and tells the transport to go on or
+//! to stop.
+//!
+//! This runs in the transport of `xl migrate`, which goes on if `xen-migrate` is killed. So even
+//! then the limit holds, and the cap is lifted.
 
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::pause::controller::{PauseController, PauseLimit};
@@ -20,8 +27,8 @@ pub struct PauseGovernor<'a> {
     domid: Option<u32>,
     /// Sets and lifts the guest's cap. `None`: there is no limit on the pause.
     throttle: Option<Throttle<'a>>,
-    /// The percent of its speed that the controller wanted last for the guest.
-    percent: Option<u32>,
+    /// The guest's speed in percent, as the controller last wanted it. `None`: full speed.
+    wanted_percent: Option<u32>,
     /// The last check before the handover, for a domU on a shared resource.
     guard: Option<HandoverGuard<'a>>,
     /// The guard has refused the handover, so the stream must end.
@@ -32,8 +39,8 @@ pub struct PauseGovernor<'a> {
 
 impl<'a> PauseGovernor<'a> {
     pub fn new(system: &'a dyn System, log: &'a dyn Fn(&str), cli: &SendStreamCli) -> Self {
-        let limit = cli.max_pause.and_then(MaxPause::limit);
-        let limit = limit.map(|time| PauseLimit {
+        let max_pause = cli.max_pause.and_then(MaxPause::limit);
+        let limit = max_pause.map(|time| PauseLimit {
             time,
             may_cancel: !cli.never_cancel,
         });
@@ -50,7 +57,7 @@ impl<'a> PauseGovernor<'a> {
             controller: PauseController::new(limit, has_bwlimit),
             domid: cli.domid,
             throttle,
-            percent: None,
+            wanted_percent: None,
             guard: cli
                 .target
                 .as_ref()
@@ -79,7 +86,7 @@ impl<'a> PauseGovernor<'a> {
         if event == MemoryCopyEvent::Tick {
             self.poll_suspend_check();
         }
-        let steering = self.controller.on_event(self.system.clock(), event);
+        let control = self.controller.on_event(self.system.clock(), event);
         // `xl list` runs in the background. Waiting for it would lengthen the round, and the guest
         // would seem busier than it is.
         if event == MemoryCopyEvent::Tick
@@ -93,19 +100,19 @@ impl<'a> PauseGovernor<'a> {
         }
         // If the stream is to end, no time is spent on the cap, because the guest may be standing
         // still. `finish` lifts it.
-        if steering != StreamControl::Stop && self.controller.percent() != self.percent {
-            self.percent = self.controller.percent();
-            match self.percent {
+        if control != StreamControl::Stop && self.controller.percent() != self.wanted_percent {
+            self.wanted_percent = self.controller.percent();
+            match self.wanted_percent {
                 Some(percent) => self.slow_to(percent),
                 None => self.lift_cap(),
             }
         }
-        steering
+        control
     }
 
     /// Gives the guest its own cap back, however the stream has ended.
     pub fn finish(mut self) {
-        if self.percent.is_some() {
+        if self.wanted_percent.is_some() {
             self.lift_cap();
         }
         if let Some(throttle) = self.throttle {
@@ -140,7 +147,7 @@ impl<'a> PauseGovernor<'a> {
                 self.controller.set_least_percent(slowdown.least_percent);
                 self.controller
                     .note_cap_change(self.system.clock(), Some(slowdown.speed_share));
-                self.percent = self.controller.percent();
+                self.wanted_percent = self.controller.percent();
                 self.note(&TransportNote::Slowed(slowdown.cap));
             }
             Err(why) => {
@@ -150,8 +157,8 @@ impl<'a> PauseGovernor<'a> {
         }
     }
 
-    /// Lifts the cap. A failure is tried once more, since the guest is about to suspend. After that
-    /// it is left to `xen-migrate`, which reports it.
+    /// Lifts the cap, with one immediate retry, since the guest is about to suspend. If that fails
+    /// too, the cap is left to `xen-migrate`, which reports it.
     fn lift_cap(&mut self) {
         let Some(throttle) = &mut self.throttle else {
             return;

@@ -1,5 +1,8 @@
-//! Keeps the takeover record with a domU that was taken over from a dead home, when that domU is
-//! migrated. It also tells to which hosts such a domU may migrate.
+//! Migrations of a domU that was taken over from its dead home.
+//!
+//! The host that runs such a domU has a takeover record for it. When the domU migrates, this module
+//! moves the record to the new host. It also tells where the domU may migrate, since its table
+//! entry is on the dead home.
 
 use crate::core::exit::CommandResult;
 use crate::core::fleet::Domu;
@@ -41,7 +44,7 @@ pub(super) fn record_outcome(
         _ => return false,
     };
     if here.takeover().is_some() || there.takeover().is_some() {
-        // The snapshot of a domU that has just arrived leaves out its config.
+        // The snapshot of a domU that has just arrived lacks its config, so ask for a full one.
         let full_snapshot = session.inspect_peer().and_then(Result::ok);
         let domu = Domu::from_snapshots(here, [full_snapshot.as_ref().unwrap_or(there)]);
         let event = PlacementEvent::RunsOn {
@@ -53,13 +56,15 @@ pub(super) fn record_outcome(
     true
 }
 
-/// Records that the domU has arrived on a host that could not be inspected.
+/// Handles the takeover of a domU that has arrived on a target that could not be inspected. The
+/// record cannot be saved there, so this changes the files here if it can, and warns otherwise.
 pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &Migration) {
     let (context, domu, to) = (session.context, session.domu.clone(), &migration.to);
-    // A host that has fetched the domU records that by itself.
+    // After a `reverse`, the host that has fetched the domU records the arrival by itself.
     if !placement::has_takeover(context.system, &domu) || migration.is_reverse {
         return;
     }
+    // With a migration key the target should have answered. Without one it is never asked.
     if session.has_key() {
         return placement::warn_of_unsaved_takeover(
             context,

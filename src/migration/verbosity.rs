@@ -8,20 +8,21 @@ use crate::messages::Language;
 use crate::system::{Console, To};
 use indicatif::ProgressDrawTarget;
 
-/// Runs a command that prints its steps only with `-v`, and only errors with `-q`.
+/// Runs a command that prints its steps only with `-v`, and only errors with `-q`. If it fails,
+/// the failure is printed here, and its exit code is returned as `Ok`.
 pub(crate) fn run_with(
     context: Context<'_>,
     verbosity: Verbosity,
     command: &dyn Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult {
-    let ended = command(Context {
+    let result = command(Context {
         console: &VerbosityFilter {
             console: context.console,
             verbosity,
         },
         ..context
     });
-    ended.or_else(|failure| {
+    result.or_else(|failure| {
         context.console.print_message(To::Err, &failure.text());
         Ok(failure.exit)
     })

@@ -20,7 +20,8 @@ use std::time::Duration;
 /// The beginning of the attribute's name. The name of the resource follows.
 const PREFIX: &str = "xen-drbd-old-data-";
 
-/// The time limit of the calls, for which DRBD and its handlers wait.
+/// The time limit for each call of a Pacemaker tool. It is short, because DRBD waits for its
+/// handlers.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// The note that one host has old data of a resource.
@@ -41,6 +42,8 @@ pub(super) fn read_notes(system: &dyn System) -> Result<Vec<OldDataNote>, Messag
     parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
 }
 
+/// Finds the notes in the XML of the cluster's nodes. Each is an `<nvpair>` inside the `<node>`
+/// whose `uname` is the host.
 fn parse(text: &str) -> Option<Vec<OldDataNote>> {
     let document = roxmltree::Document::parse(text).ok()?;
     let pairs = document.descendants();
@@ -76,9 +79,16 @@ pub(super) fn write_note(
     resource: &ResourceName,
 ) -> Result<(), Message> {
     let name = format!("{PREFIX}{resource}");
-    let by = format!("{us} {}", Moment::from(system.now()));
+    let author_and_time = format!("{us} {}", Moment::from(system.now()));
     let node = cluster::node_name(system, host).unwrap_or_else(|| host.clone());
-    let words = ["--node", node.as_str(), "--name", &name, "--update", &by];
+    let words = [
+        "--node",
+        node.as_str(),
+        "--name",
+        &name,
+        "--update",
+        &author_and_time,
+    ];
     run(system, "crm_attribute", &words).map(drop)
 }
 

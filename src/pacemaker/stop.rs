@@ -1,5 +1,8 @@
-//! The action `stop`: ends the domU here, and a migration or start of it. It needs neither the
-//! config nor a peer, because Pacemaker fences the host if a stop fails.
+//! The action `stop` of the Pacemaker resource agent: makes sure that the domU does not run here.
+//!
+//! It ends any migration or start of the domU, asks the guest to shut down, destroys what is left,
+//! and demotes the domU's DRBD resources. Pacemaker fences the host if a stop fails, so the stop
+//! depends neither on the domU's config nor on a peer.
 
 use crate::core::drbd::Role;
 use crate::core::exit::{CommandResult, failed};
@@ -30,6 +33,7 @@ const LIST_ATTEMPTS: u32 = 3;
 pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let system = context.system;
     let domu = &parameters.domu;
+    // The last sixth of Pacemaker's timeout is kept for the steps after the guest has ended.
     let until = system.clock() + parameters.timeout * 5 / 6;
     let _receive_lock = end_holder_and_lock(context, &domu_lock::receive_lock_name(domu))?;
     let _domu_lock = end_holder_and_lock(context, &domu_lock::lock_name(domu))?;
@@ -46,8 +50,9 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
     Ok(())
 }
 
-/// Destroys the domains of the domU until none comes back. A guest has none for a part of its
-/// reboot.
+/// Destroys the domains of the domU, once a second, until none comes back. One empty list proves
+/// nothing, because a rebooting guest has no domain for a moment. After the time `until`, a domain
+/// that survives or a reboot that goes on is a failure.
 fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
     let system = context.system;
     let mut checks_left = monitor::REBOOT_CHECKS;
@@ -59,8 +64,8 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
         if let Some((_, domain)) = domains_of_domu(context, domu)?.first() {
             let toolstack = xen::detect_toolstack(system, context.toolstack).map_err(failed)?;
             let destroyed = xen::destroy(system, toolstack, domain.id, &domain.name);
-            // While there is time, the next pass tries again, whatever came of this one. Only
-            // afterwards does the result count.
+            // `Ok(Some(_))` means that the domain is still listed. That and an error are ignored
+            // while there is time, because the next pass tries again.
             if is_late && destroyed.map_err(failed)?.is_some() {
                 return Err(failed(domain.describe()));
             }
@@ -88,6 +93,7 @@ fn demote_and_restore_options(system: &dyn System, resource: &ResourceName) -> C
     {
         None if drbd.read_errors.is_empty() => return Ok(()),
         Some(replica) if replica.role == Role::Secondary => {}
+        // It is not Secondary, or DRBD's state could not be read.
         _ => actions::demote(system, resource).map_err(failed)?,
     }
     if let Err(why) = actions::restore_configured_options(system, resource) {
@@ -96,24 +102,25 @@ fn demote_and_restore_options(system: &dyn System, resource: &ResourceName) -> C
     Ok(())
 }
 
-/// Ends the process that holds the lock, and takes the lock. A sender resumes the domU here, unless
-/// the target has received all of it.
+/// Ends the process that holds the lock, and takes the lock. If that process is migrating the domU
+/// away, it resumes the domU here, unless the target has received all of it.
 fn end_holder_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dyn LockGuard>> {
     let system = context.system;
     let began = system.clock();
     loop {
-        let holder = match system.lock(lock, "Pacemaker stop") {
+        let why_locked = match system.lock(lock, "Pacemaker stop") {
             Ok(held) => return Ok(held),
             Err(why) => why.to_string(),
         };
         let waited = system.clock() - began;
-        let is_gone = system
+        let has_holder_exited = system
             .lock_holder(lock)
             .is_some_and(|holder| holder.state == LockHolderState::Exited);
         if waited > GRACE_TIME * 2 {
-            return Err(failed(holder));
+            return Err(failed(why_locked));
         }
-        let signal = if is_gone || waited > GRACE_TIME {
+        // If the holder has exited, the programs that it has started still hold the lock.
+        let signal = if has_holder_exited || waited > GRACE_TIME {
             LockSignal::StopPrograms
         } else {
             LockSignal::Stop
@@ -126,22 +133,24 @@ fn end_holder_and_lock(context: Context<'_>, lock: &str) -> CommandResult<Box<dy
 /// The domU's DRBD resources, as far as the host's state or the boot state shows them.
 fn drbd_resources_of(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName> {
     let system = context.system;
-    let known = autostart_files::try_boot_state(system)
-        .map(|boot_state| boot_state.resources_to_restore_for(domu));
-    let known = known.unwrap_or_default();
+    let from_boot_state = autostart_files::try_boot_state(system)
+        .map(|boot_state| boot_state.resources_to_restore_for(domu))
+        .unwrap_or_default();
     let host_state = inspect::host_state(system, context.toolstack);
-    let snapshot = host_state
-        .and_then(|host_state| host_state.snapshot(system, domu, &known, SnapshotPurpose::Sending));
+    let snapshot = host_state.and_then(|host_state| {
+        host_state.snapshot(system, domu, &from_boot_state, SnapshotPurpose::Sending)
+    });
     match snapshot {
         Ok(snapshot) => snapshot.resources().cloned().collect(),
         Err(why) => {
             system.log(&msg!("{}: {}", domu, why).english());
-            known
+            from_boot_state
         }
     }
 }
 
-/// The domains of the domU on this host.
+/// The domains of the domU on this host, each with the form of its name, such as `web` or
+/// `web--incoming`.
 fn domains_of_domu(
     context: Context<'_>,
     domu: &DomuName,

@@ -27,6 +27,7 @@ pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
     let Some(address) = connected_address(&trace) else {
         return facts;
     };
+    // The addresses of this host from which the peer may see the login come.
     let sources = addresses::source_addresses(remote.system, &remote.host).unwrap_or_default();
     let (same_family, other_family): (Vec<IpAddr>, Vec<IpAddr>) = sources
         .into_iter()
@@ -34,7 +35,8 @@ pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
     if let [only] = same_family[..] {
         facts.source_address = Some(only);
     }
-    // The peer may accept the key only from this host's address in the other family, IPv4 or IPv6.
+    // If the peer does not know the key, try the other family, IPv4 or IPv6. It may accept the key
+    // only from this host's address in that one.
     if facts.verdict == KeyVerdict::Unknown && !other_family.is_empty() {
         let family = if address.is_ipv4() { "-6" } else { "-4" };
         let verdict = KeyVerdict::from_trace(&trace_of_ping(remote, &[family]));
@@ -46,13 +48,14 @@ pub(crate) fn facts(remote: &RemoteHost<'_>) -> LoginFacts {
 /// What `ssh -v` prints for a ping with these further options.
 fn trace_of_ping(remote: &RemoteHost<'_>, options: &[&str]) -> String {
     let mut call = remote.ping_call();
-    let first = ["-v"].iter().chain(options).map(ToString::to_string);
-    call.args = first.chain(call.args).collect();
+    let added_args = ["-v"].iter().chain(options).map(ToString::to_string);
+    call.args = added_args.chain(call.args).collect();
     let output = remote.system.run(&call);
     output.map(|output| output.stderr).unwrap_or_default()
 }
 
-/// The settings of this host's sshd for root.
+/// The settings of this host's sshd for root, as `sshd -T` prints them. `None` if there is no
+/// sshd_config, or sshd fails.
 pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
     system.read(Path::new(SSHD_CONFIG)).ok()?;
     let config = system.real_path(SSHD_CONFIG);
@@ -70,7 +73,7 @@ pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
 /// A note that ssh has probably tried the wrong port, if the error and the ssh configs suggest
 /// that.
 pub(crate) fn wrong_port(system: &dyn System, peer: &HostName, error: &PeerError) -> Option<Note> {
-    let PeerFault::Unreachable(trouble @ (SshFailure::NoSession | SshFailure::Unreachable)) =
+    let PeerFault::Unreachable(failure @ (SshFailure::NoSession | SshFailure::Unreachable)) =
         error.fault
     else {
         return None;
@@ -86,5 +89,6 @@ pub(crate) fn wrong_port(system: &dyn System, peer: &HostName, error: &PeerError
             .map(|route| route.port()),
         of_local_sshd: sshd_here(system).unwrap_or_default().ports,
     };
-    login::note_for_wrong_port(peer, &ports, trouble == SshFailure::NoSession)
+    let is_refused = failure == SshFailure::NoSession;
+    login::note_for_wrong_port(peer, &ports, is_refused)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 pub(crate) const RETRY_DELAYS: [u64; 4] = [1, 2, 4, 9];
 
 /// Whether the peer's sshd has dropped the connection before the login, or was too slow.
+/// ssh exits with 255 for its own errors.
 pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
     let turned_away = |output: &Output| {
         output.status == ExitStatus::Exit(255)
@@ -21,7 +22,7 @@ pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
     answer.as_ref().is_ok_and(turned_away)
 }
 
-/// Asks a peer while `work` goes on.
+/// Like [`run`], and does `work` while the first attempt is under way.
 pub(super) fn run_beside(
     system: &dyn System,
     call: &Call,
@@ -31,6 +32,7 @@ pub(super) fn run_beside(
     repeat(system, std::slice::from_ref(call), vec![answer], 1).remove(0)
 }
 
+/// Asks one peer, and repeats the request if it is turned away.
 pub(super) fn run(system: &dyn System, call: &Call) -> Result<Output, CallError> {
     run_all(system, std::slice::from_ref(call), 1).remove(0)
 }
@@ -49,7 +51,8 @@ pub(crate) fn run_all(
     repeat(system, calls, answers, at_once)
 }
 
-/// Repeats the requests that were turned away.
+/// Repeats the requests that were turned away, and replaces their answers. `answers[n]` belongs to
+/// `calls[n]`. A signal during a pause ends the attempts.
 fn repeat(
     system: &dyn System,
     calls: &[Call],
@@ -57,14 +60,14 @@ fn repeat(
     at_once: usize,
 ) -> Vec<Result<Output, CallError>> {
     for pause in RETRY_DELAYS {
-        let refused: Vec<usize> = (0..answers.len())
+        let turned_away: Vec<usize> = (0..answers.len())
             .filter(|n| is_turned_away(&answers[*n]))
             .collect();
-        if refused.is_empty() || system.sleep(Duration::from_secs(pause)) != SleepEnd::Elapsed {
+        if turned_away.is_empty() || system.sleep(Duration::from_secs(pause)) != SleepEnd::Elapsed {
             break;
         }
-        let again: Vec<Call> = refused.iter().map(|n| calls[*n].clone()).collect();
-        for (n, answer) in refused.into_iter().zip(system.run_all(&again, at_once)) {
+        let again: Vec<Call> = turned_away.iter().map(|n| calls[*n].clone()).collect();
+        for (n, answer) in turned_away.into_iter().zip(system.run_all(&again, at_once)) {
             answers[n] = answer;
         }
     }

@@ -1,7 +1,11 @@
 //! The arguments of `ssh`, and the meaning of its error messages.
 //!
 //! The arguments do not depend on anyone's ssh config: one key, no agent, no terminal, no
-//! forwarding, host keys are checked, and a dead connection is noticed within 15 seconds.
+//! forwarding, host keys are checked, and a dead connection is noticed within 15 seconds. The only
+//! config that they name is xen-drbd's own optional file, [`SSH_CONFIG`].
+//!
+//! [`arguments`] builds the command line. [`SshRoute`] tells which address and port a config gives
+//! a peer. [`SshFailure`] recognises why a login has failed, and has the advice for it.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -15,6 +19,10 @@ use std::path::Path;
 pub(crate) use crate::core::login::SSH_CONFIG;
 
 const KNOWN_HOSTS: &str = "/root/.ssh/known_hosts";
+
+/// The longest path of a control socket. A unix socket's path has at most 107 bytes, and ssh
+/// appends 17 while it creates the socket.
+const MAX_SOCKET_PATH: usize = 90;
 
 fn has_config(system: &dyn System) -> bool {
     system.read(Path::new(SSH_CONFIG)).is_ok()
@@ -51,13 +59,13 @@ fn is_encrypted(key: &str) -> bool {
 /// The path of a new control socket (ssh_config(5), `ControlPath`). Each command has its own, so it
 /// never uses a connection to another host, or one that is dead.
 ///
-/// `None`: the path is too long for a unix socket. ssh first appends 17 bytes to it.
+/// `None`: the path is too long for a unix socket.
 pub(crate) fn new_socket(system: &dyn System) -> Option<String> {
     let path = format!(
         "/run/xen-migrate/ssh-{:016x}",
         system.random_below(u64::MAX)
     );
-    (system.real_path(&path).len() <= 90).then_some(path)
+    (system.real_path(&path).len() <= MAX_SOCKET_PATH).then_some(path)
 }
 
 /// Closes the connection of a control socket.
@@ -85,7 +93,7 @@ pub(crate) fn arguments(
         Some(path) => ("auto", "10m", quoted(system.real_path(path))),
         None => ("no", "no", "none".to_string()),
     };
-    let known = quoted(system.real_path(KNOWN_HOSTS));
+    let known_hosts = quoted(system.real_path(KNOWN_HOSTS));
     let options = format!(
         "BatchMode=yes IdentitiesOnly=yes IdentityAgent=none PasswordAuthentication=no \
          ConnectTimeout=10 ConnectionAttempts=1 ServerAliveInterval=5 ServerAliveCountMax=3 \
@@ -99,7 +107,7 @@ pub(crate) fn arguments(
     let options = options.split(' ').map(String::from);
     let paths = [
         format!("ControlPath={path}"),
-        format!("UserKnownHostsFile={known}"),
+        format!("UserKnownHostsFile={known_hosts}"),
     ];
     words.extend(options.chain(paths).flat_map(|o| ["-o".to_string(), o]));
     words.extend(["--".to_string(), peer.to_string()]);
@@ -117,7 +125,8 @@ const AES_FIRST: [&str; 6] = [
     "chacha20-poly1305@openssh.com",
 ];
 
-/// The options that make ssh prefer AES. None if [`CONFIG`] chooses the ciphers for this peer.
+/// The options that make ssh prefer AES. There are none if [`SSH_CONFIG`] chooses the ciphers for
+/// this peer.
 pub(crate) fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
     let ciphers = known_ciphers(system);
     if ciphers.is_empty() || chooses_ciphers(system, peer) {
@@ -139,7 +148,7 @@ fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
     ciphers
 }
 
-/// Whether [`CONFIG`] sets the ciphers for this peer, or may.
+/// Whether [`SSH_CONFIG`] sets the ciphers for this peer, or may.
 fn chooses_ciphers(system: &dyn System, peer: &HostName) -> bool {
     let config = system.read(Path::new(SSH_CONFIG)).unwrap_or_default();
     let config = String::from_utf8_lossy(&config).to_ascii_lowercase();
@@ -185,8 +194,8 @@ pub(crate) struct SshRoute {
     pub is_proxied: bool,
 }
 
-/// How ssh reaches a peer by [`CONFIG`]. `None`: there is no such file, or ssh has no option `-G`
-/// (OpenSSH before 6.8).
+/// How ssh reaches a peer by [`SSH_CONFIG`]. `None`: there is no such file, or ssh has no option
+/// `-G` (OpenSSH before 6.8).
 pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<SshRoute> {
     route_in(system, SSH_CONFIG, peer)
 }
@@ -225,6 +234,7 @@ impl SshRoute {
         !self.is_proxied && self.bind.is_none()
     }
 
+    /// Reads the output of `ssh -G`.
     fn of(shown: &str) -> SshRoute {
         let value = |name: &str| {
             let line = shown
@@ -234,13 +244,13 @@ impl SshRoute {
                 .filter(|value| !value.is_empty() && *value != "none")
                 .map(str::to_string)
         };
-        let relayed = value("proxyjump").is_some() || value("proxycommand").is_some();
+        let is_proxied = value("proxyjump").is_some() || value("proxycommand").is_some();
         SshRoute {
             host: value("hostname"),
             port: value("port").and_then(|port| port.parse().ok()),
             alias: value("hostkeyalias"),
             bind: value("bindaddress"),
-            is_proxied: relayed,
+            is_proxied,
         }
     }
 }
@@ -292,13 +302,7 @@ impl SshFailure {
     /// peer's own messages are there, too, and may quote another ssh; but after a failed login the
     /// last line is always from this ssh.
     pub fn of(stderr: &str) -> Option<SshFailure> {
-        // If a shared connection is lost, ssh reports that first (`mux.c`), and makes a new one.
-        let lines = stderr.split_inclusive('\n');
-        let mux_bytes: usize = lines
-            .take_while(|line| line.starts_with("mux"))
-            .map(str::len)
-            .sum();
-        let stderr = &stderr[mux_bytes..];
+        let stderr = without_mux_lines(stderr);
         let has = |words: &str| stderr.contains(words);
         let last = stderr
             .lines()
@@ -313,7 +317,9 @@ impl SshFailure {
         let is_closed =
             |why: &str| why.starts_with("Connection closed") || why.contains("reset by");
         let is_banner_error = last.ends_with(" during banner exchange");
-        Some(match last.rsplit_once(": ").map_or("", |(_, why)| why) {
+        // The end of the last line, which is the system's error text if ssh could not connect.
+        let os_error = last.rsplit_once(": ").map_or("", |(_, why)| why);
+        Some(match os_error {
             _ if is_denied && is_key_exposed => SshFailure::KeyReadableByOthers,
             _ if is_denied => SshFailure::NotAuthorised,
             _ if is_host_key_rejected && has("REMOTE HOST IDENTIFICATION HAS CHANGED") => {
@@ -348,7 +354,7 @@ impl SshFailure {
         })
     }
 
-    /// What helps against this trouble. `stderr` has the messages of ssh.
+    /// What helps against this failure. `stderr` has the messages of ssh.
     pub fn advice(
         self,
         system: &dyn System,
@@ -408,16 +414,27 @@ impl SshFailure {
     }
 }
 
+/// Skips the lines at the start that report a lost shared connection (`mux.c`). They are no
+/// failure, because ssh then makes a new connection.
+fn without_mux_lines(stderr: &str) -> &str {
+    let mux_bytes: usize = stderr
+        .split_inclusive('\n')
+        .take_while(|line| line.starts_with("mux"))
+        .map(str::len)
+        .sum();
+    &stderr[mux_bytes..]
+}
+
 /// Whether ssh says that nothing came back, or that this host could send nothing.
 pub(super) fn has_reached_nobody(stderr: &str) -> bool {
     match SshFailure::of(stderr) {
-        // A failure to connect counts too, unless the peer has replied. An address that no request
-        // uses may be of a family or a network that is off here.
+        // Any other failure to connect counts too, unless the peer has replied. The address may be
+        // one that requests never use, in an address family or a network that is disabled here.
         Some(SshFailure::NoSession) => {
             let is_reply = stderr.contains("Connection refused") || stderr.contains("reset by");
             stderr.contains("ssh: connect to host ") && !is_reply
         }
-        trouble => trouble.is_some_and(SshFailure::is_silence),
+        failure => failure.is_some_and(SshFailure::is_silence),
     }
 }
 

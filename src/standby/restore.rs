@@ -1,5 +1,10 @@
-//! Gets entries and configs back from the standbys, for `init` on a host that was replaced or
+//! Gets table entries and configs back from the standbys, for `init` on a host that was replaced or
 //! restored, and on the new home of a domU. No file of the operator is overwritten.
+//!
+//! Each standby still has the list that this host has sent it, with one *record* for each domU: its
+//! entry, the version of its config, and whether it starts at boot. This host keeps the same list
+//! as its *own list*, which may now be lost or old. [`plan_restoration`] compares the two and
+//! collects what is missing here. [`Restoration::write_configs`] then creates the config files.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -12,6 +17,7 @@ use crate::core::migrate_tab;
 use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::placement::AtBoot;
 use crate::core::protocol;
+use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
@@ -75,65 +81,60 @@ pub(crate) fn plan_restoration(
         let peer = RemoteHost::new(system, &host_state.host, host);
         let transfer = peer.stored_list().unwrap_or_default();
         for (domu, standby_record) in transfer.list.current_records() {
-            let own_record = own.list.domus.get(domu);
-            // The standby's config is newer only if this host's own list does not know that
-            // version. A config that the list knows, and whose file is gone, was removed on
-            // purpose.
-            let is_newer = match (
-                own_record.and_then(|record| record.config.as_ref()),
-                &standby_record.config,
-            ) {
-                (_, None) => false,
-                (None, Some(_)) => true,
-                (Some(own_version), Some(standby_version)) => {
-                    !own_version.is_same_or_newer_than(standby_version)
-                }
-            };
             if !shares_all_resources_with(host_state, host, standby_record) {
                 continue;
             }
+            let own_record = own.list.domus.get(domu);
+            let is_record_lost = own_record.is_none() && standby_record.config.is_some();
             // The domU has another home by now, so nothing of it is restored.
             if host_state.table.entry(domu).is_none()
                 && let Some(home) = other_home(fleet, domu)
             {
-                if own_record.is_none() && standby_record.config.is_some() {
+                if is_record_lost {
                     restoration.mark_as_rehomed(domu, standby_record, home);
                 }
                 continue;
             }
-            if own_record.is_none() && standby_record.config.is_some() {
+            if is_record_lost {
                 restoration
                     .lost_records
                     .entry(domu.clone())
                     .or_insert(standby_record.clone());
             }
-            let runs_without_config =
-                host_state.has_domain(domu) && host_state.find_config(system, domu).0.is_none();
-            let record_without_boot_start =
-                own_record.filter(|record| record.has_lost_start_at_boot(standby_record));
-            if let Some(own_record) = record_without_boot_start {
-                let repaired = ListedDomu {
-                    was_in_boot_folder: true,
-                    ..own_record.clone()
-                };
-                restoration.lost_records.insert(domu.clone(), repaired);
-            }
-            if record_without_boot_start.is_some()
-                || own_record.is_none() && standby_record.starts_from_boot_folder()
-            {
-                restoration.note_if_outside_boot_folder(system, host_state, domu);
-            }
-            if is_newer || runs_without_config || record_without_boot_start.is_some() {
-                restoration.add_config(system, host_state, domu, standby_record, &transfer);
-            }
-            if own_record.is_none() || host_state.table.is_missing_or_empty() {
-                restoration.add_entry(host_state, domu, standby_record);
-            }
+            restoration.add_missing_parts(
+                system,
+                host_state,
+                domu,
+                own_record,
+                standby_record,
+                &transfer,
+            );
         }
     }
     restoration.add_entries_without_list(host_state, fleet, &own.list);
     restoration.add_copies_of_own_domus(system, host_state);
     restoration
+}
+
+/// Whether the standby has a version of the config that this host's own list does not know. A
+/// config that the list knows, and whose file is gone, was removed on purpose.
+fn has_newer_config(standby_record: &ListedDomu, own_record: Option<&ListedDomu>) -> bool {
+    let Some(standby_version) = &standby_record.config else {
+        return false;
+    };
+    own_record
+        .and_then(|record| record.config.as_ref())
+        .is_none_or(|own_version| !own_version.is_same_or_newer_than(standby_version))
+}
+
+/// The config file that this host has for the domU, be it the operator's or a copy.
+fn config_here(
+    system: &dyn System,
+    host_state: &HostState,
+    domu: &DomuName,
+) -> Option<ConfigSnapshot> {
+    let (config, _disks) = host_state.find_config(system, domu);
+    config
 }
 
 /// Whether the domU has DRBD resources, and drbd.conf here shares all of them with `host`.
@@ -146,7 +147,8 @@ fn shares_all_resources_with(host_state: &HostState, host: &HostName, listed: &L
         && files.all(|file| file.is_some_and(|file| file.may_have_host(host)))
 }
 
-/// Another host whose table has the domU as its own.
+/// Another host whose table has the domU as its own: with an entry that does not name that host
+/// itself as a target.
 fn other_home<'a>(fleet: &'a Fleet, domu: &DomuName) -> Option<&'a HostName> {
     let is_home = |host: &&Inventory| {
         let mut entries = host.table_entries.iter();
@@ -178,6 +180,43 @@ impl Restoration {
         Ok(failures)
     }
 
+    /// Plans to restore what this host has lost of one domU: its start at boot, its config and its
+    /// entry. `transfer` is the standby's answer, which has the texts of the configs.
+    fn add_missing_parts(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        domu: &DomuName,
+        own_record: Option<&ListedDomu>,
+        standby_record: &ListedDomu,
+        transfer: &ListTransfer,
+    ) {
+        let runs_without_config =
+            host_state.has_domain(domu) && config_here(system, host_state, domu).is_none();
+        let has_lost_boot_start =
+            own_record.is_some_and(|record| record.has_lost_start_at_boot(standby_record));
+        if has_lost_boot_start && let Some(own_record) = own_record {
+            let repaired = ListedDomu {
+                was_in_boot_folder: true,
+                ..own_record.clone()
+            };
+            self.lost_records.insert(domu.clone(), repaired);
+        }
+        let is_unlisted_here = own_record.is_none();
+        if has_lost_boot_start || (is_unlisted_here && standby_record.starts_from_boot_folder()) {
+            self.note_if_outside_boot_folder(system, host_state, domu);
+        }
+        if has_newer_config(standby_record, own_record)
+            || runs_without_config
+            || has_lost_boot_start
+        {
+            self.add_config(system, host_state, domu, standby_record, transfer);
+        }
+        if is_unlisted_here || host_state.table.is_missing_or_empty() {
+            self.add_entry(host_state, domu, standby_record);
+        }
+    }
+
     /// Marks a domU as removed, so that the next list tells the standbys that it is no longer this
     /// host's.
     fn mark_as_rehomed(&mut self, domu: &DomuName, listed: &ListedDomu, home: &HostName) {
@@ -189,6 +228,7 @@ impl Restoration {
         self.new_homes.insert(domu.clone(), home.clone());
     }
 
+    /// Plans to restore a domU's entry from a standby's record, unless the table has a line for it.
     fn add_entry(&mut self, host_state: &HostState, domu: &DomuName, listed: &ListedDomu) {
         let table = &host_state.table;
         if table.entry(domu).is_some() || table.faulty_line(domu).is_some() {
@@ -205,7 +245,8 @@ impl Restoration {
         self.entries.entry(domu.clone()).or_insert(entry);
     }
 
-    /// Adds an entry for each domU that another host keeps for this one, and that no list has.
+    /// Guesses an entry for each domU of this host that another host keeps, and that no list has.
+    /// The entry names only that host, with `--live`.
     fn add_entries_without_list(&mut self, host_state: &HostState, fleet: &Fleet, own: &DomuList) {
         for keeper in fleet.inventories().into_iter().skip(1) {
             for domu in keeper.domus_hosted_for(&host_state.host) {
@@ -216,7 +257,8 @@ impl Restoration {
                 {
                     continue;
                 }
-                // A guess would replace the real entry for good, with its hosts and options.
+                // If a standby has the real entry but has not sent it, no entry is guessed. A guess
+                // would replace the real one for good, with its hosts and options.
                 let has_entry = |standby: &&Inventory| {
                     let list = standby.received_lists.get(&host_state.host);
                     list.is_some_and(|list| list.has_entry(domu))
@@ -242,7 +284,7 @@ impl Restoration {
         host_state: &HostState,
         domu: &DomuName,
     ) {
-        if let Some(config) = host_state.find_config(system, domu).0
+        if let Some(config) = config_here(system, host_state, domu)
             && !config.is_copy()
             && !config.is_in_boot_folder()
         {
@@ -264,11 +306,9 @@ impl Restoration {
         let Some(bytes) = text.and_then(|text| protocol::decode_hex(text)) else {
             return;
         };
-        let operator_file = host_state
-            .find_config(system, domu)
-            .0
-            .filter(|config| !config.is_copy());
-        let (path, older) = match operator_file {
+        let operator_file =
+            config_here(system, host_state, domu).filter(|config| !config.is_copy());
+        let (path, older_file) = match operator_file {
             Some(operator_file) if Some(&operator_file.digest) == digest => return,
             Some(operator_file) => (
                 format!("{FROM_STANDBYS_FOLDER}/{domu}.cfg"),
@@ -279,7 +319,7 @@ impl Restoration {
         let config = RestoredConfig {
             path,
             bytes,
-            older_file: older,
+            older_file,
         };
         self.configs.entry(domu.clone()).or_insert(config);
     }
@@ -289,10 +329,8 @@ impl Restoration {
     fn add_copies_of_own_domus(&mut self, system: &dyn System, host_state: &HostState) {
         for entry in &host_state.table.entries {
             let domu = &entry.domu;
-            let Some(copy) = host_state
-                .find_config(system, domu)
-                .0
-                .filter(|config| config.is_copy())
+            let Some(copy) =
+                config_here(system, host_state, domu).filter(|config| config.is_copy())
             else {
                 continue;
             };

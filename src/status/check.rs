@@ -2,7 +2,11 @@
 //! failover.
 //!
 //! This file collects facts from this host and, in parallel, from its peers.
-//! [`crate::core::health`] finds the problems in them.
+//! [`crate::core::health`] finds the problems in them, each as a [`Finding`].
+//!
+//! [`run`] is the command. [`run_checks`] does the collecting, also for Nagios, and `print` shows
+//! the findings to a person. The *partners* of a domU are the hosts of its table entry, and its
+//! home if it is visiting.
 
 use crate::cli::status::CheckArgs;
 use crate::core::advice::Advice;
@@ -84,15 +88,16 @@ pub(super) fn run_checks(
     args: &CheckArgs,
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
     let host_state = session::host_state(context)?.prefetch_for_many_domus(context.system);
-    let named = domus_to_check(context, &host_state, &args.domus)?;
-    let domus = named
+    let mut domus: Vec<CheckedDomu> = domus_to_check(context, &host_state, &args.domus)?
         .into_iter()
-        .map(|domu| checked_domu(context, &host_state, domu));
-    let mut domus: Vec<CheckedDomu> = domus.collect();
+        .map(|domu| checked_domu(context, &host_state, domu))
+        .collect();
     if let Some(peer) = &args.peer {
         domus.retain(|domu| is_partner_of_domu(&host_state, domu, peer));
     }
     let checks_all = args.domus.is_empty() || args.domus.iter().any(|word| word == "ALL");
+
+    // Collect what this host and the peers show of these domUs.
     let scope = InventoryScope {
         domus: domus
             .iter()
@@ -101,7 +106,7 @@ pub(super) fn run_checks(
         health: true,
     };
     let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
-    let began = Moment::from(context.system.now()).0;
+    let asked_from = Moment::from(context.system.now()).0;
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, checks_all);
     add_disks_of_peers(context, &host_state, &mut here, &asked)?;
     if args.sync {
@@ -109,41 +114,48 @@ pub(super) fn run_checks(
         send_lists(context, args, &domus);
     }
     add_details(context, &mut here, &mut asked);
-    let checked = domus.len();
-    let named: Vec<DomuName> = domus.iter().map(|checked| checked.domu.clone()).collect();
-    let table = fleet::table_faults(context.system, &host_state, (!checks_all).then_some(&named));
+
+    let domu_count = domus.len();
+    let names: Vec<DomuName> = domus.iter().map(|checked| checked.domu.clone()).collect();
+    let table_faults =
+        fleet::table_faults(context.system, &host_state, (!checks_all).then_some(&names));
     let owners = host_state.resource_owners(context.system).into_iter();
     let running = host_state
         .domains
         .iter()
         .filter_map(|domain| domain.name.parse().ok());
-    let between = (began, Moment::from(context.system.now()).0);
-    // The rehearsal of each host's death needs the whole fleet, so `--peer` goes without it.
+    let asked_between = (asked_from, Moment::from(context.system.now()).0);
+
+    // Find out what would not survive each host's death. That needs the whole fleet, so it is
+    // skipped with `--peer`.
     let mut all_hosts = None;
     let mut rehearsal = Rehearsal::default();
     if args.peer.is_none() {
-        let fleet = all_hosts.insert(fleet::ask_all_except_failed(context, &host_state, &asked)?);
-        rehearsal = rehearsal::rehearse(context.system, fleet, &fleet.domus());
+        let fleet = fleet::ask_all_except_failed(context, &host_state, &asked)?;
+        rehearsal = rehearsal::rehearse(context.system, &fleet, &fleet.domus());
         if !checks_all {
-            rehearsal.keep_only(&named);
+            rehearsal.keep_only(&names);
         }
+        all_hosts = Some(fleet);
     }
+
+    // Turn the facts into findings. Some are looked for only if all domUs are checked.
     let facts = HostFacts {
         known_domu_names: owners.map(|(_, domu)| domu).chain(running).collect(),
         here: &here,
         key: inspect_migration_key(context, &host_state.host),
-        table_faults: table,
+        table_faults,
         has_table: !host_state.table.is_missing,
         is_state_duplicate_current: status_file::duplicate_matches(context.system),
         peer_answers: &asked,
-        asked_between: between,
+        asked_between,
         rehearsal,
         domus,
         evacuation_deadline: evacuation_deadline(context),
         speeds: history::speeds(context.system, WireOptions::default()),
     };
     let mut findings = health::findings(&facts);
-    if let Some(fleet) = all_hosts.filter(|_| checks_all) {
+    if checks_all && let Some(fleet) = all_hosts {
         findings.extend(dependents(&facts, &host_state, &fleet));
         findings.extend(lost_files(context, &fleet));
     }
@@ -151,10 +163,10 @@ pub(super) fn run_checks(
         let known = fleet::known_domus(context, &host_state);
         let left_out = fleet::unmanaged_domains(context.system, &host_state, &known);
         findings.extend(left_out.iter().map(Finding::of_unmanaged_domain));
-        findings.extend(stray_replicas(context, host_state, &named)?);
+        findings.extend(stray_replicas(context, host_state, &names)?);
     }
     findings.extend(settings::findings(context.system));
-    Ok((here.host, findings, checked))
+    Ok((here.host, findings, domu_count))
 }
 
 /// The deadline of the evacuation. `None`: this host is not evacuated at its shutdown.
@@ -196,8 +208,8 @@ fn lost_files(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
     let (this_host, own) = (&fleet.here.host, domu_lists::read_own(context.system).list);
     let mut found = Vec::new();
     for inventory in fleet.inventories() {
-        let lost =
-            fleet.lost_entries_problem(inventory, (inventory.host == *this_host).then_some(&own));
+        let own_list = (inventory.host == *this_host).then_some(&own);
+        let lost = fleet.lost_entries_problem(inventory, own_list);
         let known = inventory
             .problems
             .iter()
@@ -233,7 +245,7 @@ fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> V
 }
 
 pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
-    let (host, found, checked) = run_checks(context, args)?;
+    let (host, found, domu_count) = run_checks(context, args)?;
     if args.json {
         let report = CheckJson {
             version: 1,
@@ -242,7 +254,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         };
         json::print(context, &report)?;
     } else {
-        print(context, &host, &found, checked, args.verbose);
+        print(context, &host, &found, domu_count, args.verbose);
     }
     let has_warnings = found.iter().any(|f| f.level() == Level::Warning);
     Ok(if health::has_faults(&found) {
@@ -265,7 +277,8 @@ fn is_partner_of_domu(host_state: &HostState, domu: &CheckedDomu, host: &HostNam
     hosts.any(|h| h.same_host(host))
 }
 
-/// Adds the disks that a domU has got on another host, and that its config here lacks.
+/// Takes a domU's snapshot here again if it runs on a peer with resources that the snapshot lacks,
+/// as when it has got a new disk there.
 fn add_disks_of_peers(
     context: Context<'_>,
     host_state: &HostState,
@@ -296,7 +309,8 @@ fn add_disks_of_peers(
     Ok(())
 }
 
-/// Asks each host what its snapshots leave out, for the migrations between it and this host.
+/// Completes the snapshots with the details that the checks of a migration need. The first pass
+/// collects the questions for all possible migrations, and the second stores the answers.
 fn add_details(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
     let this_host = here.host.clone();
     let mut inquiries = Inquiries::default();
@@ -393,7 +407,7 @@ fn domus_to_check(
     domus.retain(|domu| {
         let runs = host_state.domains.iter().any(|d| d.name == domu.as_str());
         let table = &host_state.table;
-        runs && table.faulty_line(domu).is_none()
+        (runs && table.faulty_line(domu).is_none())
             || table.entry(domu).is_some()
             || host_state.status_file.state_entry(domu).is_some()
     });
@@ -431,8 +445,8 @@ fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) ->
     }
 }
 
-/// Asks `--peer`, or the other hosts of these domUs, and with `checks_all` all of migrate-tab.txt.
-/// A domU that was forwarded to a third host is looked for there.
+/// Asks `--peer` alone, or else the hosts of [`hosts_to_ask`]. If one of those has passed a domU on
+/// to a third host, that host is asked too.
 fn ask_peers(
     context: Context<'_>,
     host_state: &HostState,
@@ -455,6 +469,26 @@ fn ask_peers(
             |_| vec![],
         );
     }
+    let hosts = hosts_to_ask(host_state, here, domus, checks_all);
+    fleet::ask_transitively(context.system, here, hosts, &request, |there| {
+        there
+            .state_entries
+            .iter()
+            .filter(|entry| entry.state == MigrationState::Passed)
+            .filter(|entry| host_of_state_entry(host_state, &entry.domu).is_some())
+            .map(|entry| entry.host.clone())
+            .collect()
+    })
+}
+
+/// The partners of these domUs, and the hosts that they went to or came from. With `checks_all`
+/// also every other host that a domU may go to.
+fn hosts_to_ask(
+    host_state: &HostState,
+    here: &Inventory,
+    domus: &[CheckedDomu],
+    checks_all: bool,
+) -> Vec<HostName> {
     let mut hosts = Vec::new();
     let partners = domus.iter().flat_map(|domu| &domu.partners);
     let hosts_of_state_entries = domus
@@ -479,15 +513,7 @@ fn ask_peers(
             }
         }
     }
-    fleet::ask_transitively(context.system, here, hosts, &request, |there| {
-        there
-            .state_entries
-            .iter()
-            .filter(|entry| entry.state == MigrationState::Passed)
-            .filter(|entry| host_of_state_entry(host_state, &entry.domu).is_some())
-            .map(|entry| entry.host.clone())
-            .collect()
-    })
+    hosts
 }
 
 /// The domUs to ask about, with their resources as this host knows them, in as many requests as
@@ -521,6 +547,7 @@ fn inspect_migration_key(context: Context<'_>, this_host: &HostName) -> Key {
     let state = match system.access(Path::new(&path)) {
         _ if !ssh::has_key(system, this_host) => KeyState::Missing,
         Ok(access) if access.has_foreign_owner => KeyState::NotOwnedByRoot,
+        // A mode that gives other users access is reported before a passphrase.
         Ok(access) if access.mode & 0o077 != 0 => KeyState::Mode(access.mode),
         _ if ssh::has_passphrase(system, this_host) => KeyState::HasPassphrase,
         Ok(access) => KeyState::Mode(access.mode),
@@ -536,14 +563,13 @@ struct FindingGroup<'a> {
     advice: Vec<Advice>,
 }
 
-fn print(
-    context: Context<'_>,
+/// Selects the findings to show, and merges those with the same level and text.
+fn group_findings<'a>(
     this_host: &HostName,
-    found: &[Finding],
-    domus: usize,
+    found: &'a [Finding],
     verbose: bool,
-) {
-    let mut groups: Vec<FindingGroup<'_>> = Vec::new();
+) -> Vec<FindingGroup<'a>> {
+    let mut groups: Vec<FindingGroup<'a>> = Vec::new();
     let mut positions = BTreeMap::new();
     // A domU whose home is another host has no problem, and still is not ready. If all findings are
     // of that kind, those about domUs are shown, to explain why none is ready.
@@ -553,7 +579,7 @@ fn print(
         verbose
             || finding.level() != Level::Ok
             || finding.is_unmanaged_domain()
-            || explains_none_ready && finding.check == "domu"
+            || (explains_none_ready && finding.check == "domu")
     };
     for finding in found.iter().filter(is_shown) {
         let key = (finding.level(), finding.what().english());
@@ -578,6 +604,18 @@ fn print(
             }),
         }
     }
+    groups
+}
+
+/// Prints the findings with their advice, and then a summary.
+fn print(
+    context: Context<'_>,
+    this_host: &HostName,
+    found: &[Finding],
+    domu_count: usize,
+    verbose: bool,
+) {
+    let groups = group_findings(this_host, found, verbose);
     for group in &groups {
         let what = group.first.what();
         let level = match group.first.level() {
@@ -599,10 +637,20 @@ fn print(
     if !groups.is_empty() {
         context.console.say(To::Out, "");
     }
+    print_summary(context, found, &groups, domu_count);
+}
+
+/// Prints the last line: how many domUs are ready, and how many errors and warnings were shown.
+fn print_summary(
+    context: Context<'_>,
+    found: &[Finding],
+    groups: &[FindingGroup<'_>],
+    domu_count: usize,
+) {
     let count = |level| groups.iter().filter(|g| g.first.level() == level).count();
     let (errors, warnings) = (count(Level::Fault), count(Level::Warning));
     let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
-    let domus_checked = match domus {
+    let domus_checked = match domu_count {
         1 => msg!("1 domU checked"),
         n => msg!("{} domUs checked", n),
     };
@@ -610,28 +658,28 @@ fn print(
         .iter()
         .filter(|finding| finding.is_unmanaged_domain())
         .count();
-    if ready.len() == domus && errors + warnings + left_out == 0 {
+    if ready.len() == domu_count && errors + warnings + left_out == 0 {
         return context
             .console
             .print_message(To::Out, &msg!("{}, all ready.", domus_checked));
     }
-    let errors = match errors {
+    let errors_text = match errors {
         0 => None,
         1 => Some(msg!("1 error")),
         n => Some(msg!("{} errors", n)),
     };
-    let warnings = match warnings {
+    let warnings_text = match warnings {
         0 => None,
         1 => Some(msg!("1 warning")),
         n => Some(msg!("{} warnings", n)),
     };
-    let ready = Some(msg!("{} ready", ready.len()));
-    let left_out = (left_out > 0).then(|| msg!("{} left out", left_out));
-    let counts = Message::join([ready, left_out].into_iter().flatten(), ", ");
+    let ready_text = Some(msg!("{} ready", ready.len()));
+    let left_out_text = (left_out > 0).then(|| msg!("{} left out", left_out));
+    let counts = Message::join([ready_text, left_out_text].into_iter().flatten(), ", ");
     let mut summary = msg!("{}: {}.", domus_checked, counts);
     // These count findings, of which a domU or a host can have several.
-    if errors.is_some() || warnings.is_some() {
-        let findings = Message::join([errors, warnings].into_iter().flatten(), ", ");
+    if errors_text.is_some() || warnings_text.is_some() {
+        let findings = Message::join([errors_text, warnings_text].into_iter().flatten(), ", ");
         summary = msg!("{} Found {}.", summary, findings);
     }
     context.console.print_message(To::Out, &summary);

@@ -1,11 +1,15 @@
-//! `status --notify PROGRAM`: runs the program once with the text of all new problems, and with
-//! `--resolved` of those that are over.
+//! `status --notify PROGRAM`: runs the program once with the text of all new problems. With
+//! `--resolved`, the text also names the problems that are over.
+//!
+//! To report each problem only once, a file keeps the *keys* of those that were reported. A key is
+//! `SUBJECT: TEXT` without its figures, and the *subject* is what the problem is about, such as a
+//! domU or a host.
 
 use crate::cli::status::StatusArgs;
 use crate::core::diagnostic::{Diagnostic, Severity};
 use crate::core::exit::{CommandResult, Exit};
 use crate::core::fleet::{DomuState, DrbdHealth};
-use crate::core::message::ToMessage;
+use crate::core::message::{Message, ToMessage};
 use crate::host::context::Context;
 use crate::msg;
 use crate::status::report::{DomuSummary, ProblemReport};
@@ -17,8 +21,8 @@ use std::time::Duration;
 /// The file with the keys of the problems that were reported, one on each line.
 const NOTIFIED_FILE: &str = "/var/lib/xen-migrate/notified";
 
-/// The mark before the key of a problem that was not found any more, and may only be hidden. If it
-/// is found again, it is reported again.
+/// Marks the key of a problem that was not found any more, in a run that might have missed it. If
+/// the problem is found again, it is reported again.
 const MAYBE_RESOLVED_PREFIX: &str = "? ";
 
 /// Runs `program` if there is something to report, and then saves which problems have been
@@ -43,34 +47,31 @@ pub(super) fn notify(
         }
     }
     let mut unresolved: Vec<String> = current.iter().map(|(key, _)| key.clone()).collect();
-    // With `--resolved`, look at the problems that were reported before and are not found now.
-    for line in before.lines().filter(|_| args.resolved) {
-        let key = line.strip_prefix(MAYBE_RESOLVED_PREFIX).unwrap_or(line);
-        // A problem that has turned into another one is not over.
-        if current
-            .iter()
-            .any(|(other, _)| subject_of_key(other) == subject_of_key(key))
-        {
-            continue;
-        }
-        if would_be_found(subject_of_key(key), args, report, result) {
-            news.push(format!("Resolved: {key}"));
-        } else {
-            unresolved.push(format!("{MAYBE_RESOLVED_PREFIX}{key}"));
+    if args.resolved {
+        // Look at the problems that were reported before and are not found now.
+        for line in before.lines() {
+            let key = line.strip_prefix(MAYBE_RESOLVED_PREFIX).unwrap_or(line);
+            let subject = subject_of_key(key);
+            // A problem that has turned into another one is not over.
+            if current
+                .iter()
+                .any(|(other, _)| subject_of_key(other) == subject)
+            {
+                continue;
+            }
+            if would_be_found(subject, args, report, result) {
+                news.push(format!("Resolved: {key}"));
+            } else {
+                unresolved.push(format!("{MAYBE_RESOLVED_PREFIX}{key}"));
+            }
         }
     }
-    if !news.is_empty() {
-        let call = Call::new(program, [news.join("\n")]).with_time_limit(Duration::from_secs(60));
-        let why = match system.run(&call) {
-            Ok(output) if output.is_success() => None,
-            Ok(output) => Some(msg!("{}: {}", program, output.status)),
-            Err(why) => Some(why.to_string().to_message()),
-        };
-        // If the program has failed, the file stays as it is, so that the next run reports the same
-        // problems again.
-        if let Some(why) = why {
-            return context.console.print_message(To::Err, &why);
-        }
+    // If the program fails, the file stays as it is, so that the next run reports the same problems
+    // again.
+    if !news.is_empty()
+        && let Err(why) = run_program(context, program, &news)
+    {
+        return context.console.print_message(To::Err, &why);
     }
     let notified: String = unresolved.iter().map(|key| format!("{key}\n")).collect();
     if notified != before
@@ -79,6 +80,16 @@ pub(super) fn notify(
         context
             .console
             .print_message(To::Err, &msg!("{}: {}", NOTIFIED_FILE, why));
+    }
+}
+
+/// Runs the operator's program with all news as its one argument.
+fn run_program(context: Context<'_>, program: &str, news: &[String]) -> Result<(), Message> {
+    let call = Call::new(program, [news.join("\n")]).with_time_limit(Duration::from_secs(60));
+    match context.system.run(&call) {
+        Ok(output) if output.is_success() => Ok(()),
+        Ok(output) => Err(msg!("{}: {}", program, output.status)),
+        Err(why) => Err(why.to_string().to_message()),
     }
 }
 
@@ -102,7 +113,7 @@ fn would_be_found(
     if entries.any(|entry| entry.severity == Severity::Unknown) {
         return false;
     }
-    // The exit code for a domU that runs twice does not tell whether all hosts have answered.
+    // `Undecided` is the exit code for a domU that runs twice, and may hide an unreachable host.
     if matches!(exit, Exit::Unreachable | Exit::Undecided) {
         return false;
     }
@@ -114,9 +125,10 @@ fn would_be_found(
                 | DomuState::ReachedOnlyByOthers
                 | DomuState::Unknown
         ),
-        // The problem of a resource without a domU may have passed to a domU that the table lists
-        // by now. So it is not over while a domU lacks a peer.
+        // "DRBD" is the subject of resources without a known domU. Such a resource may by now be
+        // listed under a domU, so its problem is not over while any domU lacks a peer.
         None if subject == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
+        // Any other subject is sure to be looked at only if no domUs were named.
         None => args.domus.iter().all(|word| word == "ALL"),
     }
 }

@@ -5,6 +5,9 @@
 //! have one ([`Call::inherited_lock`](crate::system::Call::inherited_lock)), so after a crash the
 //! lock is held as long as that child runs. There is no `LOCK_UN` here: it would release the
 //! child's lock as well.
+//!
+//! The *holder* writes `pid PID PURPOSE since TIME` into the file. [`take`] takes a lock,
+//! [`holder`] tells who has it, and [`send_signal`] signals that process or its programs.
 
 use crate::system::files::{self, FileInFolder};
 use crate::system::real::{RealSystem, now};
@@ -31,8 +34,8 @@ pub(crate) struct Locks {
 
 impl Locks {
     /// Duplicates the descriptors of the locks that a program is to inherit. They must be dropped
-    /// as soon as it has been started. A call that changes something gets all locks but the
-    /// daemon's, because that one tells others that the daemon runs.
+    /// as soon as it has been started. The program gets the lock that the call names. If it changes
+    /// something, it gets all others too, except [`DAEMON_LOCK`], which tells that the daemon runs.
     pub(crate) fn descriptors_for(&self, call: &Call) -> io::Result<Vec<OwnedFd>> {
         let held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let wanted = call.inherited_lock.as_ref();
@@ -42,9 +45,9 @@ impl Locks {
             let why = format!("the lock {name} is not ours to hand on");
             return Err(io::Error::new(ErrorKind::NotFound, why));
         }
-        let is_kept = |name| wanted == Some(name) || (call.is_change && name != DAEMON_LOCK);
-        let kept = held.iter().filter(|(name, _)| is_kept(name));
-        let files = kept.filter_map(|(_, file)| file.upgrade());
+        let is_inherited = |name| wanted == Some(name) || (call.is_change && name != DAEMON_LOCK);
+        let inherited = held.iter().filter(|(name, _)| is_inherited(name));
+        let files = inherited.filter_map(|(_, file)| file.upgrade());
         // dup(2) is called directly, because the copies that std makes have CLOEXEC.
         files.map(|file| Ok(rustix::io::dup(&file)?)).collect()
     }
@@ -65,15 +68,15 @@ pub(crate) const DAEMON_LOCK: &str = "xen-drbd-auto-daemon";
 /// The time between two attempts to take a lock.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// See [`System::lock`].
+/// Takes a lock, or tells who holds it. See [`System::lock`].
 pub(crate) fn take(
     real: &RealSystem,
     name: &str,
     purpose: &str,
 ) -> Result<Box<dyn LockGuard>, LockError> {
-    let folder = FileInFolder::creating_folder(real, &lock_path(name)?)?;
-    let mut file = folder.open(OFlags::RDWR | OFlags::CREATE)?;
-    // `holder` takes a shared lock for an instant to see whether this one is held, so try again.
+    let location = FileInFolder::creating_folder(real, &lock_path(name)?)?;
+    let mut file = location.open(OFlags::RDWR | OFlags::CREATE)?;
+    // Retry for a moment: a process that only asks who holds the lock takes it briefly too.
     let until = now() + real.timeouts.lock;
     while !is_granted(FileExt::try_lock_exclusive(&file))? {
         if now() >= until {
@@ -97,8 +100,8 @@ pub(crate) fn take(
 
 /// The file of a lock, if the lock is held.
 fn open_if_held(real: &RealSystem, name: &str) -> io::Result<Option<File>> {
-    let opened =
-        FileInFolder::new(real, &lock_path(name)?).and_then(|folder| folder.open(OFlags::RDONLY));
+    let opened = FileInFolder::new(real, &lock_path(name)?)
+        .and_then(|location| location.open(OFlags::RDONLY));
     match opened {
         // A shared lock, so that two processes that ask do not see each other. If it is granted,
         // closing the file releases it at once.
@@ -111,7 +114,7 @@ fn open_if_held(real: &RealSystem, name: &str) -> io::Result<Option<File>> {
     }
 }
 
-/// See [`System::lock_holder`].
+/// Who holds a lock. `None` if it is free. See [`System::lock_holder`].
 pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<LockHolder> {
     match open_if_held(real, name) {
         Ok(file) => file.map(|mut file| read_holder(&mut file)),
@@ -172,7 +175,8 @@ fn invalid(why: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
-/// See [`System::signal_lock_holder`].
+/// Signals the holder of a lock or its programs. Returns false if there was nobody to signal. See
+/// [`System::signal_lock_holder`].
 pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io::Result<bool> {
     // The programs of a killed holder are no longer its children, so they are found by the lock
     // that they have inherited.
@@ -249,22 +253,24 @@ fn read_holder(file: &mut File) -> LockHolder {
 /// the device in hexadecimal.
 fn pid_in_proc_locks(lock: &File) -> Option<u32> {
     let lock = lock.metadata().ok()?;
-    let device = (rustix::fs::major(lock.dev()), rustix::fs::minor(lock.dev()));
+    let (major, minor) = (rustix::fs::major(lock.dev()), rustix::fs::minor(lock.dev()));
     let locks = fs::read_to_string("/proc/locks").ok()?;
     locks.lines().find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let [_, "FLOCK", _, "WRITE", pid, file, ..] = words[..] else {
+        let [_, "FLOCK", _, "WRITE", pid, file_id, ..] = words[..] else {
             return None;
         };
-        let mut file = file.split(':');
-        let mut number = |radix| u64::from_str_radix(file.next()?, radix).ok();
-        let is_same = number(16)? == u64::from(device.0)
-            && number(16)? == u64::from(device.1)
-            && number(10)? == lock.ino();
+        // `file_id` is `MAJOR:MINOR:INODE`.
+        let mut parts = file_id.split(':');
+        let mut next_number = |radix| u64::from_str_radix(parts.next()?, radix).ok();
+        let is_same = next_number(16)? == u64::from(major)
+            && next_number(16)? == u64::from(minor)
+            && next_number(10)? == lock.ino();
         if is_same { pid.parse().ok() } else { None }
     })
 }
 
+/// Splits the text of a lock file into the pid, the purpose and the time.
 fn parse_holder(text: &str) -> Option<(u32, &str, &str)> {
     // The end of an older, longer text may follow on the next line.
     let (pid, rest) = text.lines().next()?.strip_prefix("pid ")?.split_once(' ')?;

@@ -1,5 +1,8 @@
-//! The last probe of a dead host, and how long its result stays valid. `failover ALL` needs that
-//! because it starts one domU after the other, and the host may come back meanwhile.
+//! The last probe of a dead host, and how long its result stays valid.
+//!
+//! A *probe* tests whether a host that was declared dead is still silent. `failover ALL` starts the
+//! domUs in separate processes, and the host may come back meanwhile. So these processes share a
+//! [`LastProbe`], and a start needs a recent one.
 
 use crate::core::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
@@ -19,7 +22,7 @@ pub(crate) fn is_recent_probe(ended: SystemTime, now: SystemTime) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastProbe {
     pub host: HostName,
-    /// When the failover of a domU last found the host silent, here and to the witnesses.
+    /// When a probe last found that neither this host nor a witness gets an answer from it.
     #[serde(rename = "ended")]
     pub last_silent_at: Option<SystemTime>,
     /// The host has shown a sign of life. No later probe takes that back.

@@ -1,4 +1,6 @@
-//! The column DRBD of `status`, and the label `drbd` of the metrics.
+//! Sums up the state of all DRBD disks of a domU in one word, its [`DrbdHealth`].
+//!
+//! That word is shown in the column DRBD of `status`, and as the label `drbd` of the metrics.
 
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
@@ -15,6 +17,7 @@ pub(crate) enum DrbdHealth {
     /// No disk is on DRBD.
     NoDisks,
     Ok,
+    /// All hosts are connected, but a disk is not UpToDate.
     Outdated,
     DualPrimary,
     Resync,
@@ -36,26 +39,27 @@ pub(crate) enum DrbdHealth {
 }
 
 impl<'a> Domu<'a> {
-    /// Each disk once, as the host that has the domU sees it, or else the first host on which it is
-    /// up.
+    /// Each disk once, with the host whose view of it is shown. That is the host that has the domU,
+    /// or else the first host on which the disk is up.
     pub(crate) fn disks_to_display(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
         let its_host = match &self.location {
             Location::OnlyLeftoverDomain(host) => self.on(host),
             location => location.host().and_then(|host| self.on(host)),
         };
         let mut shown: Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> = Vec::new();
-        for on in its_host.into_iter().chain(&self.hosts) {
-            for disk in &on.disks {
+        for on_host in its_host.into_iter().chain(&self.hosts) {
+            for disk in &on_host.disks {
                 match shown
                     .iter_mut()
                     .find(|(_, other)| other.name() == disk.name())
                 {
-                    Some(first) if !first.1.replica.is_up() && disk.replica.is_up() => {
-                        // Prefer a host on which the disk is up.
-                        *first = (on, disk);
+                    Some((shown_host, shown_disk)) => {
+                        if !shown_disk.replica.is_up() && disk.replica.is_up() {
+                            *shown_host = on_host;
+                            *shown_disk = disk;
+                        }
                     }
-                    Some(_) => {}
-                    None => shown.push((on, disk)),
+                    None => shown.push((on_host, disk)),
                 }
             }
         }
@@ -69,12 +73,12 @@ impl<'a> Domu<'a> {
             return DrbdHealth::Unknown;
         }
         let mut worst = DrbdHealth::NoDisks;
-        for (on, disk) in shown {
+        for (on_host, disk) in shown {
             worst = worst.max(health_of_disk(disk));
             if self.has_split_brain(disk) {
                 worst = worst.max(DrbdHealth::SplitBrain);
             }
-            if !self.is_busy() && on.runs_on_secondary(disk) {
+            if !self.is_busy() && on_host.runs_on_secondary(disk) {
                 worst = worst.max(DrbdHealth::Secondary);
             }
             if self.is_dual_primary_enabled() {
@@ -90,9 +94,12 @@ impl<'a> Domu<'a> {
     /// Whether two hosts are Primary for this disk, and each has writes that the other lacks.
     fn has_split_brain(&self, disk: &DiskOnHost<'_>) -> bool {
         let mut primaries = Vec::new();
-        for on in &self.hosts {
-            let primary = on.disk(disk.name()).filter(|disk| disk.is_primary());
-            primaries.extend(primary.map(|disk| WriteReach::of(on.host, &disk.links)));
+        for on_host in &self.hosts {
+            if let Some(disk_there) = on_host.disk(disk.name())
+                && disk_there.is_primary()
+            {
+                primaries.push(WriteReach::of(on_host.host, &disk_there.links));
+            }
         }
         WriteReach::any_diverged(&primaries)
     }
@@ -100,9 +107,9 @@ impl<'a> Domu<'a> {
     /// Whether a migration has enabled dual-primary mode on a host. A setting in drbd.conf does not
     /// count.
     fn is_dual_primary_enabled(&self) -> bool {
-        self.hosts.iter().any(|on| match on.snapshot {
+        self.hosts.iter().any(|on_host| match on_host.snapshot {
             Some(snapshot) => snapshot.is_dual_primary_enabled(),
-            None => on
+            None => on_host
                 .state_entry
                 .is_some_and(|entry| !entry.resources_to_restore.is_empty()),
         })
@@ -124,10 +131,11 @@ impl DomuOnHost<'_> {
 /// The state of one disk, as its host shows it.
 fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
-    let is_current = replica.is_up_to_date() || disk.is_diskless();
-    // A lost connection is only "degraded" if the Primary is in sight. Otherwise the domU may be
-    // writing on the host that is not connected.
+    let is_own_disk_fine = replica.is_up_to_date() || disk.is_diskless();
+    // A lost connection is only "degraded" if this host or a connected peer is Primary. Otherwise
+    // the domU may be writing on the host that is not connected.
     let has_writer = disk.is_primary() || replica.peer_is_primary();
+    // A `client` is a peer that has no disk on purpose.
     let peer_disks: Vec<&Disk> = replica
         .peers
         .iter()
@@ -153,7 +161,7 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::Resync
     } else if !disk.is_shared && disk.is_primary() && replica.peer_is_primary() {
         DrbdHealth::DualPrimary
-    } else if !is_current || peer_disks.iter().any(|disk| **disk != Disk::UpToDate) {
+    } else if !is_own_disk_fine || peer_disks.iter().any(|disk| **disk != Disk::UpToDate) {
         DrbdHealth::Outdated
     } else {
         DrbdHealth::Ok

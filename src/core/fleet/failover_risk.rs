@@ -1,4 +1,9 @@
-//! Why a domU would stay down after the death of its host: the kinds, and the message for each.
+//! Why a domU would stay down after the death of a host: the reasons, with their warnings and
+//! advice.
+//!
+//! `rehearsal.rs` finds them in advance, by planning a `failover ALL` as if one host had died. The
+//! *dying host* is that host, and the *survivors* are the others. The *standby* is the survivor
+//! that would start the domU.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -19,19 +24,21 @@ pub(crate) struct FailoverRisk {
     pub obstacle: FailoverObstacle,
 }
 
-/// What is in the way of a failover. The host in a variant is the standby.
+/// What is in the way of a failover. The host in a variant is the standby, unless its comment
+/// names another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FailoverObstacle {
     // The disks.
     NoStandby,
-    /// The standby gets every write, and nothing else is known of it.
+    /// DRBD replicates to the standby, but it has not answered, so nothing else is known of it.
     NoAnswer(HostName),
+    /// The standby's disks are not up to date.
     NotReplicated(HostName),
     /// A shared resource is Secondary.
     NotPromoted(HostName, ResourceName),
     /// A volume is not active, or a file system is not mounted.
     DiskMissing(HostName, Box<DiskSnapshot>),
-    /// The resource would lose its quorum on the host that runs the domU, or is to start it.
+    /// The resource would lose its quorum on `host`, which runs the domU or would start it.
     NoQuorum {
         host: HostName,
         resource: ResourceName,
@@ -51,8 +58,9 @@ pub(crate) enum FailoverObstacle {
     },
     MarkedAsStopped,
     /// The domU has left its home without a migration, so the home would take it for stopped.
+    /// The host is that home.
     UnknownAtHome(HostName),
-    /// The list of the dying host speaks against the start.
+    /// `failover ALL` would leave the domU out, because of what the list of the dying host says.
     Skipped(HostName, SkipReason),
 
     // The config that would boot.
@@ -163,7 +171,8 @@ impl FailoverObstacle {
 }
 
 impl FailoverRisk {
-    /// The warning for a person on `reader`. Its text follows the name of the domU.
+    /// The warning, with advice for a person on the host `reader`. The caller puts the domU's name
+    /// before its text.
     pub(crate) fn note(&self, reader: &HostName) -> Note {
         let why = self.obstacle.describe();
         let what = match self.obstacle {
@@ -237,7 +246,7 @@ impl FailoverRisk {
 }
 
 impl MemoryShortage {
-    /// The warning. Its text follows the name of the host that would die.
+    /// The warning. The caller puts the name of the dying host before its text.
     pub(crate) fn note(&self) -> Note {
         let standbys = self.remaining_mib.iter();
         let remaining = standbys.map(|(host, free)| msg!("{} MiB on {}", free, host));

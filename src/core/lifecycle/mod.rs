@@ -1,8 +1,8 @@
 //! Decisions about a domU outside of a migration: `stop`, `start`, `forget` and its config.
 //!
-//! * [`notes`]: what a host keeps of a domU beside the state file.
-//! * [`request`]: what a peer can be asked for.
-//! * [`permission`]: which of that a peer may ask for here.
+//! * [`notes`]: what a host records about a domU outside the state file, such as its stop mark.
+//! * [`request`]: the requests about a domU that one host can send to another.
+//! * [`permission`]: which of those requests this host accepts from which peer.
 //! * [`configs`]: what keeps a domU's config the same on its hosts.
 
 pub(crate) mod configs;

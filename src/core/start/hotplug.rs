@@ -1,13 +1,15 @@
 //! The decisions of `block-drbd`, which Xen runs to attach and detach a `drbd:` disk.
 //!
-//! Xen does not say why it attaches a disk. Whatever is not recognised as something else is a new
-//! start, and needs the same proof as a start at boot.
+//! Xen does not say why it attaches a disk, so the caller works out an [`AttachReason`]. From that
+//! and the state of DRBD, [`decide_attach`] says whether and how the resource is promoted. An
+//! attach without another known reason counts as a new start, and must pass the gate like a start
+//! at boot. The functions at the end tell whether a disk that is in use may be attached again.
 
 #[cfg(test)]
 #[path = "hotplug_tests.rs"]
 mod tests;
 
-use crate::core::advice::{self};
+use crate::core::advice;
 use crate::core::command::OwnCommand;
 use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{Connection, Replica, ResourceConfig, Role};
@@ -51,6 +53,7 @@ pub struct AttachFacts<'a> {
     pub state_entry: Option<&'a StateEntry>,
     /// Other guests may use this disk too, and another disk keeps this guest from running twice.
     pub is_shared: bool,
+    /// DRBD's quorum is accepted as proof that no missing host runs the domU.
     pub trust_quorum: bool,
     pub dead_peers: &'a [DeadPeer],
     pub doubts: &'a [DiskDoubt],
@@ -90,6 +93,7 @@ pub fn decide_attach(facts: &AttachFacts<'_>) -> AttachDecision {
         AttachReason::Claimed | AttachReason::RunningDomain if is_only_primary => {
             AttachDecision::AlreadyPrimary
         }
+        // The remaining rules hold for any reason that was not decided above.
         _ if facts.is_shared && is_only_primary => AttachDecision::AlreadyPrimary,
         _ if may_share && has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
         _ if has_no_peers(facts) => AttachDecision::PromoteWithoutPeers,
@@ -140,6 +144,7 @@ fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
     });
     match permit {
         Err(decision) => AttachDecision::Refuse(refusal(facts, &decision)),
+        // The permit has a proof for each resource that is to be claimed, so at most one here.
         Ok(permit) => match permit.proofs() {
             [(_, proof)] if facts.replica.role != Role::Primary => AttachDecision::Claim(*proof),
             _ => AttachDecision::AlreadyPrimary,
@@ -147,8 +152,8 @@ fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
     }
 }
 
-/// The message for a refused `xl create`. Unlike the daemon, it advises on a domU that is on
-/// another host, because a person wants it here.
+/// The message for a refused `xl create`. If the domU runs elsewhere, it adds how to find it or
+/// bring it back, because the person who typed the command wants it here.
 fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     let domu = facts.domu;
     let evidence = decision.evidence();
@@ -156,7 +161,8 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
         Decision::Migrated(_) => msg!("it is {}", evidence),
         _ => evidence.to_message(),
     };
-    if !decision.is_healthy() {
+    let runs_somewhere = decision.is_healthy();
+    if !runs_somewhere {
         return text;
     }
     let is_away = facts
@@ -216,8 +222,8 @@ impl DiskAccessMode {
 }
 
 /// Whether the domain `new` belongs to the same guest as the domain `user`, which has the disk: as
-/// its stub domain, or in a migration within one host. The reverse does not count: a new `web`
-/// beside `web--incoming` or `migrating-web` would run the domU twice.
+/// its stub domain (`web-dm`), or in a migration within one host. The reverse does not count: a new
+/// `web` beside `web--incoming` or `migrating-web` would run the domU twice.
 pub(crate) fn is_same_guest(user: &str, new: &str) -> bool {
     let [user, new] = [user, new].map(|name| name.strip_suffix("-dm").unwrap_or(name));
     user == new || new.strip_suffix("--incoming") == Some(user)
@@ -241,4 +247,5 @@ pub fn dom0_mount_mode(mountinfo: &str, minor: u32) -> Option<DiskAccessMode> {
     found
 }
 
+/// The major number of DRBD's block devices.
 pub(crate) const DRBD_MAJOR: u32 = 147;

@@ -1,4 +1,12 @@
-//! Whether one DRBD resource allows a start: all its volumes and peers must be safe.
+//! Decides whether one DRBD resource allows a domU to start here. The gate asks [`proof`] about
+//! each resource that it would have to claim.
+//!
+//! Two things must hold: no other host uses the resource, and the data here is current. A [`Proof`]
+//! names the evidence for the first, such as "all peers are connected and Secondary". If either is
+//! in doubt, the result is an *objection*: a [`Note`] that says why, often with advice.
+//!
+//! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
+//! drbd.conf says about it.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -16,71 +24,78 @@ use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, outlived, shared};
 use crate::msg;
 
-/// What proves that no other host uses this resource.
+/// What proves that no other host uses this resource, or the objection to a start on it.
 pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
     let Some(replica) = facts.replica(name) else {
         let up = Advice::Fix(format!("drbdadm up {name}"));
         let up = connect::guard_adjust_advice(up, facts.resource_config(name), None);
         return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
     };
-    match replica.role {
-        Role::Secondary => {}
-        Role::Primary if facts.is_primary_role_explained(name) => {}
-        Role::Primary if facts.cause.is_failover() => {
-            let what = msg!("DRBD resource {} is Primary here, and in use", name);
-            return Err(Note::new(
-                what,
-                Some(Advice::See("fuser -v /dev/drbd*".to_string())),
-            ));
-        }
-        Role::Primary => {
-            let what = msg!("DRBD {} is Primary here without the domU", name);
-            return Err(Note::new(what, Some(advice_to_demote(name))));
-        }
-        Role::Unknown | Role::Other(_) => {
-            return Err(Note::new(
-                msg!("DRBD {} is {} here", name, replica.role),
-                None,
-            ));
-        }
-    }
+    check_own_role(facts, name, replica)?;
     if replica.peers.is_empty() && !facts.cause.is_failover() {
         return Err(Note::new(msg!("DRBD {} has no peer", name), None));
     }
-    let Some(file) = facts.resource_config(name) else {
+    let Some(configured) = facts.resource_config(name) else {
         return Err(Note::new(msg!("DRBD {} is not in drbd.conf", name), None));
     };
     if facts.cause.is_failover() {
-        return proof_for_failover(facts, replica, file);
+        return proof_for_failover(facts, replica, configured);
     }
-    if let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
+    if let Some((what, advice)) = configured.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));
     }
-    let proof = match absent::proof(facts, replica, file) {
+    let proof = match absent::proof(facts, replica, configured) {
         Some(proof) => proof,
-        None => proof_by_peers(facts, replica, file)?,
+        None => proof_by_peers(facts, replica, configured)?,
     };
-    let mut used = claim::replica_for_start(replica, facts.cause);
+    // Some starts accept a disk that is not UpToDate. `as_judged` shows such a disk as UpToDate.
+    let mut as_judged = claim::replica_for_start(replica, facts.cause);
     if proof == Proof::DeclaredDeadEarlier {
-        used = absent::with_consistent_as_up_to_date(used);
+        as_judged = absent::with_consistent_as_up_to_date(as_judged);
     }
-    match objection_to_data(&used, file, facts) {
-        Some(objection) => Err(objection),
-        None => check_no_writes_missed(facts, replica, file).map(|()| proof),
+    if let Some(objection) = objection_to_data(&as_judged, configured, facts) {
+        return Err(objection);
+    }
+    check_no_writes_missed(facts, replica, configured)?;
+    Ok(proof)
+}
+
+/// Refuses unless the resource is Secondary here, or Primary for a known and harmless reason.
+fn check_own_role(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    replica: &Replica,
+) -> Result<(), Note> {
+    match replica.role {
+        Role::Secondary => Ok(()),
+        Role::Primary if facts.is_primary_role_explained(name) => Ok(()),
+        Role::Primary if facts.cause.is_failover() => {
+            let what = msg!("DRBD resource {} is Primary here, and in use", name);
+            let show_users = Advice::See("fuser -v /dev/drbd*".to_string());
+            Err(Note::new(what, Some(show_users)))
+        }
+        Role::Primary => {
+            let what = msg!("DRBD {} is Primary here without the domU", name);
+            Err(Note::new(what, Some(advice_to_demote(name))))
+        }
+        Role::Unknown | Role::Other(_) => {
+            let what = msg!("DRBD {} is {} here", name, replica.role);
+            Err(Note::new(what, None))
+        }
     }
 }
 
-/// Refuses if a connected host has marked writes that did not reach the disk here.
+/// Refuses if a connected host has writes in its bitmap that did not reach the disk here.
 fn check_no_writes_missed(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> Result<(), Note> {
-    // The guest has just run on this disk.
+    // After a failed cold move there is no need: the guest has just run on this disk.
     if facts.cause == StartCause::ColdRollback {
         return Ok(());
     }
-    let links_here = links(replica, Some(file));
+    let links_here = links(replica, Some(configured));
     for there in &facts.answers.snapshots {
         let Some(resource) = there.replica(&replica.resource) else {
             continue;
@@ -95,7 +110,7 @@ fn check_no_writes_missed(
         let here = HostReplica {
             host,
             replica,
-            file,
+            file: configured,
         };
         if let Some(mismatch) =
             ReplicaMismatch::between(here, HostReplica::of(&there.host, resource))
@@ -110,7 +125,7 @@ fn check_no_writes_missed(
     Ok(())
 }
 
-/// The evidence for a start.
+/// The proof in words, to explain why a start was allowed.
 pub(super) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
     let name = &replica.resource;
     match proof {
@@ -154,23 +169,23 @@ fn missing_peers(replica: &Replica) -> String {
     join(missing.map(Peer::display_name), ", ")
 }
 
-/// The proof for a failover. The operator's declaration stands in for missing peers, but not for a
-/// usable disk, nor for a status of DRBD that is not understood or lacks volumes.
+/// The proof for a failover. Peers may be missing, because the operator has declared them dead. The
+/// disk here must still be usable, and DRBD's status must be understood and show all volumes.
 fn proof_for_failover(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> Result<Proof, Note> {
     check_usable(replica)?;
-    let is_understood =
-        replica.unrecognized_line.is_none() && file.volumes_missing_in_kernel(replica).is_empty();
-    if !is_understood && let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
+    let is_understood = replica.unrecognized_line.is_none()
+        && configured.volumes_missing_in_kernel(replica).is_empty();
+    if !is_understood && let Some((what, advice)) = configured.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));
     }
-    let links = links(replica, Some(file));
+    let links = links(replica, Some(configured));
     let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
     if is_connected || replica.peer_is_primary() {
-        proof_by_peers(facts, replica, file)
+        proof_by_peers(facts, replica, configured)
     } else {
         Ok(Proof::DeadPeers)
     }
@@ -197,23 +212,23 @@ pub(super) fn check_usable(replica: &Replica) -> Result<(), Note> {
 fn proof_by_peers(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> Result<Proof, Note> {
     let (name, missing) = (&replica.resource, missing_peers(replica));
-    let are_outdated = facts.cause == StartCause::ClusterWithOutdatedPeers;
-    let proof = claim::proof(replica, file);
     // Outdated peers are a proof only if they have confirmed it over ssh, as they do for Pacemaker.
-    match proof.filter(|proof| *proof != Proof::OutdatedPeers || are_outdated) {
+    let is_outdated_confirmed = facts.cause == StartCause::ClusterWithOutdatedPeers;
+    let proof = claim::proof(replica, configured);
+    match proof.filter(|proof| *proof != Proof::OutdatedPeers || is_outdated_confirmed) {
         None => {
             // Name a peer that is in the way, and if possible one that does not count as dead.
             let peers = replica.peers.iter();
             let peer = peers
                 .filter(|p| p.connection != Connection::Connected || !is_secondary(p))
                 .min_by_key(|p| {
-                    absent::is_declared_dead(facts, name, &DrbdLink::of(p, Some(file)))
+                    absent::is_declared_dead(facts, name, &DrbdLink::of(p, Some(configured)))
                 });
             Err(match peer {
-                Some(peer) => objection_to_peer(facts, file, peer),
+                Some(peer) => objection_to_peer(facts, configured, peer),
                 None => Note::new(msg!("DRBD {} does not show who is Primary", name), None),
             })
         }
@@ -245,21 +260,21 @@ fn proof_by_peers(
     }
 }
 
-/// Why this peer does not prove that its host does not run the domU.
+/// The objection to a peer that is not connected or not Secondary, and so may be running the domU.
 pub(super) fn objection_to_peer(
     facts: &StartFacts<'_>,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     peer: &Peer,
 ) -> Note {
-    let link = DrbdLink::of(peer, Some(file));
-    let (domu, name, host) = (facts.domu, &file.resource, link.display_name());
+    let link = DrbdLink::of(peer, Some(configured));
+    let (domu, name, host) = (facts.domu, &configured.resource, link.display_name());
     match &peer.connection {
         Connection::StandAlone => {
             // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
             // adjust` sets the flag of drbd.conf and connects. If it is a split brain, DRBD reports
             // that then.
-            let may_adjust = connect::may_adjust(file, facts.replica(name)).is_ok();
-            let command = if file.options.two_primaries && may_adjust {
+            let may_adjust = connect::may_adjust(configured, facts.replica(name)).is_ok();
+            let command = if configured.options.two_primaries && may_adjust {
                 format!("drbdadm adjust {name}")
             } else {
                 OwnCommand::Recover(domu).to_string()
@@ -276,7 +291,7 @@ pub(super) fn objection_to_peer(
                 host,
                 name
             );
-            // `block-drbd` asks no other host.
+            // `block-drbd` cannot ask the other hosts for that confirmation, but `start` does.
             let advice = if facts.cause == StartCause::Hotplug {
                 OwnCommand::Start(domu).as_fix()
             } else {
@@ -316,20 +331,21 @@ fn objection_to_answer(there: &DomuSnapshot, name: &ResourceName) -> Note {
 /// Why the data on this host may be old or incomplete.
 pub(super) fn objection_to_data(
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     facts: &StartFacts<'_>,
 ) -> Option<Note> {
     let (name, domu) = (&replica.resource, facts.domu);
-    // A peer's disk that DRBD could not compare may have newer data. That is ruled out in a cold
-    // move, whose guest has just run on the data here.
+    // A peer's disk that DRBD could not compare with this one may have newer data. That is ruled
+    // out in a cold move, whose guest has just run on the data here, and if the peer's disk is
+    // known to be older.
     if !facts.cause.is_cold_move()
         && let Some((peer, volume)) = replica.uncompared_peer_volume()
-        && !outlived::is_peer_disk_older(facts, replica, file)
+        && !outlived::is_peer_disk_older(facts, replica, configured)
     {
         let what = msg!(
             "disk {} on {} is {}, its data may be newer",
             name,
-            DrbdLink::of(peer, Some(file)).display_name(),
+            DrbdLink::of(peer, Some(configured)).display_name(),
             volume.disk
         );
         let command = OwnCommand::failover(domu).to_string();
@@ -338,7 +354,7 @@ pub(super) fn objection_to_data(
     }
     let volume = replica.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
     let disk = &volume.disk;
-    if file.is_diskless() {
+    if configured.is_diskless() {
         return Some(Note::new(
             msg!("DRBD {} has no disk here (disk none)", name),
             None,

@@ -1,8 +1,8 @@
-//! Checks with its home that a domU is still visiting this host, before it is started at boot only
-//! because of that visit.
+//! Asks whether a visiting domU may start when this host boots. Its home has to confirm the visit.
 //!
-//! While this host was down, the domU may have been failed over, and since then stopped, removed or
-//! given other disks. DRBD shows none of that.
+//! After a reboot, the state file here still says that the domU is visiting. But while this host
+//! was down, the domU may have been failed over, and since then stopped, removed or given other
+//! disks. DRBD shows none of that, so the answers of the other hosts are checked.
 
 use crate::core::advice::Note;
 use crate::core::lifecycle::configs;
@@ -14,15 +14,17 @@ use crate::core::status_file::MigrationState;
 use crate::core::storage::all_resources_of;
 use crate::msg;
 
-/// The decision that keeps a visitor from starting at boot, unless its home confirms the visit.
+/// The decision not to start a visitor, or not yet. `None` if its home confirms the visit, or if
+/// this start needs no confirmation.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
-    if facts.placement.at_boot != AtBoot::IfStillVisiting
-        || !facts.cause.is_blocked_by_stop_mark()
-        || !facts.answers.were_asked
-    {
+    let starts_only_as_visitor = facts.placement.at_boot == AtBoot::IfStillVisiting;
+    let is_automatic_start = facts.cause.is_blocked_by_stop_mark();
+    // The gate decides once before the other hosts are asked, and again with their answers.
+    if !starts_only_as_visitor || !is_automatic_start || !facts.answers.were_asked {
         return None;
     }
     let entry = facts.state_entry?;
+    // If the entry names no home, that is the host from which the domU came.
     let home = entry.home.as_ref().unwrap_or(&entry.host);
     let mut answers = facts.answers.snapshots.iter();
     let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
@@ -74,8 +76,9 @@ fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
             .any(|there| has_state(there, MigrationState::Visiting) || there.takeover().is_some())
 }
 
-/// Whether the home may start the domU at boot. A new home has only a copy of the config, whose
-/// place does not tell. Its list has said that it does.
+/// Whether the home may start the domU at boot, which it does if the config is in its boot folder.
+/// A host that has newly become the home has only a copy, and the folder of a copy says nothing.
+/// That counts as yes, because the home's list has said that the domU starts at boot.
 fn may_start_at_boot(home: &DomuSnapshot) -> bool {
     let is_for_boot = |config: &ConfigSnapshot| config.is_in_boot_folder() || config.is_copy();
     home.config.found().is_some_and(is_for_boot)

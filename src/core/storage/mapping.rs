@@ -1,7 +1,9 @@
-//! Whether the kernel's mapping of a logical volume agrees with LVM's metadata.
+//! Checks a logical volume on a shared resource: does the kernel's *mapping* of it (its
+//! device-mapper table on this host) still agree with LVM's metadata?
 //!
-//! The metadata is on the shared resource, but LVM updates only the mapping on the host where it
-//! runs. On another host the volume keeps its old blocks, which may belong to another guest by now.
+//! All hosts see the same metadata, because it is on the shared resource. But a command such as
+//! `lvresize` updates the mapping only on the host where it runs. On another host the volume keeps
+//! its old blocks, which may belong to another guest by now.
 
 use crate::core::advice::Advice;
 use crate::core::message::Message;
@@ -12,10 +14,12 @@ use std::collections::BTreeSet;
 /// Where a segment of a volume lies, or one stripe of it. All in sectors.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct VolumeArea {
+    /// Where the segment begins in the logical volume.
     pub start: u64,
     pub length: u64,
     /// The physical volume, as `major:minor`.
     pub device: String,
+    /// Where the area begins on the physical volume.
     pub offset: u64,
 }
 
@@ -55,7 +59,8 @@ impl LogicalVolume {
 }
 
 impl MappingFault {
-    /// Compares the name and the table of a mapping with the volume that has its uuid.
+    /// Compares the name and the table of a mapping with the volume that has its uuid, if the
+    /// metadata has one. Returns `None` if they agree.
     pub(crate) fn of(
         mapping: &str,
         table: &BTreeSet<VolumeArea>,
@@ -65,7 +70,8 @@ impl MappingFault {
             let mapping = mapping.to_string();
             return Some(MappingFault::Gone { mapping });
         };
-        // This comes first, because a refresh would activate the snapshot on a second host.
+        // This comes before `Changed`, whose advice is `lvchange --refresh`. That would
+        // activate the snapshot on a second host.
         if volume.has_snapshot {
             return Some(MappingFault::Snapshot);
         }
@@ -108,7 +114,7 @@ impl MappingFault {
             MappingFault::Changed { volume } if is_shell_safe(volume) => {
                 Advice::Fix(format!("lvchange --refresh {volume}"))
             }
-            // It changes no data, and is refused while the device is open.
+            // `dmsetup remove` changes no data, and is refused while the device is open.
             MappingFault::Gone { mapping } if is_shell_safe(mapping) => {
                 Advice::Fix(format!("dmsetup remove {mapping}"))
             }

@@ -5,8 +5,8 @@ use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::system::System;
 use std::path::Path;
 
-/// The line by which our script is recognised. `symlinks.sh` writes it, and the executable contains
-/// it too, so a link to it counts.
+/// The line by which our `block-drbd` is recognised. `symlinks.sh` writes it into the script. This
+/// constant also puts it into our executable, so a link to the executable is recognised too.
 const MARK: &[u8] = b"# block-drbd of xen-drbd.";
 
 /// Whether the script is xen-drbd's `block-drbd`. `None` if there is no such file.

@@ -1,7 +1,8 @@
 //! Reads every file that this host keeps, to find the damaged ones.
 //!
-//! The readers of these files go on without them, so that a damaged one prevents no failover. Only
-//! this module reports the damage. A module that adds a file adds its `audit` to [`damaged_files`].
+//! Code that needs one of these files carries on without it if it is damaged, so that the damage
+//! prevents no failover. Only this module reports it. Each module that keeps a file has a function
+//! `audit`, which checks the file with a [`FileAudit`] and must be called in [`damaged_files`].
 
 use crate::core::damage::OwnFile;
 use crate::core::message::Message;
@@ -18,6 +19,7 @@ use std::str::FromStr;
 
 /// A file that has failed the audit.
 pub(crate) struct FailedFile {
+    /// Which kind of file it is.
     pub file: OwnFile,
     pub path: String,
     pub why: Message,
@@ -72,9 +74,10 @@ impl<'a> FileAudit<'a> {
             Err(why) if why.kind() == ErrorKind::NotFound => None,
             Err(why) => Some(why.into()),
         };
-        let path = path.to_string();
-        self.failed
-            .extend(why.map(|why| FailedFile { file, path, why }));
+        if let Some(why) = why {
+            let path = path.to_string();
+            self.failed.push(FailedFile { file, path, why });
+        }
     }
 
     /// Reads a file that has a `T` in JSON.
@@ -99,17 +102,18 @@ impl<'a> FileAudit<'a> {
         });
     }
 
-    /// Reads each file of a folder whose name is that of a domU or a host (`N`), with this ending.
-    /// Each must have a `T` in JSON.
+    /// Reads a folder with one file for each domU or host, such as `web.json`. Each must have a `T`
+    /// in JSON. `N` is the type of the name before `ending`, and `file_of` gives the kind of file
+    /// for that name. Files with other names are skipped.
     pub(super) fn check_json_folder<N: FromStr, T: DeserializeOwned>(
         &mut self,
-        file: fn(N) -> OwnFile,
+        file_of: fn(N) -> OwnFile,
         folder: &str,
         ending: &str,
     ) {
         for name in self.system.list(Path::new(folder)).unwrap_or_default() {
             if let Some(Ok(owner)) = name.strip_suffix(ending).map(str::parse) {
-                self.check_json::<T>(file(owner), &format!("{folder}/{name}"));
+                self.check_json::<T>(file_of(owner), &format!("{folder}/{name}"));
             }
         }
     }

@@ -10,6 +10,9 @@
 //! own. So while the host stays up, `migrate` removes its domU from the list before it begins.
 //!
 //! What an earlier shutdown has migrated away and is still away stays on the list, with its time.
+//!
+//! The file has the lines `begun TIME` and `ended TIME` for the last shutdown, `domu NAME` for a
+//! domU without a time, and `before NAME TIME` for a domU with one.
 
 use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
@@ -60,12 +63,13 @@ impl EvacuatedDomus {
         entries: &[StateEntry],
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        let before = entries
+        let still_away = entries
             .iter()
-            .filter(|entry| self.is_away_by_shutdown(entry));
-        let before = before.map(|entry| (entry.domu.clone(), Some(entry.since)));
+            .filter(|entry| self.is_away_by_shutdown(entry))
+            .map(|entry| (entry.domu.clone(), Some(entry.since)));
+        let leaving_now = domus.map(|domu| (domu, None));
         *self = EvacuatedDomus {
-            domus: before.chain(domus.map(|domu| (domu, None))).collect(),
+            domus: still_away.chain(leaving_now).collect(),
             begun: Some(Moment::from(system.now())),
             ended: None,
         };
@@ -78,13 +82,13 @@ impl EvacuatedDomus {
         system: &dyn System,
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        let before = self.domus.len();
+        let count_before = self.domus.len();
         for domu in domus.map(|domu| (domu, None)) {
             if !self.domus.contains(&domu) {
                 self.domus.push(domu);
             }
         }
-        if self.domus.len() == before {
+        if self.domus.len() == count_before {
             Ok(())
         } else {
             self.write(system)
@@ -115,10 +119,15 @@ impl EvacuatedDomus {
     ) -> Result<(), Failure> {
         self.domus.retain_mut(|(domu, since)| {
             let entry = status_file.state_entry(domu);
-            let is_away = |entry: &&StateEntry| {
-                entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()
-            };
-            *since = since.or(entry.filter(is_away).map(|entry| entry.since));
+            if since.is_none()
+                && let Some(entry) = entry
+                && entry.state == MigrationState::Away
+                && entry.resources_to_restore.is_empty()
+            {
+                // The migration is complete, with its cleanup.
+                *since = Some(entry.since);
+            }
+            // A domU with neither a time nor an entry in the state file has not left.
             since.is_some() || entry.is_some()
         });
         let is_over = self.domus.iter().all(|(_, since)| since.is_some());
@@ -204,20 +213,20 @@ impl EvacuatedDomus {
     }
 }
 
-/// Removes the domUs from the file for which `stays` is false. It is read again, because another
-/// process can have changed it.
+/// Keeps only those domUs in the file for which `stays` is true. The file is read anew, because
+/// another process may have changed it.
 pub(crate) fn retain(
     system: &dyn System,
     stays: impl Fn(&DomuName) -> bool,
 ) -> Result<(), Failure> {
-    // After the time limit, the list is changed without the lock.
+    // If the lock is not free within this time, the list is changed without it.
     let limit = Duration::from_millis(2500);
     let purpose = "writing what a shutdown sent away";
     let _lock = brief_lock(system, "sent-at-shutdown", purpose, limit);
     let mut sent = EvacuatedDomus::read(system)?;
-    let before = sent.domus.len();
+    let count_before = sent.domus.len();
     sent.domus.retain(|(domu, _)| stays(domu));
-    if sent.domus.len() == before {
+    if sent.domus.len() == count_before {
         Ok(())
     } else {
         sent.write(system)

@@ -1,4 +1,8 @@
 //! Reads `xl list -l` and `xl create -n`, which print JSON since Xen 4.2.
+//!
+//! Both print libxl's `libxl_domain_config`: `c_info` (creation: name, uuid, type), `b_info`
+//! (build), `disks` and `nics`. The private functions return `None` for JSON that they do not
+//! understand, unless their comment says otherwise.
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::xen::{DEFAULT_BRIDGE, DomainDisk};
@@ -11,13 +15,13 @@ use serde_json::Value;
 
 /// Reads `xl list -l`.
 ///
-/// Up to 4.4 it has all defaults (`null`, -1, `"<default>"`), later versions leave them out. A flag
-/// is a number, or `"True"` or `"False"`. A domain whose configuration cannot be read is missing:
-/// compare with `xl list`.
+/// Up to Xen 4.4 the output includes default values (`null`, -1, `"<default>"`), and later versions
+/// leave them out. A flag is a number, or `"True"` or `"False"`. xl omits a domain whose
+/// configuration it cannot read, so the caller must compare the result with `xl list`.
 pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
-    let understood = |value| domain(value).ok_or_else(|| quote_unparsed(&value.to_string()));
+    let parse_or_quote = |value| domain(value).ok_or_else(|| quote_unparsed(&value.to_string()));
     match read(text)? {
-        Value::Array(domains) => domains.iter().map(understood).collect(),
+        Value::Array(domains) => domains.iter().map(parse_or_quote).collect(),
         other => Err(quote_unparsed(&other.to_string())),
     }
 }
@@ -86,6 +90,7 @@ fn disks(config: &Value) -> Option<Vec<DomainDisk>> {
     entries(&config["disks"])?.iter().map(disk).collect()
 }
 
+/// The elements of an array. A missing array counts as empty.
 fn entries(value: &Value) -> Option<&[Value]> {
     match value {
         Value::Null => Some(&[]),
@@ -94,10 +99,12 @@ fn entries(value: &Value) -> Option<&[Value]> {
     }
 }
 
+/// The type of the domain: `pv`, `pvh` or `hvm`. `None` if the config does not tell.
 fn kind(create: &Value, build: &Value) -> Option<String> {
     let word = match create["type"].as_str().unwrap_or_default() {
         // Xen 4.4 to 4.9 had PVH as a kind of PV.
         "pv" if parse_flag(&create["pvh"]) == Some(true) => "pvh",
+        // Without a type in `c_info`, a key such as `type.hvm` in `b_info` tells it.
         "" => ["pv", "pvh", "hvm"]
             .into_iter()
             .find(|kind| build.get(format!("type.{kind}")).is_some())?,
@@ -121,7 +128,7 @@ fn disk(value: &Value) -> Option<DomainDisk> {
     })
 }
 
-/// The domain with the backend of a disk or a network card, if that is not Dom0.
+/// The domain with the backend of a disk or a network card, or `None` for Dom0.
 fn backend_domain(device: &Value) -> Option<String> {
     let name = device["backend_domname"].as_str().unwrap_or_default();
     match (name, device["backend_domid"].as_u64()) {

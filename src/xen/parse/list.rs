@@ -1,4 +1,10 @@
-//! Reads `xl list`, `xm list` and `xl vm-list`.
+//! Reads `xl list`, `xm list` and `xl vm-list`. The first two print a table like this:
+//!
+//! ```text
+//! Name                                        ID   Mem VCPUs      State   Time(s)
+//! Domain-0                                     0  2048     4     r-----     512.3
+//! web                                          7  1024     2     -b----      31.0
+//! ```
 
 use crate::core::xen::{Domain, DomainState, ShutdownReason, Toolstack};
 use crate::xen::parse::{UnparsedOutput, quote_unparsed};
@@ -15,7 +21,7 @@ pub(crate) struct DomainListing {
 ///
 /// Both programs always print a header, Domain-0 and a final newline, so a list without one of them
 /// is incomplete, which is an error.
-pub(crate) fn list(ts: Toolstack, text: &str) -> Result<DomainListing, UnparsedOutput> {
+pub(crate) fn list(toolstack: Toolstack, text: &str) -> Result<DomainListing, UnparsedOutput> {
     let mut lines = text.lines();
     let header = lines.next().unwrap_or_default().trim_end();
     if !(header.starts_with("Name ") && header.contains(" ID ") && header.ends_with("Time(s)")) {
@@ -23,9 +29,11 @@ pub(crate) fn list(ts: Toolstack, text: &str) -> Result<DomainListing, UnparsedO
     }
     let mut listing = DomainListing::default();
     for line in lines.filter(|line| !line.trim().is_empty()) {
-        if let Some(domain) = domain(ts, line) {
+        if let Some(domain) = domain(toolstack, line) {
             listing.domains.push(domain);
-        } else if let Some(name) = halted_domain_name(line).filter(|_| ts == Toolstack::Xm) {
+        } else if toolstack == Toolstack::Xm
+            && let Some(name) = halted_domain_name(line)
+        {
             listing.halted.push(name);
         } else {
             return Err(quote_unparsed(line));
@@ -49,7 +57,7 @@ pub(crate) fn uuid(vm_list: &str, id: u32) -> Option<String> {
 
 /// Parses the line of one domain. The columns are read from the right, because a long name is not
 /// truncated and shifts the others (`xl_info.c`, `list_domains`; `main.py`, `xm_brief_list`).
-fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
+fn domain(toolstack: Toolstack, line: &str) -> Option<Domain> {
     let mut rest = line;
     let mut take_last_word = || {
         let (before, word) = rest.trim_end().rsplit_once(char::is_whitespace)?;
@@ -57,15 +65,20 @@ fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
         Some(word)
     };
     let mut time = take_last_word()?;
-    if ts == Toolstack::Xm && time.starts_with("s:") && time.contains("/p:") {
+    if toolstack == Toolstack::Xm && time.starts_with("s:") && time.contains("/p:") {
         // Xen 3.0.2 has a security label after the time.
         time = take_last_word()?;
     }
-    let state = state(ts, take_last_word().filter(|_| is_seconds(time))?)?;
+    if !is_seconds(time) {
+        return None;
+    }
+    let state = state(toolstack, take_last_word()?)?;
     let vcpus = take_last_word()?.parse().ok()?;
+    let memory = take_last_word()?.parse().ok()?;
+    let id = take_last_word()?.parse().ok()?;
     Some(Domain {
-        memory: take_last_word()?.parse().ok()?,
-        id: take_last_word()?.parse().ok()?,
+        memory,
+        id,
         name: rest.trim_end().to_string(),
         state,
         uuid: None,
@@ -77,18 +90,26 @@ fn domain(ts: Toolstack, line: &str) -> Option<Domain> {
 /// positions of the other columns (`%-40s %3s %5d … %10s %8.1f`, the narrowest of all versions)
 /// show that these two are blank, and that no other one is missing.
 fn halted_domain_name(line: &str) -> Option<String> {
+    const NAME_WIDTH: usize = 40;
+    const ID_WIDTH: usize = 3;
+    const MEMORY_WIDTH: usize = 5;
+    const STATE_WIDTH: usize = 10;
+
     let (name, rest) = line.split_once(' ')?;
-    let (before, rest) = split_leading_spaces(rest);
+    let (spaces_before_memory, rest) = split_leading_spaces(rest);
     let (memory, rest) = rest.split_once(' ')?;
-    let memory_ends = name.chars().count() + 1 + before + memory.len();
+    let memory_ends = name.chars().count() + 1 + spaces_before_memory + memory.len();
     let (_, rest) = split_leading_spaces(rest);
     let (vcpus, rest) = rest.split_once(' ')?;
-    let (state_width, time) = split_leading_spaces(rest);
+    let (spaces_before_time, time) = split_leading_spaces(rest);
     let are_numbers = memory.parse::<u64>().is_ok()
         && vcpus.parse::<u64>().is_ok()
         && is_seconds(time.trim_end());
-    let id_is_blank = memory_ends >= name.chars().count().max(40) + 1 + 3 + 1 + 5;
-    (!name.is_empty() && are_numbers && id_is_blank && state_width >= 11).then(|| name.to_string())
+    // One space separates each column from the next.
+    let name_width = name.chars().count().max(NAME_WIDTH);
+    let id_is_blank = memory_ends >= name_width + 1 + ID_WIDTH + 1 + MEMORY_WIDTH;
+    let state_is_blank = spaces_before_time > STATE_WIDTH;
+    (!name.is_empty() && are_numbers && id_is_blank && state_is_blank).then(|| name.to_string())
 }
 
 /// Whether a word is a time in the format `%8.1f`.
@@ -109,7 +130,7 @@ fn split_leading_spaces(text: &str) -> (usize, &str) {
 ///
 /// With `xl` the fifth is the reason of the shutdown (`---ss-` is suspended). `xm` has only `c` for
 /// crashed there, and then leaves out the `s` before it (`xc_domain.c`, `xc_domain_getinfo`).
-fn state(ts: Toolstack, word: &str) -> Option<DomainState> {
+fn state(toolstack: Toolstack, word: &str) -> Option<DomainState> {
     let letters: [char; 6] = word.chars().collect::<Vec<_>>().try_into().ok()?;
     let flag = |at: usize, letter: char| match letters[at] {
         '-' => Some(false),
@@ -118,7 +139,7 @@ fn state(ts: Toolstack, word: &str) -> Option<DomainState> {
     };
     let (running, blocked, paused) = (flag(0, 'r')?, flag(1, 'b')?, flag(2, 'p')?);
     let (down, dying) = (flag(3, 's')?, flag(5, 'd')?);
-    let shutdown = match (ts, down, letters[4]) {
+    let shutdown = match (toolstack, down, letters[4]) {
         (Toolstack::Xm, _, 'c') => Some(ShutdownReason::Crash),
         (Toolstack::Xm, true, '-') => Some(ShutdownReason::Unknown),
         (_, false, '-') => None,

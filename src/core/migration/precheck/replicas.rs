@@ -1,6 +1,10 @@
-//! Checks of the domU's disks: each is a DRBD resource, connected, and UpToDate on the target, and
-//! DRBD can allow two Primaries. The source may have no disk: its guest then uses that of the
-//! target.
+//! Checks the domU's disks before a migration: each is a DRBD resource, connected, and UpToDate on
+//! the target, and DRBD can allow two Primaries. The source may have no disk: its guest then uses
+//! that of the target.
+//!
+//! [`Checks::check_replicas`] is the entry. `here` is the snapshot of the source, and `there` that
+//! of the target, if there is one. An *end* is either of the two. A disk is *lost* if it has failed
+//! or is detached. Each function `…_problem` makes one check, and returns `None` if all is well.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -37,8 +41,8 @@ impl Checks<'_> {
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
             self.add_objection(Check::Drbd, what, advice);
         }
-        // Third hosts that both ends have lost are left out of the checks. But not if the source
-        // has no key, because it cannot see then that the target has lost them, too.
+        // Third hosts to which neither end is connected are left out of the checks. Without a
+        // migration key they stay in, because the source cannot see the target's connections.
         let is_source_keyless =
             self.migration.transfer == Transfer::Live && here.capabilities().is_keyless();
         for resource in &here.replicas {
@@ -50,21 +54,11 @@ impl Checks<'_> {
                 Some(there) => without_absent_thirds(resource, &here.host, there),
                 None => (resource.clone(), None),
             };
-            // Only the target needs a disk, so failed disks of the source and of third hosts are
-            // treated as UpToDate.
-            on_source.replica = with_data_of_peers(&on_source.replica);
-            for third in resource.links_to_thirds(&self.migration.to) {
-                let peers = on_source.replica.peers.iter_mut();
-                peers
-                    .filter(|peer| third.peer.is_some_and(|other| other.name == peer.name))
-                    .for_each(overlook_lost_disks);
-            }
+            overlook_lost_disks_on_source(&mut on_source, resource, &self.migration.to);
             if let Some(on_target) = &mut on_target {
-                on_target
-                    .replica
-                    .peers
-                    .iter_mut()
-                    .for_each(overlook_lost_disks);
+                for peer in &mut on_target.replica.peers {
+                    overlook_lost_disks(peer);
+                }
             }
             self.check_replica(&on_source, on_target.as_ref());
         }
@@ -72,8 +66,8 @@ impl Checks<'_> {
 
     /// Checks one resource on the source, and on the target if that has shown it.
     fn check_replica(&mut self, resource: &ResourceSnapshot, on_target: Option<&ResourceSnapshot>) {
-        let (here, replica, to) = (self.here, &resource.replica, &self.migration.to);
-        let name = &replica.resource;
+        let to = &self.migration.to;
+        let name = &resource.replica.resource;
         let partner = resource.configured.peer_on_or_only_peer(to);
         if partner.is_some_and(|partner| partner.diskless)
             || on_target.is_some_and(|resource| resource.configured.is_diskless())
@@ -83,26 +77,49 @@ impl Checks<'_> {
         if let Some(problem) = failed_disk_problem(resource, to) {
             return self.add_problem(Check::Drbd, Some(problem));
         }
+        self.check_replica_on_source(resource, on_target);
+        self.check_replica_on_target(resource, on_target);
+    }
+
+    /// Checks the source's replica, that it agrees with the target's, and that the source can allow
+    /// two Primaries.
+    fn check_replica_on_source(
+        &mut self,
+        resource: &ResourceSnapshot,
+        on_target: Option<&ResourceSnapshot>,
+    ) {
+        let (here, to) = (self.here, &self.migration.to);
         let mut ends = [Some(resource), on_target].into_iter().flatten();
         let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
             && self.there.is_some_and(|there| there.read_errors.is_empty());
         let link_advice = if ends.any(|end| end.replica.is_standalone()) {
             Some(Advice::recover(&here.domu))
         } else if is_down_there {
-            // That is the cause, and is reported below.
+            // That explains the lost connection, and the check of the target reports it.
             None
         } else {
             Some(advice_to_restore_link())
         };
-        let role = (!here.domains.is_empty()).then_some(Role::Primary);
+        let required_role = (!here.domains.is_empty()).then_some(Role::Primary);
         self.add_problem(
             Check::Drbd,
-            replica_problem(here, resource, role, link_advice.as_ref()),
+            replica_problem(here, resource, required_role, link_advice.as_ref()),
         );
         self.add_problem(Check::Drbd, self.mismatch_problem(resource));
         let dual_primary =
             protocol_problem(resource, to).or_else(|| dual_primary_problem(here, resource));
         self.add_problem(Check::DualPrimary, dual_primary);
+    }
+
+    /// Checks the target's replica against `resource`, the source's. Does nothing without a
+    /// complete snapshot of the target.
+    fn check_replica_on_target(
+        &mut self,
+        resource: &ResourceSnapshot,
+        on_target: Option<&ResourceSnapshot>,
+    ) {
+        let (here, replica, to) = (self.here, &resource.replica, &self.migration.to);
+        let name = &replica.resource;
         let Some(there) = self.there.filter(|there| there.read_errors.is_empty()) else {
             return;
         };
@@ -140,7 +157,11 @@ impl Checks<'_> {
                 name,
                 name
             ));
-            self.add_objection(Check::DualPrimary, what, adjust_both(resource, advice));
+            self.add_objection(
+                Check::DualPrimary,
+                what,
+                guard_adjust_on_both(resource, advice),
+            );
         }
     }
 
@@ -176,8 +197,8 @@ impl Checks<'_> {
     }
 }
 
-/// The third hosts that have to be asked what the target has missed. A source without a disk has no
-/// bitmap that would show it.
+/// The third hosts to ask whether the target has every write, each with the resource in question.
+/// They are needed if the source has lost its disk, and with it the bitmap of missed writes.
 pub(crate) fn thirds_to_ask<'a>(
     source: &'a DomuSnapshot,
     to: &HostName,
@@ -188,7 +209,9 @@ pub(crate) fn thirds_to_ask<'a>(
             continue;
         }
         for link in resource.links_to_thirds(to) {
-            if let Some(host) = link.host().filter(|_| link.is_up_to_date()) {
+            if let Some(host) = link.host()
+                && link.is_up_to_date()
+            {
                 found.push((&resource.replica.resource, host.clone()));
             }
         }
@@ -252,6 +275,23 @@ fn without_absent_thirds(
             on_source.clone(),
             target.replica(&on_source.replica.resource).cloned(),
         ),
+    }
+}
+
+/// Treats the lost disks of the source and of third hosts as UpToDate in `on_source`, because only
+/// the target needs a disk. `original` is the resource as the source has shown it.
+fn overlook_lost_disks_on_source(
+    on_source: &mut ResourceSnapshot,
+    original: &ResourceSnapshot,
+    to: &HostName,
+) {
+    on_source.replica = with_data_of_peers(&on_source.replica);
+    for third in original.links_to_thirds(to) {
+        for peer in &mut on_source.replica.peers {
+            if third.peer.is_some_and(|other| other.name == peer.name) {
+                overlook_lost_disks(peer);
+            }
+        }
     }
 }
 
@@ -322,13 +362,13 @@ fn protocol_problem(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskPr
         "Change it to protocol C in drbd.conf on both hosts, remove on-congestion if it is set, then run drbdadm adjust {}.",
         name
     );
-    Some((what, adjust_both(resource, Advice::Do(advice))))
+    Some((what, guard_adjust_on_both(resource, Advice::Do(advice))))
 }
 
-/// Passes advice to adjust a resource on both hosts through [`connect::guard_adjust_advice`], because `drbdadm
-/// adjust` also connects. The state here counts only if it is connected: otherwise either host may
-/// be StandAlone.
-fn adjust_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
+/// Makes the advice to run `drbdadm adjust` on both hosts safe. That command also connects, so the
+/// advice goes through [`connect::guard_adjust_advice`]. The guard gets this host's replica only if
+/// it is connected: otherwise either host may be StandAlone, and the state here proves nothing.
+fn guard_adjust_on_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
     let connected = Some(&resource.replica).filter(|replica| replica.is_connected());
     connect::guard_adjust_advice(advice, Some(&resource.configured), connected)
 }
@@ -358,81 +398,61 @@ fn device_problem(
     on_target: &ResourceSnapshot,
 ) -> Option<DiskProblem> {
     let name = &on_target.replica.resource;
-    let disks = here.disks.iter();
-    let disks = disks.filter(|disk| disk.resource.as_ref() == Some(name));
-    let mut devices = disks.map(|disk| disk.target.strip_prefix("phy:").unwrap_or(&disk.target));
-    let device = devices.find(|device| {
-        let number = device.strip_prefix("/dev/drbd").map(str::parse::<u32>);
+    let is_wrong_on_target = |device: &str| {
+        let Some(Ok(minor)) = device.strip_prefix("/dev/drbd").map(str::parse::<u32>) else {
+            return false;
+        };
         let mut volumes = on_target.configured.volumes.iter();
-        matches!(number, Some(Ok(minor))
-            if !volumes.any(|v| v.device == *device || v.minor == minor))
-    })?;
+        !volumes.any(|volume| volume.device == device || volume.minor == minor)
+    };
+    let device = here
+        .disks
+        .iter()
+        .filter(|disk| disk.resource.as_ref() == Some(name))
+        .map(|disk| disk.target.strip_prefix("phy:").unwrap_or(&disk.target))
+        .find(|device| is_wrong_on_target(device))?;
     let what = msg!("{} is not {} on {}", device, name, to);
     let by_name = msg!("Name the disk /dev/drbd/by-res/{}/... in the config.", name);
     Some((what, Advice::Do(by_name)))
 }
 
-/// The first problem of a replica. `role`: the role that it must have, if any. `link_advice`: the
-/// advice if a connection is down; with `None` the connections, the quorum and suspended I/O are
-/// not checked.
+/// The advice to run `drbdadm COMMAND` for this resource on `host`, guarded because it may connect.
+fn drbdadm_fix(command: &str, resource: &ResourceSnapshot, host: &HostName) -> Advice {
+    let replica = &resource.replica;
+    let name = &replica.resource;
+    let fix = Advice::Fix(format!("drbdadm {command} {name}"));
+    connect::guard_adjust_advice(fix, Some(&resource.configured), Some(replica)).on(host)
+}
+
+/// The first problem of the replica on one end. `link_advice` is the advice for a connection that
+/// is down. If it is `None`, the connections, the quorum and suspended I/O are not checked.
 pub(super) fn replica_problem(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
-    role: Option<Role>,
+    required_role: Option<Role>,
     link_advice: Option<&Advice>,
 ) -> Option<DiskProblem> {
     let replica = &resource.replica;
     let (name, host) = (&replica.resource, &end.host);
-    let fix = |command: &str| {
-        let fix = Advice::Fix(format!("drbdadm {command} {name}"));
-        connect::guard_adjust_advice(fix, Some(&resource.configured), Some(replica)).on(host)
-    };
     if !replica.is_up() {
-        return Some((msg!("{} is down on {}", name, host), fix("up")));
+        return Some((
+            msg!("{} is down on {}", name, host),
+            drbdadm_fix("up", resource, host),
+        ));
     }
-    if let Some(role) = role.filter(|role| &replica.role != role) {
+    if let Some(role) = required_role
+        && replica.role != role
+    {
         let what = msg!("{} is {} on {}, not {}", name, replica.role, host, role);
-        let user = format!("fuser -v {}", resource.configured.devices());
+        let show_users = format!("fuser -v {}", resource.configured.devices());
         let advice = match replica.role {
-            Role::Primary => Advice::See(user).on(host),
-            _ => fix("adjust"),
+            Role::Primary => Advice::See(show_users).on(host),
+            _ => drbdadm_fix("adjust", resource, host),
         };
         return Some((what, advice));
     }
-    if let Some(line) = &replica.unrecognized_line {
-        return Some((
-            msg!("DRBD reports something unknown about {}: {}", name, line),
-            Advice::Do(msg!("Install a newer version of xen-drbd.")),
-        ));
-    }
-    // DRBD 8 has only one peer, even if drbd.conf names several.
-    let mut unknown = resource
-        .configured
-        .peers_missing_in_kernel(replica)
-        .into_iter();
-    if let Some(peer) =
-        unknown.find(|p| p.has_connection && end.major_version == Some(DrbdVersion::V9))
-    {
-        let peer = peer.display_name();
-        let what = msg!(
-            "{} on {} does not use its peer {} of drbd.conf",
-            name,
-            host,
-            peer
-        );
-        return Some((what, fix("adjust")));
-    }
-    let is_empty = |p: &Peer| p.connection == Connection::Connected && p.volumes.is_empty();
-    if replica.peers.is_empty()
-        || replica.volumes.is_empty()
-        || !resource
-            .configured
-            .volumes_missing_in_kernel(replica)
-            .is_empty()
-        || replica.peers.iter().any(is_empty)
-    {
-        let what = msg!("{} on {} lacks a peer or a volume of drbd.conf", name, host);
-        return Some((what, fix("adjust")));
+    if let Some(problem) = incomplete_status_problem(end, resource) {
+        return Some(problem);
     }
     if let Some(link_advice) = link_advice {
         for peer in &replica.peers {
@@ -444,6 +464,58 @@ pub(super) fn replica_problem(
             return Some(problem);
         }
     }
+    own_disk_problem(resource, host)
+}
+
+/// The problem of a DRBD status that is not understood, or lacks a peer or a volume of drbd.conf.
+fn incomplete_status_problem(
+    end: &DomuSnapshot,
+    resource: &ResourceSnapshot,
+) -> Option<DiskProblem> {
+    let replica = &resource.replica;
+    let (name, host) = (&replica.resource, &end.host);
+    if let Some(line) = &replica.unrecognized_line {
+        return Some((
+            msg!("DRBD reports something unknown about {}: {}", name, line),
+            Advice::Do(msg!("Install a newer version of xen-drbd.")),
+        ));
+    }
+    // This is checked only with DRBD 9. DRBD 8 has one peer, even if drbd.conf names several.
+    let mut missing_peers = resource
+        .configured
+        .peers_missing_in_kernel(replica)
+        .into_iter();
+    if let Some(peer) =
+        missing_peers.find(|p| p.has_connection && end.major_version == Some(DrbdVersion::V9))
+    {
+        let peer = peer.display_name();
+        let what = msg!(
+            "{} on {} does not use its peer {} of drbd.conf",
+            name,
+            host,
+            peer
+        );
+        return Some((what, drbdadm_fix("adjust", resource, host)));
+    }
+    let shows_no_volumes = |p: &Peer| p.connection == Connection::Connected && p.volumes.is_empty();
+    if replica.peers.is_empty()
+        || replica.volumes.is_empty()
+        || !resource
+            .configured
+            .volumes_missing_in_kernel(replica)
+            .is_empty()
+        || replica.peers.iter().any(shows_no_volumes)
+    {
+        let what = msg!("{} on {} lacks a peer or a volume of drbd.conf", name, host);
+        return Some((what, drbdadm_fix("adjust", resource, host)));
+    }
+    None
+}
+
+/// The problem of a volume whose disk on `host` is not in a good state.
+fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<DiskProblem> {
+    let replica = &resource.replica;
+    let name = &replica.resource;
     // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That is
     // no further problem, because the lost connection is already reported.
     let is_well = |disk: &Disk| match disk {
@@ -508,6 +580,7 @@ fn connection_problem(
         let what = msg!("{} is not connected to {} ({})", name, peer_name, state);
         return Some((what, link_advice.clone()));
     }
+    // A `client` is a peer that has no disk on purpose.
     let resyncing = |v: &&PeerVolume| !v.client && !v.replication.is_established();
     if let Some(v) = peer.volumes.iter().find(resyncing) {
         let what = msg!("{}/{} is resyncing ({})", name, v.number, v.replication);
