@@ -1,10 +1,16 @@
 //! The daemon that checks waiting domUs again and starts them when it is safe.
 //!
-//! Each turn runs one round. Between two turns the daemon listens to the events of DRBD. If it
-//! misses one, the domU starts a few minutes later, because there is a turn every few minutes
-//! anyway. The daemon exits when no domU waits any more.
+//! A domU **waits** if it could not be started safely so far, for example because a peer of its
+//! disks is not connected. The **watched** resources are the DRBD resources of the waiting domUs.
+//!
+//! [`run`] alternates between two things, until no domU waits any more:
+//!
+//! 1. A **turn** ([`Daemon::run_turn`]) recovers interrupted migrations, runs one round, and
+//!    chooses the time of the next turn.
+//! 2. [`wait`] listens to `drbdsetup events2` until then, and ends early if a watched resource
+//!    changes. A missed event only delays a start, because there is a turn every few minutes.
 
-use crate::autostart::round::{self, RoundTrigger};
+use crate::autostart::round::{self, Round, RoundTrigger};
 use crate::autostart::service;
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::boot_state::{
@@ -36,6 +42,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// this pause, and doubles it each time. A change in DRBD resets it.
 const FIRST_BACKOFF_PAUSE: Duration = Duration::from_secs(5);
 
+/// If `drbdsetup events2` ends within this time, it is not started again before the next turn.
+const EVENTS_EARLY_END: Duration = Duration::from_secs(10);
+
 /// What the daemon does after a turn.
 #[derive(Debug)]
 pub enum AfterTurn {
@@ -59,15 +68,26 @@ pub struct Daemon {
     trigger: RoundTrigger,
     /// The watched resources in the last turn; `None` if DRBD could not be read.
     last_replicas: Option<Vec<Replica>>,
-    /// The name of this host and its toolstack, and when they were detected. That is not repeated
-    /// for every DRBD event.
-    known_host: Option<(HostStateCache, Duration)>,
+    known_host: Option<DetectedHost>,
+    /// The lock that keeps a second daemon from running. `None` once this one has ended.
     lock: Option<Box<dyn LockGuard>>,
     /// The next turn first recovers the migrations of these domUs. `None` before the first turn.
     domus_to_recover: Option<Vec<DomuName>>,
-    /// The next backoff pause (see [`FIRST_BACKOFF_PAUSE`]), and the state of the watched resources
-    /// when it was chosen. If that state changes, the pauses begin anew.
-    backoff: Option<(Duration, Option<Vec<Replica>>)>,
+    backoff: Option<NextBackoff>,
+}
+
+/// The name of this host and its toolstack. They are kept for a while, so that they are not
+/// detected again for every DRBD event.
+struct DetectedHost {
+    cache: HostStateCache,
+    detected_at: Duration,
+}
+
+/// The next backoff pause, see [`FIRST_BACKOFF_PAUSE`].
+struct NextBackoff {
+    pause: Duration,
+    /// The watched resources when the pause was chosen. If they change, the pauses begin anew.
+    replicas: Option<Vec<Replica>>,
 }
 
 impl Daemon {
@@ -89,64 +109,53 @@ impl Daemon {
     pub fn run_turn(&mut self, context: Context<'_>) -> AfterTurn {
         let system = context.system;
         if system.is_stop_requested() {
-            let lock = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto ending");
-            return self.end(context, lock.is_ok());
+            let round_lock = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto ending");
+            return self.end(context, round_lock.is_ok());
         }
         self.last_replicas = None;
         recover_interrupted(
             context,
             self.domus_to_recover.as_deref().unwrap_or_default(),
         );
-        // `|` and not `||`: `take_reload_request` must always be called, because that clears the signal.
+        // `|` and not `||`: `take_reload_request` must always be called, to clear the signal.
         let checks_all = std::mem::take(&mut self.checks_all) | system.take_reload_request();
         // The lock of the round is held until the end of the turn, so that a `start` finds this
         // daemon either waiting or gone.
-        let lock = lock(
+        let round_lock = lock(
             system,
             autostart_files::ROUND_LOCK,
             "xen-drbd-auto looking again",
         );
         let now = system.clock();
-        let is_fresh = |(_, detected): &(HostStateCache, Duration)| {
-            now < *detected + Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS)
+        let (cache, detected_at) = match self.take_fresh_host(now) {
+            Some(host) => (Some(host.cache), host.detected_at),
+            None => (None, now),
         };
-        let (known, detected) = self.known_host.take().filter(is_fresh).unzip();
-        let round = match &lock {
-            Ok(_) => round::run(context, self.trigger, checks_all, known),
+        let result = match &round_lock {
+            Ok(_) => round::run(context, self.trigger, checks_all, cache),
             Err(failure) => Err(failure.clone()),
         };
-        let mut round = match round {
+        let mut round = match result {
             Ok(round) => round,
             Err(failure) => return self.postpone(system, checks_all, &failure),
         };
         self.trigger = RoundTrigger::Recheck;
         let host_state = round.host_state.take();
         let recover_now = self.plan_recovery(host_state.as_ref(), &round.boot_state);
-        let observed = host_state
-            .as_ref()
-            .map(|state| &state.drbd)
-            .filter(|drbd| drbd.read_errors.is_empty() && drbd.major_version.is_some())
-            .map(|drbd| drbd.replicas.clone());
-        self.known_host = host_state.map(|state| (state.to_cache(), detected.unwrap_or(now)));
+        let observed = host_state.as_ref().and_then(replicas_if_readable);
+        self.known_host = host_state.map(|state| DetectedHost {
+            cache: state.to_cache(),
+            detected_at,
+        });
         if !round.boot_state.has_pending_work() || system.is_stop_requested() {
-            return self.end(context, true);
+            return self.end(context, round_lock.is_ok());
         }
 
         round.watched_resources.sort_unstable();
         round.watched_resources.dedup();
         self.last_replicas =
             observed.map(|observed| watched_replicas(observed, &round.watched_resources));
-        // Shorten the pause if something is due that no event of DRBD will announce.
-        let mut pause = random_pause(system);
-        if round.waits_without_event {
-            pause = pause.min(self.next_backoff_pause(checks_all));
-        }
-        if round.boot_state.awaits_a_reboot() {
-            pause = pause.min(Duration::from_secs(REBOOT_GRACE_SECONDS));
-        }
-        if round.boot_state.awaits_a_peers_start() {
-            pause = pause.min(Duration::from_secs(PEER_PRIMARY_SETTLE_SECONDS));
-        }
+        let mut pause = self.choose_pause(system, &round, checks_all);
         if recover_now {
             pause = Duration::ZERO;
         }
@@ -160,14 +169,41 @@ impl Daemon {
         }
     }
 
+    /// Takes what an earlier turn has detected of this host, unless that is too long ago.
+    fn take_fresh_host(&mut self, now: Duration) -> Option<DetectedHost> {
+        let max_age = Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS);
+        self.known_host
+            .take()
+            .filter(|host| now < host.detected_at + max_age)
+    }
+
+    /// The pause after this round: a few minutes, or less if something is due that no event of DRBD
+    /// will announce.
+    fn choose_pause(&mut self, system: &dyn System, round: &Round, checks_all: bool) -> Duration {
+        let mut pause = random_pause(system);
+        if round.waits_without_event {
+            pause = pause.min(self.next_backoff_pause(checks_all));
+        }
+        if round.boot_state.awaits_a_reboot() {
+            pause = pause.min(Duration::from_secs(REBOOT_GRACE_SECONDS));
+        }
+        if round.boot_state.awaits_a_peers_start() {
+            pause = pause.min(Duration::from_secs(PEER_PRIMARY_SETTLE_SECONDS));
+        }
+        pause
+    }
+
     /// Returns the next backoff pause, and doubles it for the next call. See
     /// [`FIRST_BACKOFF_PAUSE`].
     fn next_backoff_pause(&mut self, begins_anew: bool) -> Duration {
         let pause = match self.backoff.take() {
-            Some((pause, observed)) if observed == self.last_replicas && !begins_anew => pause,
+            Some(next) if next.replicas == self.last_replicas && !begins_anew => next.pause,
             _ => FIRST_BACKOFF_PAUSE,
         };
-        self.backoff = Some((pause.saturating_mul(2), self.last_replicas.clone()));
+        self.backoff = Some(NextBackoff {
+            pause: pause.saturating_mul(2),
+            replicas: self.last_replicas.clone(),
+        });
         pause
     }
 
@@ -199,8 +235,8 @@ impl Daemon {
             in_flight.retain(|entry| !is_left_to_home(entry, state, boot_state));
         }
         let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
-        let at_once =
-            self.domus_to_recover.is_none() && in_flight.iter().any(|entry| is_source(entry));
+        let is_first_turn = self.domus_to_recover.is_none();
+        let at_once = is_first_turn && in_flight.iter().any(|entry| is_source(entry));
         let next = in_flight
             .iter()
             .filter(|entry| !at_once || is_source(entry));
@@ -208,16 +244,15 @@ impl Daemon {
         at_once
     }
 
-    /// Ends the daemon. `may_write`: the lock for a round is held. Otherwise another process is
-    /// running a round, and writes the boot state itself.
-    fn end(&mut self, context: Context<'_>, may_write: bool) -> AfterTurn {
+    /// Ends the daemon, unless a `reload` has just arrived. Without the lock of the round, the boot
+    /// state is not saved: another process is running a round then, and saves it itself.
+    fn end(&mut self, context: Context<'_>, holds_round_lock: bool) -> AfterTurn {
         let system = context.system;
         let mut boot_state = autostart_files::boot_state(system, context.console);
         boot_state.next_check = None;
-        boot_state.daemon_stopped_at = (system.is_stop_requested()
-            && boot_state.has_pending_work())
-        .then(|| Moment::from(system.now()));
-        if may_write {
+        let is_stopped_early = system.is_stop_requested() && boot_state.has_pending_work();
+        boot_state.daemon_stopped_at = is_stopped_early.then(|| Moment::from(system.now()));
+        if holds_round_lock {
             let _ = autostart_files::save_boot_state(system, &boot_state);
         }
         self.lock = None;
@@ -245,6 +280,13 @@ impl Daemon {
     }
 }
 
+/// The replicas of this host. `None` if DRBD could not be read completely.
+fn replicas_if_readable(host_state: &HostState) -> Option<Vec<Replica>> {
+    let drbd = &host_state.drbd;
+    let is_readable = drbd.read_errors.is_empty() && drbd.major_version.is_some();
+    is_readable.then(|| drbd.replicas.clone())
+}
+
 /// Whether an interrupted migration to the domU's home is left to that home, which may have lost
 /// its power too. A recovery from here would leave the domU stopped, because this host starts no
 /// domU twice in one boot. The home starts it after its own recovery.
@@ -258,6 +300,7 @@ fn is_left_to_home(entry: &StateEntry, host_state: &HostState, boot_state: &Boot
         && !host_state.has_domain(&entry.domu)
 }
 
+/// The usual pause between two turns.
 fn random_pause(system: &dyn System) -> Duration {
     let more = system.random_below(MAX_CHECK_INTERVAL_SECONDS - MIN_CHECK_INTERVAL_SECONDS + 1);
     Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS + more)
@@ -279,7 +322,8 @@ fn recover_interrupted(context: Context<'_>, domus: &[DomuName]) {
     }
 }
 
-/// Runs the daemon in the foreground, until no domU waits or it is stopped.
+/// Runs the daemon in the foreground, until no domU waits or it is stopped. `start` has the
+/// options of `daemon --start`, the service, whose first turn does the work of `start`.
 pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i32> {
     let system = context.system;
     // The service replaces a daemon that an admin has started. There can be only one, and if the
@@ -300,12 +344,12 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
         Some(options) => RoundTrigger::Start(options),
         None => RoundTrigger::Recheck,
     };
-    let mut is_first = start.is_some();
+    let mut must_print_warnings = start.is_some();
     let mut last_start = None;
     loop {
         let began = system.clock();
         let turn = daemon.run_turn(context);
-        if std::mem::take(&mut is_first) {
+        if std::mem::take(&mut must_print_warnings) {
             // Print the same warnings as `start`, once, so that the service has them in its
             // journal.
             service::print_warnings(
@@ -343,7 +387,7 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
 }
 
 /// Waits until the given time, a signal, or a change of a watched resource compared with
-/// `observed`.
+/// `observed`. `last_start` passes from one wait to the next, see [`ChangeFilter::last_start`].
 fn wait(
     system: &dyn System,
     until: Duration,
@@ -370,7 +414,7 @@ fn wait(
     // If `drbdsetup events2` has ended, the next turn starts it again, and sees the missed changes.
     // But if it ended at once, for example because this DRBD 8.4 has none, that would be a busy
     // loop. So wait out the pause without events.
-    if waited.is_err() && system.clock().saturating_sub(start) <= Duration::from_secs(10) {
+    if waited.is_err() && system.clock().saturating_sub(start) <= EVENTS_EARLY_END {
         let _ = system.wait(None, until, &mut |_| Flow::Continue);
     }
 }
@@ -424,7 +468,8 @@ impl ChangeFilter<'_> {
             }
             *self.last_start = start;
         }
-        *self.before.get_or_insert_with(|| now.clone()) != now
+        let before = self.before.get_or_insert_with(|| now.clone());
+        *before != now
     }
 }
 

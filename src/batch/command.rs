@@ -1,4 +1,14 @@
 //! One run of `migrate` or `reverse` for several domUs, from the first inspection to the summary.
+//!
+//! [`run`] recovers interrupted migrations, inspects the domUs and their targets, plans, migrates,
+//! and then checks what is still here. Two kinds of run have steps of their own:
+//!
+//! * `migrate --shutdown` is the evacuation of a host that shuts down. It keeps a list of the domUs
+//!   that it sends away, the **evacuated** domUs.
+//! * `reverse --evacuated` brings back the domUs of that list after the boot.
+//!
+//! A **reason to stay up** is something that still needs this host after the migrations, such as a
+//! domU on another host that depends on a disk here.
 
 use crate::batch::candidates::{Candidates, blocked_by};
 use crate::batch::going_down::ReasonsToStayUp;
@@ -29,24 +39,17 @@ use std::collections::BTreeSet;
 /// has refused.
 const MAX_PLANS: usize = 3;
 
-/// Migrates the domUs of `request`, or refuses to.
+/// Migrates the domUs of `request`, or refuses to. `history` has the failures of the earlier
+/// attempts of `--wait`, and those of this run are added to it.
 pub(crate) fn run(
     context: Context<'_>,
     request: &BatchRequest<'_>,
-    setbacks: &mut RetryHistory,
+    history: &mut RetryHistory,
 ) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
     let mut run = BatchRun::new(context, request, first_inspection(context, request)?);
-    run.given_up_domus = setbacks.given_up_domus();
-    // Count the faulty lines of the table, not the errors: one line can have several.
-    let faulty_lines: BTreeSet<u32> = run
-        .here
-        .table
-        .faults
-        .iter()
-        .map(|fault| fault.line)
-        .collect();
-    migrate_one::print_other_faults(context, faulty_lines.len());
+    run.given_up_domus = history.given_up_domus();
+    run.warn_of_faulty_table_lines();
     run.check_names()?;
     if request.is_shutdown() && !request.is_dry_run() {
         shutdown_mark::mark_shutting_down(context.system, context.console);
@@ -57,16 +60,7 @@ pub(crate) fn run(
         Err(_) => EvacuatedDomus::default(),
     };
     if request.is_reverse_evacuated() {
-        // Names the domUs that are away, but not because of the shutdown.
-        let doubts = run
-            .here
-            .status_file
-            .state_entries
-            .iter()
-            .filter_map(|entry| run.evacuated.why_not_brought_back(entry));
-        for doubt in doubts {
-            context.warn(msg!("Warning: {}", doubt));
-        }
+        run.warn_of_domus_not_brought_back();
     }
 
     let (recovery, candidates) = run.recover_and_inspect()?;
@@ -88,14 +82,14 @@ pub(crate) fn run(
         candidates.postpone_too_slow(&mut plan, &run.tried_migrations);
     }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
-    let ran = if request.is_shutdown() {
+    let migrated = if request.is_shutdown() {
         run.evacuate(&plan, &mut progress)
     } else {
         run.migrate(&plan, &mut progress)
     };
-    progress.result.add_to_setbacks(setbacks);
-    ran?;
-    run.given_up_domus = setbacks.given_up_domus();
+    progress.result.add_to_setbacks(history);
+    migrated?;
+    run.given_up_domus = history.given_up_domus();
     run.finish(&recovery, progress)
 }
 
@@ -110,6 +104,22 @@ fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> Command
 }
 
 impl BatchRun<'_> {
+    fn warn_of_faulty_table_lines(&self) {
+        // Count the lines, not the errors: one line can have several.
+        let faults = self.here.table.faults.iter();
+        let faulty_lines: BTreeSet<u32> = faults.map(|fault| fault.line).collect();
+        migrate_one::print_other_faults(self.context, faulty_lines.len());
+    }
+
+    /// Names the domUs that are away, but not because of the shutdown.
+    fn warn_of_domus_not_brought_back(&self) {
+        for entry in &self.here.status_file.state_entries {
+            if let Some(why) = self.evacuated.why_not_brought_back(entry) {
+                self.context.warn(msg!("Warning: {}", why));
+            }
+        }
+    }
+
     /// Recovers interrupted migrations, then inspects all domUs.
     ///
     /// While another process migrates a domU, its two hosts are not inspected at the same moment
@@ -126,6 +136,7 @@ impl BatchRun<'_> {
             recovery.was_tried |= was_tried;
         }
         candidates.no_route.append(&mut recovery.blocked_domus);
+        // The notes of the recovery come first.
         candidates.notes.splice(0..0, recovery.notes.drain(..));
         Ok((recovery, candidates))
     }
@@ -150,14 +161,30 @@ impl BatchRun<'_> {
         let (clustered, domus): (Vec<DomuName>, Vec<DomuName>) =
             domus.into_iter().partition(|domu| cluster.contains(domu));
         let mut candidates = self.inspect(&domus)?;
+        self.skip_given_up(&mut candidates);
+        self.skip_clustered(&mut candidates.skipped, &cluster, &clustered);
+        Ok((recovery, candidates))
+    }
+
+    /// Skips the domUs that `--wait` has given up after their failures.
+    fn skip_given_up(&self, candidates: &mut Candidates) {
         let skipped = &mut candidates.skipped;
         let requests = &mut candidates.planner.requests;
-        // Skip the domUs that `--wait` has given up, and report those that Pacemaker runs here.
         for wanted in requests.extract_if(.., |wanted| self.given_up_domus.contains(&wanted.domu)) {
             let see = OwnCommand::History(&wanted.domu).as_see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
             skipped.push(blocked_by(&wanted.domu, &self.here.host, why));
         }
+    }
+
+    /// Reports those of the `clustered` domUs that run here as skipped, because Pacemaker manages
+    /// them. That replaces any other reason for which they were skipped.
+    fn skip_clustered(
+        &self,
+        skipped: &mut Vec<BlockedDomu>,
+        cluster: &ExternallyManagedDomus,
+        clustered: &[DomuName],
+    ) {
         skipped.retain(|blocked| !cluster.contains(&blocked.domu));
         for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
             if let Some((why, advice)) = cluster.short_refusal(domu) {
@@ -165,7 +192,6 @@ impl BatchRun<'_> {
                 skipped.push(blocked_by(domu, &self.here.host, why));
             }
         }
-        Ok((recovery, candidates))
     }
 
     /// Prints the plan. Refuses it if some domUs cannot migrate and `--partial` is not given.
@@ -176,7 +202,8 @@ impl BatchRun<'_> {
         plan: &BatchPlan,
     ) -> Result<(), Failure> {
         let is_refused = !plan.can_migrate_all() && !self.request.allows_partial();
-        if !is_refused || self.context.events.is_some() {
+        let prints_json = self.context.events.is_some();
+        if !is_refused || prints_json {
             self.print_plan(candidates, plan);
         }
         if !is_refused {
@@ -203,18 +230,18 @@ impl BatchRun<'_> {
         } else {
             msg!("No changes made (dry run).")
         });
+        // At a shutdown, `xendomains` stops the domains that were not selected.
         let is_complete = not_tried.is_empty()
             && (candidates.unselected_domains.is_empty() || self.request.is_shutdown());
-        Ok(BatchEnd::from_exit(
-            if is_complete && reasons_to_stay_up.is_empty() {
-                Exit::Done
-            } else {
-                Exit::PartlyFailed
-            },
-        ))
+        let exit = if is_complete && reasons_to_stay_up.is_empty() {
+            Exit::Done
+        } else {
+            Exit::PartlyFailed
+        };
+        Ok(BatchEnd::from_exit(exit))
     }
 
-    /// Notes which domUs `migrate --shutdown` sends away, for `reverse --evacuated`.
+    /// Notes which domUs `migrate --shutdown` sends away, or `reverse --evacuated` brings back.
     fn begin_evacuated_list(&mut self, plan: &BatchPlan) {
         let system = self.context.system;
         let domus = plan.moves.iter().map(|m| m.domu.clone());
@@ -231,6 +258,7 @@ impl BatchRun<'_> {
     /// Updates the list of evacuated domUs, and warns if they will not come back at boot.
     fn finish_evacuated_list(&mut self) {
         let (context, file) = (self.context, &self.here.status_file);
+        // A domU without a state entry is at home again, and leaves the list.
         if self.request.is_reverse_evacuated()
             && let Err(failure) =
                 shutdown_list::retain(context.system, |domu| file.state_entry(domu).is_some())
@@ -287,8 +315,54 @@ impl BatchRun<'_> {
         mut progress: BatchProgress<'_>,
     ) -> CommandResult<BatchEnd> {
         let (context, request) = (self.context, self.request);
-        // Set the mark "emptied" before the last inspection. A domU that arrives too late for that
-        // inspection then finds the mark, and the `migrate ALL` that sent it fails.
+        self.here = self.mark_emptied_and_inspect(&progress)?;
+        // Save the list of evacuated domUs before the wait below, during which the host may be
+        // switched off.
+        self.finish_evacuated_list();
+        let mut reasons_to_stay_up = ReasonsToStayUp::default();
+        if request.is_shutdown() {
+            reasons_to_stay_up = self.wait_while_needed()?;
+            // A domU whose recovery failed at first may be elsewhere by now, because its migration
+            // to this host was rolled back. That is no failure of the evacuation.
+            for domu in &recovery.unrecovered_domus {
+                if self.is_elsewhere(domu) {
+                    progress.result.forget_failure(domu);
+                }
+            }
+        }
+        let result = &progress.result;
+        let still_here = self.remaining_domains();
+        let should_be_gone = |domain| request.is_failure_if_remaining(domain);
+        let mut exit = result.exit();
+        if exit == Exit::Done && still_here.iter().any(should_be_gone) {
+            exit = Exit::PartlyFailed;
+        }
+        self.print_summary(&progress, &still_here);
+        if !request.is_shutdown() {
+            reasons_to_stay_up = self.find_reasons_to_stay_up(exit == Exit::Done)?;
+        }
+        self.print_reasons_to_stay_up(&reasons_to_stay_up);
+        let must_stay_up = exit == Exit::Done && !reasons_to_stay_up.is_empty();
+        if must_stay_up {
+            exit = Exit::PartlyFailed;
+        }
+        if let Some(events) = context.events {
+            events(&result.done_event(exit, &still_here, &reasons_to_stay_up.dependents));
+        }
+        let hopeless_domus = [&recovery.undecided_domus[..], &self.given_up_domus].concat();
+        Ok(BatchEnd {
+            exit,
+            may_succeed_later: must_stay_up || result.may_succeed_later(&hopeless_domus),
+        })
+    }
+
+    /// Marks this host as emptied if the run has emptied it, and inspects it for the last time. If
+    /// that fails, the mark is removed, and the failures are printed, because no summary follows.
+    ///
+    /// The mark is set first. A domU that arrives too late for the inspection then finds the mark,
+    /// and the `migrate ALL` that sent it fails.
+    fn mark_emptied_and_inspect(&self, progress: &BatchProgress<'_>) -> Result<HostState, Failure> {
+        let (context, request) = (self.context, self.request);
         if !request.is_shutdown() && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
@@ -301,54 +375,7 @@ impl BatchRun<'_> {
                 context.console.say(To::Err, line);
             }
         }
-        self.here = inspected.map_err(inspection_failure)?;
-        // Save the list of evacuated domUs before the wait below, during which the host may be
-        // switched off.
-        self.finish_evacuated_list();
-        let mut reasons_to_stay_up = ReasonsToStayUp::default();
-        if request.is_shutdown() {
-            reasons_to_stay_up = self.wait_while_needed()?;
-            // A domU whose recovery failed at first may be elsewhere by now, because its migration
-            // to this host was rolled back. That is no failure of the evacuation.
-            for domu in recovery
-                .unrecovered_domus
-                .iter()
-                .filter(|domu| self.is_elsewhere(domu))
-            {
-                progress.result.forget_failure(domu);
-            }
-        }
-        let result = &progress.result;
-        let still_here = self.remaining_domains();
-        let exit = match result.exit() {
-            Exit::Done
-                if still_here
-                    .iter()
-                    .any(|here| request.is_failure_if_remaining(here)) =>
-            {
-                Exit::PartlyFailed
-            }
-            exit => exit,
-        };
-        self.print_summary(&progress, &still_here);
-        if !request.is_shutdown() {
-            reasons_to_stay_up = self.find_reasons_to_stay_up(exit == Exit::Done)?;
-        }
-        self.print_reasons_to_stay_up(&reasons_to_stay_up);
-        let must_stay_up = exit == Exit::Done && !reasons_to_stay_up.is_empty();
-        let exit = if must_stay_up {
-            Exit::PartlyFailed
-        } else {
-            exit
-        };
-        if let Some(events) = context.events {
-            events(&result.done_event(exit, &still_here, &reasons_to_stay_up.dependents));
-        }
-        let hopeless = [&recovery.undecided_domus[..], &self.given_up_domus].concat();
-        Ok(BatchEnd {
-            exit,
-            may_succeed_later: must_stay_up || result.may_succeed_later(&hopeless),
-        })
+        inspected.map_err(inspection_failure)
     }
 
     /// Inspects this host after the migrations. At a shutdown it retries, because the wait for the
@@ -366,8 +393,8 @@ impl BatchRun<'_> {
     /// Whether a domU is neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
         let entry = self.here.status_file.state_entry(domu);
-        let here = remaining::remaining_domains(self.context.system, &self.here, &[]);
+        let remaining = remaining::remaining_domains(self.context.system, &self.here, &[]);
         !entry.is_some_and(|entry| entry.state.is_in_flight())
-            && !here.iter().any(|here| here.name == domu.as_str())
+            && !remaining.iter().any(|domain| domain.name == domu.as_str())
     }
 }

@@ -1,4 +1,7 @@
 //! Inspects the domUs that are to leave this host, and the hosts that they may migrate to.
+//!
+//! The result is the input of the planner: for each domU a [`TargetOption`] for each of its hosts,
+//! with the objections to that host. No domU is migrated here.
 
 use crate::batch::candidates::{Candidates, DelayedMigration, blocked_by};
 use crate::batch::remaining;
@@ -13,14 +16,21 @@ use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
-use crate::host::observe::details::Inquiries;
+use crate::host::observe::details::{Inquiries, InquiryAnswers};
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::{Peers, signs_of_life};
 use crate::migration::{route, send};
 use crate::msg;
 
-/// The hosts that a domU may migrate to, and the options of `xl migrate`.
-type DomuRoute = (Vec<HostName>, CheckedOptions);
+/// A domU that is to leave this host.
+struct LeavingDomu {
+    /// Its snapshot on this host.
+    source: DomuSnapshot,
+    /// The hosts that it may migrate to.
+    hosts: Vec<HostName>,
+    /// The options of `xl migrate`.
+    options: CheckedOptions,
+}
 
 impl BatchRun<'_> {
     /// The objection to a host on which a domU has crashed. No more domUs are sent there. The
@@ -32,8 +42,8 @@ impl BatchRun<'_> {
         Some(Objection::new(Check::Cpu, what, see))
     }
 
-    /// Inspects these domUs here, and on all hosts that they may migrate to. Also ends the
-    /// declarations of dead hosts that DRBD has met since.
+    /// Inspects these domUs here, and on all hosts that they may migrate to. If DRBD has met a
+    /// host since it was declared dead, that declaration ends on the way.
     pub(crate) fn inspect_leaving(
         &self,
         domus: &[DomuName],
@@ -41,7 +51,7 @@ impl BatchRun<'_> {
     ) -> Result<Candidates, InspectError> {
         let (context, here, us) = (self.context, &self.here, &self.here.host);
         let mut candidates = Candidates::default();
-        let mut leaving: Vec<(DomuSnapshot, DomuRoute)> = Vec::new();
+        let mut leaving: Vec<LeavingDomu> = Vec::new();
         for domu in domus {
             let source = here.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
             if let Some(why) = nothing_to_do(&source, args.which.is_all()) {
@@ -49,76 +59,106 @@ impl BatchRun<'_> {
                 continue;
             }
             match route::targets_and_options(context, here, domu, args) {
-                Ok(route) => leaving.push((source, route)),
+                Ok((hosts, options)) => leaving.push(LeavingDomu {
+                    source,
+                    hosts,
+                    options,
+                }),
                 Err(objection) => candidates.no_route.push(blocked_by(domu, us, objection)),
             }
         }
         if args.which.is_all() {
             candidates.unselected_domains =
                 remaining::unselected_domains(context.system, here, &args.which.except);
-            let excepted = args.which.except.iter();
-            let excepted = excepted.filter(|domu| here.has_domain(domu));
-            let notes = excepted.map(|domu| format!("{domu} stays (--except)."));
-            candidates.notes.extend(notes);
+            for domu in &args.which.except {
+                if here.has_domain(domu) {
+                    candidates.notes.push(format!("{domu} stays (--except)."));
+                }
+            }
         }
 
-        let wanted = leaving.iter().flat_map(|(source, (hosts, _))| {
-            let resources = self.request.resources_of(source);
-            let domu_and_resources = (source.domu.clone(), resources);
-            hosts
-                .iter()
-                .map(move |host| (host.clone(), domu_and_resources.clone()))
-        });
-        let mut peers = Peers::new(context.system, us);
-        peers.ask_each(context.system, wanted);
+        let peers = self.ask_targets_for_snapshots(&leaving);
         let declared = signs_of_life::end_declarations_by_drbd(context.system, &here.drbd);
         let dead = targets::hosts_declared_dead(&peers, &declared);
-        // Some checks need details that only the snapshots show to matter, such as CPUID.
+        let details = self.ask_for_details(&leaving, &peers);
+
+        let mut planner = Planner::new(self.plan_rules());
+        for domu in &leaving {
+            let choices = self.check_targets_of(domu, &peers, &details, args, &mut planner);
+            if args.shutdown {
+                let delays = delays(&domu.source, &choices, &peers, &dead);
+                candidates.delays.extend(delays);
+            }
+            planner.add(&domu.source, choices);
+        }
+        candidates.planner = planner;
+        Ok(candidates)
+    }
+
+    /// Asks each host for its snapshots of the domUs that may migrate to it.
+    fn ask_targets_for_snapshots(&self, leaving: &[LeavingDomu]) -> Peers {
+        let mut questions = Vec::new();
+        for LeavingDomu { source, hosts, .. } in leaving {
+            let resources = self.request.resources_of(source);
+            for host in hosts {
+                questions.push((host.clone(), (source.domu.clone(), resources.clone())));
+            }
+        }
+        let mut peers = Peers::new(self.context.system, &self.here.host);
+        peers.ask_each(self.context.system, questions);
+        peers
+    }
+
+    /// Asks for the details that some checks need, such as CPUID. This is a second request, because
+    /// only the snapshots show which details matter.
+    fn ask_for_details(&self, leaving: &[LeavingDomu], peers: &Peers) -> InquiryAnswers {
         let mut inquiries = Inquiries::default();
-        for (source, (hosts, _)) in &leaving {
+        for LeavingDomu { source, hosts, .. } in leaving {
             for host in hosts {
                 if let Some(there) = peers.snapshot(host, &source.domu) {
                     inquiries.add(source, there, host);
                 }
             }
         }
-        let answers = inquiries.ask(context.system, us, None);
-        let mut planner = Planner::new(self.plan_rules());
-        for (source, (hosts, options)) in leaving {
-            let mut choices = Vec::new();
-            for host in &hosts {
-                choices.push(
-                    match targets::snapshot_or_objection(&peers, host, &source.domu) {
-                        _ if host.same_host(us) => planner.ruled_out_target(
-                            &source,
-                            host,
-                            precheck::target_is_this_host(host),
-                        ),
-                        Ok(mut there) => {
-                            let mut source = source.clone();
-                            answers.add_to_snapshots(&mut source, &mut there);
-                            let mut migration =
-                                send::planned_migration(context, &source, None, host, &args.how)
-                                    .with_options(&options);
-                            migration.empties_source |= args.which.is_all() && !args.shutdown;
-                            let mut choice = planner.check_target(&source, &there, &migration);
-                            choice
-                                .objections
-                                .extend(self.objection_after_crash(&there.host));
-                            choice
-                        }
-                        Err(why) => planner.ruled_out_target(&source, host, why),
-                    },
-                );
-            }
-            if args.shutdown {
-                let delays = delays(&source, &choices, &peers, &dead);
-                candidates.delays.extend(delays);
-            }
-            planner.add(&source, choices);
+        inquiries.ask(self.context.system, &self.here.host, None)
+    }
+
+    /// Checks the migration of a domU to each of its hosts.
+    fn check_targets_of(
+        &self,
+        domu: &LeavingDomu,
+        peers: &Peers,
+        details: &InquiryAnswers,
+        args: &MigrateArgs,
+        planner: &mut Planner,
+    ) -> Vec<TargetOption> {
+        let mut choices = Vec::new();
+        for host in &domu.hosts {
+            let answer = if host.same_host(&self.here.host) {
+                Err(precheck::target_is_this_host(host))
+            } else {
+                targets::snapshot_or_objection(peers, host, &domu.source.domu)
+            };
+            let mut there = match answer {
+                Ok(there) => there,
+                Err(why) => {
+                    choices.push(planner.ruled_out_target(&domu.source, host, why));
+                    continue;
+                }
+            };
+            let mut source = domu.source.clone();
+            details.add_to_snapshots(&mut source, &mut there);
+            let mut migration =
+                send::planned_migration(self.context, &source, None, host, &args.how)
+                    .with_options(&domu.options);
+            migration.empties_source |= args.which.is_all() && !args.shutdown;
+            let mut choice = planner.check_target(&source, &there, &migration);
+            choice
+                .objections
+                .extend(self.objection_after_crash(&there.host));
+            choices.push(choice);
         }
-        candidates.planner = planner;
-        Ok(candidates)
+        choices
     }
 }
 
@@ -148,8 +188,10 @@ fn delays(
 /// Why a domU needs no migration. One that is away never does. One that does not run here needs
 /// none with `ALL` (`is_all`); if it was named, its objections are printed instead.
 fn nothing_to_do(source: &DomuSnapshot, is_all: bool) -> Option<String> {
+    if !source.domains.is_empty() {
+        return None;
+    }
     match &source.state_entry {
-        _ if !source.domains.is_empty() => None,
         Some(entry) if entry.state == MigrationState::Away => {
             Some(format!("is already on {}", entry.host))
         }

@@ -26,6 +26,7 @@ pub enum Event {
         /// The largest number of migrations at the same time.
         jobs: usize,
     },
+    /// One migration begins.
     Begin {
         domu: DomuName,
         from: HostName,
@@ -40,7 +41,7 @@ pub enum Event {
         /// The time since the migration began.
         seconds: f64,
     },
-    /// All memory is sent. The fields have its size, before and after compression.
+    /// All memory is sent: `sent_mib` before compression, and `wire_mib` after it.
     Copied {
         domu: DomuName,
         sent_mib: u64,
@@ -63,19 +64,19 @@ pub enum Event {
         domu: DomuName,
         to: HostName,
     },
-    /// A line of text.
+    /// A line that would be printed as text without `--json`.
     #[serde(rename = "said")]
     Text {
         /// `None`: it is about no domU, or about several.
         #[serde(skip_serializing_if = "Option::is_none")]
         domu: Option<DomuName>,
-        /// `out`: the result; `err`: progress and errors.
+        /// The stream that it is meant for: `out` for the result, `err` for progress and errors.
         to: String,
         text: String,
         /// Worth reading although the migration succeeded.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         warning: bool,
-        /// One of many steps.
+        /// The line only reports one of the many steps of a migration.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         step: bool,
         /// The migration was cancelled, by a limit or on request.
@@ -138,7 +139,9 @@ pub struct RefusedDomu {
 pub struct FailedCheck {
     /// The host to which the domU cannot migrate.
     pub host: HostName,
+    /// The name of the check.
     pub check: String,
+    /// What the check has found.
     #[serde(rename = "seen")]
     pub what: String,
     pub expected: String,

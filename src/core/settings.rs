@@ -42,7 +42,7 @@ pub(crate) struct HostSettings {
     /// The bandwidth limit and compression of the migrations that this host sends.
     pub wire: WireOptions,
     pub max_pause: Option<MaxPause>,
-    /// The operator knows that the other hosts cannot hold all domUs of one.
+    /// The operator accepts that, if a host dies, the others lack the memory for all its domUs.
     pub accepts_low_memory: bool,
     /// The pause between the starts of two domUs.
     pub pause_between_starts: Duration,
@@ -136,6 +136,7 @@ impl SettingsFile {
 
 impl HostSettings {
     /// Sets one value. The error says what is expected. An empty value is the default.
+    /// `name` must be one of [`SettingsFile::setting_names`].
     fn set(&mut self, name: &str, value: &str) -> Result<(), Message> {
         match name {
             "BWLIMIT" if value.is_empty() => self.wire.bwlimit = None,
@@ -150,6 +151,7 @@ impl HostSettings {
                     parse_pause(value).ok_or_else(|| msg!("a time of at most 5m, e.g. 10s"))?
             }
             "DEADLINE" => self.evacuation_deadline = parse_time(value)?,
+            // Only `WAIT` is left.
             _ => self.return_timeout = parse_time(value)?,
         }
         Ok(())
@@ -157,7 +159,8 @@ impl HostSettings {
 }
 
 impl Assignment<'_> {
-    /// Parses a line. `None` if it is empty, or a comment.
+    /// Parses a line. `None` if it is empty, or a comment. Beside `NAME=value`, it accepts
+    /// `NAME: value`, `NAME value`, a leading `export` and a final `;`.
     fn parse(line: &str) -> Option<Assignment<'_>> {
         let line = line.split('#').next()?;
         let line = line.trim_end_matches(|c: char| c.is_whitespace() || c == ';');
@@ -200,8 +203,8 @@ fn column(line: &str, suffix: &str) -> u32 {
     (line.chars().count() - suffix.chars().count()) as u32 + 1
 }
 
-/// Parses a time. It needs a unit: `DEADLINE=4` is hardly meant as seconds, nor 0 as no time at
-/// all.
+/// Parses a time. It needs a unit, because `DEADLINE=4` is hardly meant as four seconds. Zero is
+/// refused too, because it is hardly meant as no time at all.
 fn parse_time(value: &str) -> Result<Option<Duration>, Message> {
     if value.is_empty() {
         return Ok(None);

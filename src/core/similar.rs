@@ -7,8 +7,9 @@ use crate::msg;
 /// letters.
 const MIN_SIMILARITY: f64 = 0.6;
 
-/// The known name that is most like `name`. `gamma` also means `dom0-gamma`. `None` if several
-/// names are as near: `web7` may be `web1` or `web2`.
+/// The known name that is most like `name`. A whole part of a name counts as equal to it, so
+/// `gamma` finds `dom0-gamma`. `None` if no name is similar enough, or if several are equally
+/// similar: `web7` may be `web1` or `web2`.
 pub(crate) fn most_similar<'a, T: ToString>(name: &str, known: &'a [T]) -> Option<&'a T> {
     let name = name.to_lowercase();
     let likeness = |other: &T| {
@@ -25,14 +26,12 @@ pub(crate) fn most_similar<'a, T: ToString>(name: &str, known: &'a [T]) -> Optio
         .filter(|(likeness, _)| *likeness > MIN_SIMILARITY)
         .collect();
     near.sort_by(|(a, _), (b, _)| b.total_cmp(a));
-    match near[..] {
-        [(best, one), (second, other), ..]
-            if best == second && one.to_string() != other.to_string() =>
-        {
-            None
-        }
-        _ => near.first().map(|(_, other)| *other),
-    }
+    let (best_likeness, best) = *near.first()?;
+    // `known` may have the same name twice, which is no tie.
+    let is_tie = near.get(1).is_some_and(|(second_likeness, second)| {
+        *second_likeness == best_likeness && second.to_string() != best.to_string()
+    });
+    if is_tie { None } else { Some(best) }
 }
 
 pub(crate) fn did_you_mean<T: ToString>(name: &str, known: &[T]) -> Option<Advice> {

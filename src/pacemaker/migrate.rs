@@ -1,4 +1,7 @@
 //! The actions `migrate_to` and `migrate_from`: live migration between two hosts of the cluster.
+//!
+//! Pacemaker calls the resource agent with `migrate_to` on the source, which does the migration,
+//! and then with `migrate_from` on the target, which confirms it.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::drbd::Replication;
@@ -25,8 +28,7 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
         return Err(Failure::new(Exit::Usage, why));
     };
     let host_state = wait_until_ready(context, parameters)?;
-    let entry = host_state.table.entry(domu);
-    let options = match entry {
+    let options = match host_state.table.entry(domu) {
         Some(entry) => entry.options.clone(),
         None => migrate_options::default_options(host_state.toolstack),
     };
@@ -46,34 +48,39 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
             &flags,
         )
     };
-    let mut ended = attempt();
-    // The target refuses if it died while it migrated the domU here. `recover` ends that migration.
-    let is_refused = ended.as_ref().is_err_and(|why| why.exit == Exit::Refused);
+    let mut result = attempt();
+    // The target refuses if it once died while it was sending the domU to this host. `recover` ends
+    // that old migration, and then a second attempt can succeed.
+    let is_refused = result.as_ref().is_err_and(|why| why.exit == Exit::Refused);
     if is_refused && recover::end_interrupted_migration(context, domu).is_ok() {
-        ended = attempt();
+        result = attempt();
     }
-    if matches!(ended, Ok(Exit::Done)) {
+    if matches!(result, Ok(Exit::Done)) {
         return Ok(());
     }
     let entry = read_state_entry(context, domu)?.filter(|entry| entry.host.same_host(target));
     let state = entry.map(|entry| entry.state);
-    match ended {
-        // The domU is running on the target. `migrate_from` does the rest of the cleanup.
-        _ if state == Some(MigrationState::Away) => Ok(()),
-        // The target was lost after it had received everything, so the domU may run there. After a
-        // failure, Pacemaker would leave the domU blocked here and not running. After a success, it
-        // asks the target, or fences it and starts the domU again.
-        _ if state == Some(MigrationState::Leaving) && !monitor::runs_here(context, domu)? => {
-            Ok(())
-        }
+    // The domU is running on the target. `migrate_from` does the rest of the cleanup.
+    if state == Some(MigrationState::Away) {
+        return Ok(());
+    }
+    // The target was lost after it had received everything, so the domU may run there. This is
+    // reported as a success: then Pacemaker asks the target, or fences it and starts the domU
+    // again. After a failure, it would leave the domU blocked here and not running.
+    if state == Some(MigrationState::Leaving) && !monitor::runs_here(context, domu)? {
+        return Ok(());
+    }
+    match result {
         Err(why) => Err(why),
         Ok(_) => Err(failed(msg!("{} is still running here", domu))),
     }
 }
 
-/// Waits for a resync and for [`recover_in_background`], for half of the timeout at most, and
-/// returns this host as it is then. Pacemaker migrates a domU back as soon as its host is up, and
-/// does not try again after a refusal until the operator cleans up the resource.
+/// Waits until no disk of the domU resyncs and no process, such as [`recover_in_background`], holds
+/// its lock. Waits for half of the timeout at most, and returns this host as it is then.
+///
+/// Pacemaker migrates a domU back as soon as its host is up. Without the wait that would be
+/// refused, and Pacemaker does not try again until the operator cleans up the resource.
 fn wait_until_ready(
     context: Context<'_>,
     parameters: &AgentParameters,
@@ -82,8 +89,7 @@ fn wait_until_ready(
     loop {
         let host_state = session::host_state(context)?;
         let (_, disks) = host_state.find_config(context.system, &parameters.domu);
-        let replicas = all_resources_of(&disks);
-        let replicas = replicas
+        let replicas = all_resources_of(&disks)
             .into_iter()
             .filter_map(|name| host_state.drbd.kernel_replica(name));
         let mut volumes = replicas.flat_map(|r| &r.peers).flat_map(|p| &p.volumes);
@@ -95,7 +101,8 @@ fn wait_until_ready(
         let is_late = context.system.clock() + pause > until;
         let lock = domu_lock::lock_name(&parameters.domu);
         let is_busy = context.system.lock_holder(&lock).is_some();
-        if !(is_resyncing || is_busy) || is_late || context.sleep(pause) == SleepEnd::Interrupted {
+        let is_ready = !is_resyncing && !is_busy;
+        if is_ready || is_late || context.sleep(pause) == SleepEnd::Interrupted {
             return Ok(host_state);
         }
     }
@@ -121,8 +128,8 @@ pub(super) fn migrate_from(
 }
 
 /// Runs `recover` in the background when the other host of an interrupted migration is back. Until
-/// then, DRBD may refuse to connect, because its options differ between the hosts. It may take
-/// longer than the timeout of `monitor`.
+/// then, DRBD may refuse to connect, because its options differ between the hosts. The action
+/// `monitor` calls this, and cannot wait, because `recover` may take longer than its timeout.
 pub(super) fn recover_in_background(context: Context<'_>, domu: &DomuName) {
     let system = context.system;
     let Ok(Some(entry)) = read_state_entry(context, domu) else {

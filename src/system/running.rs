@@ -1,6 +1,8 @@
 //! A program that was started: what it prints, when it has ended, and how it is ended.
 //!
-//! All programs but the receiving `xl` (`relay.rs`) are followed with this, one or several at once.
+//! A caller starts a [`ChildProgram`], and then repeats [`wait_for`], [`ChildProgram::read`] and
+//! [`ChildProgram::status`] until it has ended. Reading never blocks, so one thread can follow
+//! several programs. This is used for all programs but the receiving `xl` (`relay.rs`).
 
 use crate::system::files::FileInFolder;
 use crate::system::process::{self, POLL_INTERVAL};
@@ -26,11 +28,14 @@ pub(crate) const MAX_OUTPUT_BYTES: usize = 16 * 1024 * 1024;
 /// The length at which a text without a line end counts as a line.
 const LONGEST_LINE: usize = 64 * 1024;
 
+/// How much of the end of each output an error message shows, in bytes.
+const TAIL_BYTES: usize = 2048;
+
 /// A program that was started, and what it has printed so far.
 pub(crate) struct ChildProgram {
     call: Call,
     child: Child,
-    /// See [`process::exit_fd`].
+    /// A pidfd, which becomes readable when the program ends. `None` if there is none to be had.
     exit_fd: Option<OwnedFd>,
     pub(crate) out: CapturedOutput,
     /// Standard error, or both outputs if they go to a log.
@@ -73,8 +78,9 @@ impl ChildProgram {
         if let Some(log) = &mut self.log {
             log.read(&mut self.err.text);
         }
-        let is_closed = self.out.read();
-        self.err.read() && is_closed
+        let is_out_closed = self.out.read();
+        let is_err_closed = self.err.read();
+        is_out_closed && is_err_closed
     }
 
     pub(crate) fn has_printed_too_much(&self) -> bool {
@@ -105,7 +111,7 @@ impl ChildProgram {
     /// The end of both outputs, for an error message.
     pub(crate) fn output_tail(&self) -> String {
         let tails = [&self.out.text, &self.err.text].map(|text| {
-            let tail = &text[text.len().saturating_sub(2048)..];
+            let tail = &text[text.len().saturating_sub(TAIL_BYTES)..];
             String::from_utf8_lossy(tail).trim().to_string()
         });
         tails.join("\n").trim().to_string()
@@ -130,7 +136,8 @@ impl ChildProgram {
                 if !matches!(self.status(), Ok(None)) {
                     return true;
                 }
-                // What it prints now may not be read, and does not end the wait.
+                // Wait only for its exit. Its outputs are not read here, so they would end every
+                // wait at once.
                 let exit = self.exit_fd.iter().map(AsFd::as_fd);
                 let time_left = until.saturating_duration_since(now());
                 let at_most = if self.exit_fd.is_some() {
@@ -178,9 +185,9 @@ pub(crate) struct CapturedOutput {
 }
 
 impl CapturedOutput {
-    fn from_pipe(from: Option<OwnedFd>) -> CapturedOutput {
+    fn from_pipe(pipe: Option<OwnedFd>) -> CapturedOutput {
         CapturedOutput {
-            pipe: from,
+            pipe,
             text: Vec::new(),
             returned: 0,
         }
@@ -188,16 +195,16 @@ impl CapturedOutput {
 
     /// Reads what is there, without waiting. True: the pipe is closed.
     fn read(&mut self) -> bool {
-        while let Some(from) = &self.pipe {
+        while let Some(pipe) = &self.pipe {
             // The program may write faster than this reads, so reading also stops at
             // `MAX_OUTPUT_BYTES`.
             if self.text.len() > MAX_OUTPUT_BYTES
-                || is_readable([from.as_fd()].into_iter(), Duration::ZERO) != Ok(true)
+                || is_readable([pipe.as_fd()].into_iter(), Duration::ZERO) != Ok(true)
             {
                 return false;
             }
             self.text.reserve(64 * 1024);
-            match rustix::io::read(from, spare_capacity(&mut self.text)) {
+            match rustix::io::read(pipe, spare_capacity(&mut self.text)) {
                 Ok(1..) | Err(Errno::INTR | Errno::AGAIN) => {}
                 Ok(0) | Err(_) => self.pipe = None,
             }
@@ -209,14 +216,15 @@ impl CapturedOutput {
     /// unfinished last one. A carriage return ends a line too: xl and ssh show progress that way.
     /// Of the text that was returned, at least the last `kept` bytes stay; the rest may be dropped.
     pub(crate) fn take_new_lines(&mut self, is_ended: bool, kept: usize) -> Vec<String> {
-        let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
+        let is_line_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
         let new = &self.text[self.returned..];
-        let length = match new.iter().rposition(is_end) {
+        let length = match new.iter().rposition(is_line_end) {
             _ if is_ended => new.len(),
+            Some(last_line_end) => last_line_end + 1,
             None if new.len() > LONGEST_LINE => new.len(),
-            last => last.map_or(0, |at| at + 1),
+            None => 0,
         };
-        let lines = new[..length].split_inclusive(is_end).map(|line| {
+        let lines = new[..length].split_inclusive(is_line_end).map(|line| {
             let line = String::from_utf8_lossy(line);
             line.trim_end_matches(['\n', '\r']).to_string()
         });

@@ -1,5 +1,11 @@
 //! What a service needs: starting in the background, sd_notify(3), and the two helper processes
 //! around `xl create` (`xen-drbd-auto keep` and `xen-drbd-auto bound`).
+//!
+//! A helper is this executable, started as `xen-drbd-auto VERB ARG PROGRAM ARGS...`:
+//!
+//! * `keep`, the **keeper**, holds a lock for as long as the program runs, even if this process
+//!   dies. See [`lock_keeper_call`].
+//! * `bound` makes the program die with this process. See [`parent_bound_call`].
 
 use crate::system::process;
 use crate::system::real::RealSystem;
@@ -58,10 +64,11 @@ pub(crate) fn own_command(real: &RealSystem, argv: &[String]) -> io::Result<(Cal
 ///
 /// The helper ends the program at the call's limit, and gets a little more time itself.
 pub(crate) fn lock_keeper_call(call: &Call) -> Call {
-    let limit = call.limit.map_or(0, |limit| limit.as_millis());
+    // 0 tells the helper that there is no limit.
+    let limit_ms = call.limit.map_or(0, |limit| limit.as_millis());
     Call {
         limit: call.limit.map(|limit| limit + KEEPER_EXTRA_TIME),
-        ..helper_call("keep", limit.to_string(), call)
+        ..helper_call("keep", limit_ms.to_string(), call)
     }
 }
 
@@ -82,6 +89,7 @@ fn helper_call(verb: &str, arg: String, call: &Call) -> Call {
     }
 }
 
+/// The command for a call that [`lock_keeper_call`] or [`parent_bound_call`] has made.
 pub(crate) fn helper_command(real: &RealSystem, helper: &Call) -> Result<Command, CallError> {
     let mut command = process::command(real, helper)?;
     command.arg0("xen-drbd-auto");
@@ -114,7 +122,7 @@ const KEEPER_EXTRA_TIME: Duration = Duration::from_secs(20);
 /// (`libxl_types.idl`, `error`).
 pub(crate) const EXIT_TIMED_OUT: i32 = 124;
 
-/// What `keep` has reported about the program of this call.
+/// Turns the `output` of the keeper into the result of `call`, the program that it has run.
 pub(crate) fn keeper_result(call: &Call, output: Output) -> Result<Output, CallError> {
     match (output.status, call.limit) {
         (ExitStatus::Exit(EXIT_TIMED_OUT), Some(limit)) => Err(CallError::TimedOut {
@@ -136,6 +144,7 @@ pub(crate) fn notify_watchdog() {
     }
 }
 
+/// Whether the watchdog is meant for this process. `pid` is `$WATCHDOG_PID`, which is optional.
 fn is_watchdog_for(pid: Option<&str>, own_pid: u32) -> bool {
     pid.is_none_or(|pid| pid.parse() == Ok(own_pid))
 }

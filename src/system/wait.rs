@@ -6,7 +6,11 @@ use crate::system::running::{self, ChildProgram};
 use crate::system::{Call, CallError, Flow, System};
 use std::time::Duration;
 
-/// See [`System::wait`].
+/// Implements [`System::wait`]: waits until the clock reaches `until`, a signal arrives, or
+/// `on_line` returns [`Flow::Stop`] for a line of the standard output of `call`.
+///
+/// `call` is a program that reports events and never ends, such as `drbdsetup events2`. It is ended
+/// after the wait, and it is an error if it ends before. Without a `call`, this only sleeps.
 pub(crate) fn wait(
     real: &RealSystem,
     call: Option<&Call>,
@@ -26,8 +30,13 @@ pub(crate) fn wait(
         };
         let has_ended = !matches!(program.status(), Ok(None));
         program.read();
+        // The wait can be long, so no output is kept.
         program.err.text.clear();
-        let mut lines = program.out.take_new_lines(has_ended, 0).into_iter();
+        let kept_bytes = 0;
+        let mut lines = program
+            .out
+            .take_new_lines(has_ended, kept_bytes)
+            .into_iter();
         if lines.any(|line| on_line(line.trim_end()) == Flow::Stop) {
             break Ok(());
         }

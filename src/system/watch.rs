@@ -3,6 +3,10 @@
 //! `xl migrate` is ended by ending its transport: xl then sees the end of the stream, resumes the
 //! domU here and says so. SIGTERM to xl itself would leave the domU suspended, so it is sent only
 //! when xl has not ended long after its transport.
+//!
+//! A **companion** is a second program that runs beside the watched one, and whose lines are only
+//! counted. For `xl migrate` it is a `xenstore-watch`, which shows when the guest is asked to
+//! suspend. A **tick** is a regular event, at which the bytes through the transport are counted.
 
 use crate::system::process;
 use crate::system::real::{RealSystem, Timeouts, now};
@@ -18,7 +22,12 @@ use std::time::{Duration, Instant};
 /// are not memory.
 const MIN_PROGRESS_BYTES: u64 = 64 * 1024;
 
-/// See [`System::watch`].
+/// How many of the steps that end a program signal its transport. The later ones signal the program
+/// itself.
+const TRANSPORT_KILL_STEPS: usize = 2;
+
+/// Implements [`System::watch`]: runs `call` to its end, and passes its lines, its progress and the
+/// ticks to `on_event`. It is ended if `on_event` returns [`Flow::Stop`], or if it breaks a limit.
 pub(crate) fn watch(
     real: &RealSystem,
     call: &Call,
@@ -36,7 +45,8 @@ pub(crate) fn watch(
         on_event,
         flow: Flow::Continue,
         started: now(),
-        last_progress: (now(), 0),
+        last_progress_at: now(),
+        sent_at_last_progress: 0,
         silence_limit: call.silence_limit,
         kill_steps_taken: 0,
         next_kill_step: None,
@@ -45,10 +55,14 @@ pub(crate) fn watch(
     let mut next_tick = now() + real.timeouts.tick;
     let mut was_stopping = real.is_stop_requested();
     let status = loop {
-        // Reports what the other program has printed, and drops it once it has ended.
-        companion.take_if(|companion| !companion.follow(&mut watched));
+        if let Some(started) = &mut companion {
+            let is_running = started.follow(&mut watched);
+            if !is_running {
+                companion = None;
+            }
+        }
         watched.program.read();
-        watched.emit_lines(false);
+        watched.emit_complete_lines();
         if let Some(status) = watched.program.status()? {
             break status;
         }
@@ -65,7 +79,7 @@ pub(crate) fn watch(
         running::wait_for(real, iter::once(&watched.program).chain(others), time_left);
     };
     watched.program.read_rest(real);
-    watched.emit_lines(true);
+    watched.emit_remaining_lines();
     Ok(watched.program.output(status))
 }
 
@@ -73,6 +87,7 @@ pub(crate) fn watch(
 struct CompanionProgram<'a> {
     real: &'a RealSystem,
     program: ChildProgram,
+    /// How many lines it has printed.
     lines: usize,
 }
 
@@ -122,29 +137,43 @@ struct WatchedProgram<'a> {
     /// Whether the caller has asked to stop the program. That cannot be taken back.
     flow: Flow,
     started: Instant,
-    /// When it last made progress, and how much had gone through the transport then.
-    last_progress: (Instant, u64),
+    /// When it last made progress: it printed a line, or sent enough through the transport.
+    last_progress_at: Instant,
+    /// How many bytes had gone through the transport when they last counted as progress.
+    sent_at_last_progress: u64,
+    /// How long it may make no progress. A certain line can change that, see
+    /// [`Call::silence_limit_after`].
     silence_limit: Option<Duration>,
     /// How many steps were taken to end it: SIGTERM and SIGKILL to its transport, then to the
     /// program itself. Its output is still read meanwhile.
     kill_steps_taken: usize,
     /// When the next step is due, once the first was taken.
     next_kill_step: Option<Instant>,
-    /// See [`Call::grace_after_companion`].
+    /// Until then only the transport is signalled, because the companion has just succeeded. See
+    /// [`Call::grace_after_companion`].
     grace_until: Option<Instant>,
 }
 
 impl WatchedProgram<'_> {
+    fn emit_complete_lines(&mut self) {
+        let has_ended = false;
+        self.emit_lines(has_ended);
+    }
+
+    /// After the program's end, this also reports a last line without a line end.
+    fn emit_remaining_lines(&mut self) {
+        let has_ended = true;
+        self.emit_lines(has_ended);
+    }
+
     fn emit_lines(&mut self, has_ended: bool) {
         let ChildProgram { out, err, .. } = &mut self.program;
         let lines =
             [out, err].map(|printed| printed.take_new_lines(has_ended, MAX_OUTPUT_BYTES / 4));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
-            self.last_progress.0 = now();
-            if let Some(after) = self
-                .call
-                .silence_limit_after
-                .filter(|quiet| line.contains(quiet.line))
+            self.last_progress_at = now();
+            if let Some(after) = self.call.silence_limit_after
+                && line.contains(after.line)
             {
                 self.silence_limit = Some(after.limit);
             }
@@ -155,8 +184,9 @@ impl WatchedProgram<'_> {
     fn tick(&mut self) {
         self.transport.find_process();
         if let Some(sent) = self.transport.bytes_read() {
-            if is_progress(sent, self.last_progress.1) {
-                self.last_progress = (now(), sent);
+            if is_progress(sent, self.sent_at_last_progress) {
+                self.last_progress_at = now();
+                self.sent_at_last_progress = sent;
             }
             self.emit(ProgramEvent::BytesSent(sent));
         }
@@ -175,23 +205,24 @@ impl WatchedProgram<'_> {
         let due = match self.next_kill_step {
             None if self.flow == Flow::Stop => Some(now()),
             None => self.deadline(),
-            step => step,
+            Some(next_step) => Some(next_step),
         };
         if due.is_none_or(|due| now() < due) {
             return Ok(due);
         }
-        // Steps 0 and 1 signal the transport, and steps 2 and 3 the program. Without a transport,
-        // the first two are skipped.
+        // Without a transport, its steps are skipped.
         if self.kill_steps_taken == 0 {
             self.transport.find_process();
             if !self.transport.was_found() {
-                self.kill_steps_taken = 2;
+                self.kill_steps_taken = TRANSPORT_KILL_STEPS;
             }
         }
-        if self.kill_steps_taken == 2 && self.grace_until.is_some_and(|until| now() < until) {
+        let is_programs_turn = self.kill_steps_taken == TRANSPORT_KILL_STEPS;
+        if is_programs_turn && self.grace_until.is_some_and(|until| now() < until) {
             self.next_kill_step = self.grace_until;
             return Ok(self.next_kill_step);
         }
+        // The signal of each step, and how long to wait after it.
         let steps = [
             (Signal::TERM, timeouts.resume / 2),
             (Signal::KILL, timeouts.resume / 2),
@@ -201,9 +232,10 @@ impl WatchedProgram<'_> {
         let Some((signal, time)) = steps.get(self.kill_steps_taken) else {
             return Err(process::unkillable_error(self.call));
         };
-        match self.kill_steps_taken {
-            0 | 1 => self.transport.send_signal(*signal),
-            _ => self.program.send_signal(*signal),
+        if self.kill_steps_taken < TRANSPORT_KILL_STEPS {
+            self.transport.send_signal(*signal);
+        } else {
+            self.program.send_signal(*signal);
         }
         self.kill_steps_taken += 1;
         self.next_kill_step = Some(now() + *time);
@@ -213,7 +245,7 @@ impl WatchedProgram<'_> {
     /// When it breaks one of its limits, if nothing happens until then.
     fn deadline(&self) -> Option<Instant> {
         let call = self.call;
-        let (progress_at, sent) = self.last_progress;
+        let (progress_at, sent) = (self.last_progress_at, self.sent_at_last_progress);
         let silence_limit = limit_of_silence(self.silence_limit, call.queue_limit, sent);
         let total_deadline = call.limit.and_then(|limit| self.started.checked_add(limit));
         let silence_deadline = silence_limit.and_then(|limit| progress_at.checked_add(limit));

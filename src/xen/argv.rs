@@ -6,28 +6,31 @@ use crate::core::xen::Toolstack;
 use crate::system::{Call, quoted};
 
 /// The call that prints the hypervisor's version and the host's memory.
-pub(crate) fn info(ts: Toolstack) -> Call {
-    Call::new(ts.program(), ["info"])
+pub(crate) fn info(toolstack: Toolstack) -> Call {
+    Call::new(toolstack.program(), ["info"])
 }
 
 /// The call that prints a line for each domain.
-pub(crate) fn list(ts: Toolstack) -> Call {
-    Call::new(ts.program(), ["list"])
+pub(crate) fn list(toolstack: Toolstack) -> Call {
+    Call::new(toolstack.program(), ["list"])
 }
 
 /// The call that prints the stored configuration of one domain, or of all of them.
-pub(crate) fn list_long(ts: Toolstack, domain: Option<&str>) -> Call {
-    let long = match ts {
+pub(crate) fn list_long(toolstack: Toolstack, domain: Option<&str>) -> Call {
+    let long = match toolstack {
         Toolstack::Xl => "-l",
         // `-l` had another meaning before 3.0.
         Toolstack::Xm => "--long",
     };
-    Call::new(ts.program(), ["list", long].into_iter().chain(domain))
+    Call::new(
+        toolstack.program(),
+        ["list", long].into_iter().chain(domain),
+    )
 }
 
 /// The call that reads a config file and starts nothing. `xm` runs the file as a program for that.
-pub(crate) fn create_dry_run(ts: Toolstack, config: &str) -> Call {
-    Call::new(ts.program(), ["create", "-n", "-q", config])
+pub(crate) fn create_dry_run(toolstack: Toolstack, config: &str) -> Call {
+    Call::new(toolstack.program(), ["create", "-n", "-q", config])
 }
 
 /// `xl migrate [options] [-s TRANSPORT] DOMU HOST`, or `xm migrate [options] DOMU HOST`.
@@ -36,7 +39,7 @@ pub(crate) fn create_dry_run(ts: Toolstack, config: &str) -> Call {
 /// The transport replaces `ssh`; `xm` has no such option. There is no time limit, because only the
 /// caller knows how long the memory may take.
 pub(crate) fn migrate(
-    ts: Toolstack,
+    toolstack: Toolstack,
     options: &[String],
     transport: Option<&str>,
     domu: &DomuName,
@@ -44,16 +47,17 @@ pub(crate) fn migrate(
 ) -> Call {
     let mut args = vec!["migrate"];
     args.extend(options.iter().map(String::as_str));
-    if let (Toolstack::Xl, Some(transport)) = (ts, transport) {
+    if let (Toolstack::Xl, Some(transport)) = (toolstack, transport) {
         args.extend(["-s", transport]);
     }
     args.extend([domu.as_str(), host.as_str()]);
-    let mut call = Call::new(ts.program(), args);
+    let mut call = Call::new(toolstack.program(), args);
     call.limit = None;
     call
 }
 
 /// The call that prints a line at once, and a second one when `xl` asks the guest to suspend.
+/// `id` is the id of its domain.
 pub(crate) fn watch_for_suspend(id: u32) -> Call {
     let key = format!("/local/domain/{id}/control/shutdown");
     let mut call = Call::new("xenstore-watch", ["-n", "2", &key]);
@@ -77,7 +81,7 @@ mod tests {
     fn a_migration_has_its_options_before_its_operands_and_no_limit() {
         let (domu, host) = ("web".parse().unwrap(), "beta".parse().unwrap());
         let words = vec!["--live".to_string()];
-        let order = |ts| migrate(ts, &words, Some("ssh -i /k"), &domu, &host);
+        let order = |toolstack| migrate(toolstack, &words, Some("ssh -i /k"), &domu, &host);
         let xl = order(Toolstack::Xl);
         assert_eq!(
             xl.args,

@@ -1,5 +1,7 @@
 //! Checks the other hosts that have answered before a failover: none may have the domU or use its
 //! disks.
+//!
+//! `here` is the domU on this host, which is to take it over, and `there` is the domU on another.
 
 use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
@@ -13,6 +15,7 @@ use crate::core::status_file::StateEntry;
 /// it, or cannot tell.
 pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     let here = facts.domu.here();
+    // The first of the hosts is this one.
     let others = &facts.domu.hosts[1..];
     for there in others {
         if let Some(remote) = there.domains.first() {
@@ -25,48 +28,54 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
         }
     }
     for there in others {
-        for disk in there
-            .disks
-            .iter()
-            .filter(|disk| !disk.is_shared && !is_only_read(facts.local, disk.name()))
-        {
-            check_disk(here, there, disk)?;
-        }
-        // A host with an unfinished migration to or from a dead one has to start the domU itself.
-        // Only if its disk has failed may this host do so instead.
-        let is_abandoned = |entry: &StateEntry| {
-            !facts.fleet.has_answered(&entry.host)
-                && there.activity == Activity::Idle
-                && there.disks.iter().any(DiskOnHost::has_failed)
-        };
-        if let Some(entry) = there
-            .state_entry
-            .filter(|entry| entry.state.is_in_flight() && !is_abandoned(entry))
-        {
-            let host = there.host.clone();
-            return Err(FailoverRefusal::UnfinishedMigrationElsewhere(
-                host,
-                Box::new(entry.clone()),
-            ));
-        }
-        // Each failover locks the domU before it asks, so of two at once, at least one sees the
-        // other. DRBD would choose between them only while their hosts are connected.
-        if there.activity == Activity::Working {
-            return Err(FailoverRefusal::BusyElsewhere(there.host.clone()));
-        }
-        if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
-            let host = there.host.clone();
-            return Err(FailoverRefusal::ReadErrorsElsewhere(
-                host,
-                there.read_errors.join("; "),
-            ));
-        }
+        check_host(facts, there)?;
     }
     Ok(())
 }
 
+/// Checks another host that has no domain of the domU.
+fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), FailoverRefusal> {
+    for disk in there.disks.iter() {
+        if !disk.is_shared && !is_only_read(facts.local, disk.name()) {
+            check_disk(facts.domu.here(), there, disk)?;
+        }
+    }
+    if let Some(entry) = there.state_entry
+        && entry.state.is_in_flight()
+        && !is_abandoned(facts, there, entry)
+    {
+        let host = there.host.clone();
+        return Err(FailoverRefusal::UnfinishedMigrationElsewhere(
+            host,
+            Box::new(entry.clone()),
+        ));
+    }
+    // Each failover locks the domU before it asks, so of two at once, at least one sees the other.
+    // DRBD would choose between them only while their hosts are connected.
+    if there.activity == Activity::Working {
+        return Err(FailoverRefusal::BusyElsewhere(there.host.clone()));
+    }
+    if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
+        let host = there.host.clone();
+        return Err(FailoverRefusal::ReadErrorsElsewhere(
+            host,
+            there.read_errors.join("; "),
+        ));
+    }
+    Ok(())
+}
+
+/// Whether the other host cannot end its unfinished migration, `entry`. A host with an unfinished
+/// migration to or from a dead one has to start the domU itself. Only if its disk has failed may
+/// this host do so instead.
+fn is_abandoned(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>, entry: &StateEntry) -> bool {
+    !facts.fleet.has_answered(&entry.host)
+        && there.activity == Activity::Idle
+        && there.disks.iter().any(DiskOnHost::has_failed)
+}
+
 /// Whether the domU only reads this disk. Other guests may use it too, so the start does not claim
-/// it.
+/// it. That is how it is recognised: it is a disk of the domU that the gate's permit leaves out.
 fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
     let is_claimed = |permit: &Permit| permit.proofs().iter().any(|(claimed, _)| claimed == name);
     local.disks.contains(name)

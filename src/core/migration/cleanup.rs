@@ -1,5 +1,14 @@
 //! The steps that clean up when it is known where the domU is: stale domains, DRBD roles and
 //! options, and the state files of both hosts.
+//!
+//! `here` is the source of the migration, and the **peer**, `there`, is its target. An **end** is
+//! either of them. Given the [`Outcome`], [`clean_up`] adds steps to a [`Settlement`]. The caller
+//! does them, inspects both hosts, and asks again. For a domU that has arrived or stayed, they are:
+//!
+//! 1. Write the **interim** state entry: where the domU is, and what is still to be restored.
+//! 2. Destroy the stale domain and demote the disks, on the host that does not have the domU.
+//! 3. Restore the DRBD options that the migration has changed, and connect what is StandAlone.
+//! 4. Tell the peer, and write the **final** entry, unless something is left for a later `recover`.
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
@@ -39,7 +48,7 @@ pub(crate) fn clean_up(
         migration,
         settlement,
     };
-    let commands = std::mem::take(&mut cleanup.settlement.advice);
+    let earlier_advice = std::mem::take(&mut cleanup.settlement.advice);
     match cleanup.settlement.outcome {
         Outcome::Arrived(_) => cleanup.after_arrival(),
         Outcome::Stayed(_) => cleanup.after_staying(),
@@ -52,7 +61,7 @@ pub(crate) fn clean_up(
     }
     cleanup.reconnect_thirds();
     cleanup.report_shared_splits();
-    cleanup.settlement.advice.extend(commands);
+    cleanup.settlement.advice.extend(earlier_advice);
     cleanup.settlement
 }
 
@@ -67,7 +76,7 @@ pub(crate) fn steps_without_peer(
     for name in resources_with_changed_options(here) {
         actions.push(Action::RestoreOptions(name));
     }
-    let remaining = match entry.state {
+    let remaining_entry = match entry.state {
         MigrationState::Leaving => Migration::of_entry(entry, now).entry_when_stayed(&here.domu),
         MigrationState::Visiting => Some(StateEntry {
             resources_to_restore: Vec::new(),
@@ -75,7 +84,7 @@ pub(crate) fn steps_without_peer(
         }),
         _ => None,
     };
-    actions.push(match remaining {
+    actions.push(match remaining_entry {
         Some(entry) => Action::WriteStateEntry(entry),
         None if entry.state.is_incoming() => Action::RecordArrival,
         None => Action::RemoveStateEntry,
@@ -98,15 +107,14 @@ impl Cleanup<'_> {
     /// The state entry of this host when the domU is on the peer. A standby, or a target at which
     /// the domU never arrived, needs none: it is not the domU's home, and has not passed it on.
     fn entry_when_arrived(&self) -> Option<StateEntry> {
-        let has_left_from_here =
-            self.here
-                .state_entry
-                .as_ref()
-                .is_some_and(|entry| match entry.state {
-                    MigrationState::Here => false,
-                    MigrationState::Arriving => entry.previous_host.is_some(),
-                    _ => true,
-                });
+        let has_left_from_here = match &self.here.state_entry {
+            None => false,
+            Some(entry) => match entry.state {
+                MigrationState::Here => false,
+                MigrationState::Arriving => entry.previous_host.is_some(),
+                _ => true,
+            },
+        };
         if !has_left_from_here && !self.here.is_at_home() {
             return None;
         }
@@ -146,22 +154,27 @@ impl Cleanup<'_> {
             self.report_primary_target();
         }
         self.restore_options();
-        // The peer must be told if it still expects the domU. It must also be told if the domU was
-        // started here while the peer was down, and the peer still has it as a visitor.
-        let was_started = self.here.state_entry.as_ref();
-        let was_started = was_started.is_some_and(|entry| entry.state == MigrationState::Here);
-        let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
-        let must_be_told = |there: &DomuSnapshot| {
-            let has_stale_visit =
-                there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);
-            there.has_unfinished_migration() || was_started && has_stale_visit
-        };
         // As long as DRBD is not connected, the target must still expect the domU: else it does not
         // let this host connect the resources there.
-        if !self.settlement.needs_later_recover && self.there.is_some_and(must_be_told) {
+        if !self.settlement.needs_later_recover && self.must_tell_peer_of_stay() {
             self.add_steps([Step::there(Action::CancelIncoming)]);
         }
         self.write_final_entry(entry);
+    }
+
+    /// Whether the peer must be told that the domU is here. It must if it still expects the domU.
+    /// It also must if the domU was started here while the peer was down, and the peer still has it
+    /// as a visitor.
+    fn must_tell_peer_of_stay(&self) -> bool {
+        let Some(there) = self.there else {
+            return false;
+        };
+        let entry_here = self.here.state_entry.as_ref();
+        let was_started = entry_here.is_some_and(|entry| entry.state == MigrationState::Here);
+        let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
+        let has_stale_visit =
+            there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);
+        there.has_unfinished_migration() || (was_started && has_stale_visit)
     }
 
     /// Reports a target that is still Primary. Without a migration key, that role is the only sign
@@ -206,7 +219,7 @@ impl Cleanup<'_> {
             return;
         }
         let has_no_live_domain =
-            |end: &DomuSnapshot| end.domains.iter().all(|c| c.domain.state.dying);
+            |end: &DomuSnapshot| end.domains.iter().all(|domain| domain.domain.state.dying);
         if has_no_live_domain(there) && there.state_entry.is_some() {
             self.add_steps(demote_steps(Side::There, there));
         }
@@ -220,12 +233,13 @@ impl Cleanup<'_> {
     }
 
     /// Reconnects the third hosts while the peer is away, because this host may need them for its
-    /// quorum. The options stay as they are.
+    /// quorum. The options stay as they are. A resource that is Primary both here and on another
+    /// host is left out: a third host that connected to it would go StandAlone.
     fn reconnect_thirds(&mut self) {
         let Some(entry) = &self.here.state_entry else {
             return;
         };
-        if !matches!(self.peer, PeerView::Unavailable(_))
+        if !self.is_peer_unavailable()
             || matches!(self.settlement.outcome, Outcome::InProgress(_))
             || self.migration.has_reconnected_thirds
         {
@@ -240,7 +254,9 @@ impl Cleanup<'_> {
                 continue;
             }
             for link in resource.links_to_thirds(&self.migration.to) {
-                if let Some(host) = link.host().filter(|_| link.is_standalone()) {
+                if link.is_standalone()
+                    && let Some(host) = link.host()
+                {
                     let connect =
                         Action::ConnectTo(resource.replica.resource.clone(), host.clone());
                     self.add_steps([Step::here(connect)]);
@@ -253,34 +269,16 @@ impl Cleanup<'_> {
         self.settlement.steps.extend(steps);
     }
 
-    /// Writes where the domU is before any other step, with the resources whose options are not
-    /// restored yet. While the peer cannot be inspected, its options may not be restored, so the
-    /// resources stay in the entry.
-    fn write_interim_entry(&mut self, entry: Option<StateEntry>) {
-        let is_peer_unavailable = matches!(self.peer, PeerView::Unavailable(_));
-        // Only a person can end a split brain, so the state file does not wait for that.
-        let is_split = |name: &ResourceName| {
-            (self.migration.reconnected_resources.contains(name) || self.has_peer_forgotten())
-                && self.is_standalone(name)
-        };
-        let is_done = |name: &&ResourceName| {
-            !is_peer_unavailable && (self.is_connected(name) || is_split(name))
-        };
-        let affected = self.migration.affected_resources.iter();
-        let waiting = affected.filter(|name| !is_done(name)).cloned();
-        let unrestored = unique(
-            resources_with_changed_options(self.here)
-                .into_iter()
-                .chain(waiting),
-        );
-        // A host that will end up without an entry still needs one while something is left to do.
-        let entry = match entry {
+    /// Writes where the domU is before any other step, with the resources that are not restored
+    /// yet. `final_entry` is what this host will have in the end, if anything.
+    fn write_interim_entry(&mut self, final_entry: Option<StateEntry>) {
+        let unrestored = self.unrestored_resources();
+        let waits_for_peer = self.is_peer_unavailable() && self.here.state_entry.is_some();
+        let entry = match final_entry {
             Some(entry) => entry,
-            None if unrestored.is_empty()
-                && !(is_peer_unavailable && self.here.state_entry.is_some()) =>
-            {
-                return;
-            }
+            None if unrestored.is_empty() && !waits_for_peer => return,
+            // A host that will end up without an entry still needs one while something is left to
+            // do.
             None => {
                 let (domu, to) = (&self.here.domu, &self.migration.to);
                 self.migration.state_entry(domu, MigrationState::Here, to)
@@ -290,6 +288,33 @@ impl Cleanup<'_> {
             resources_to_restore: unrestored,
             ..entry
         });
+    }
+
+    /// The resources that stay in the state entry: those whose options are still changed here, or
+    /// that are not connected again. While the peer cannot be inspected, its options may not be
+    /// restored, so all resources of the migration stay.
+    fn unrestored_resources(&self) -> Vec<ResourceName> {
+        let mut unrestored = resources_with_changed_options(self.here);
+        for name in &self.migration.affected_resources {
+            // Only a person can end a split brain, so the state file does not wait for that.
+            let is_split = self.needs_person_to_connect(name) && self.is_standalone(name);
+            let is_done = !self.is_peer_unavailable() && (self.is_connected(name) || is_split);
+            if !is_done {
+                unrestored.push(name.clone());
+            }
+        }
+        unique(unrestored)
+    }
+
+    fn is_peer_unavailable(&self) -> bool {
+        matches!(self.peer, PeerView::Unavailable(_))
+    }
+
+    /// Whether only a person may connect this resource if it is StandAlone. That is so if the
+    /// cleanup has tried it once already. It is also so if the peer's state file does not have the
+    /// migration any more, because the domU may have been started there since.
+    fn needs_person_to_connect(&self, name: &ResourceName) -> bool {
+        self.migration.reconnected_resources.contains(name) || self.has_peer_forgotten()
     }
 
     /// Writes the entry, unless only its time would change.
@@ -313,7 +338,7 @@ impl Cleanup<'_> {
         match self.peer {
             PeerView::Inspected(there) => {
                 let changed_there = resources_with_changed_options(there);
-                let first_step = self.settlement.steps.len();
+                let first_restore = self.settlement.steps.len();
                 for name in unique(changed.iter().chain(&changed_there)) {
                     if changed_there.contains(name) {
                         self.add_steps([restore_options_step(Side::There, name)]);
@@ -322,7 +347,7 @@ impl Cleanup<'_> {
                         self.add_steps([restore_options_step(Side::Here, name)]);
                     }
                 }
-                self.connect_standalone(there, first_step);
+                self.connect_standalone(there, first_restore);
                 self.report_disconnected(there);
             }
             PeerView::Unavailable(why) => {
@@ -344,42 +369,38 @@ impl Cleanup<'_> {
     }
 
     /// Connects each resource of this migration that is StandAlone, once. If it is StandAlone again
-    /// afterwards, that is a split brain. `first_restore`: where the steps begin that restore the
-    /// options.
+    /// afterwards, that is a split brain. `first_restore` is the index of the first of the steps
+    /// that restore the options.
     fn connect_standalone(&mut self, there: &DomuSnapshot, first_restore: usize) {
         for resource in &self.here.replicas {
             let name = &resource.replica.resource;
-            let was_connected = self.migration.reconnected_resources.contains(name);
             let mut entries = self.here.state_entry.iter().chain(&there.state_entry);
-            if there.replica(name).is_none()
-                || !(was_connected
-                    || entries.any(|entry| entry.resources_to_restore.contains(name)))
-                || !self.is_standalone(name)
-            {
+            let is_of_this_migration = self.migration.reconnected_resources.contains(name)
+                || entries.any(|entry| entry.resources_to_restore.contains(name));
+            if there.replica(name).is_none() || !is_of_this_migration || !self.is_standalone(name) {
                 continue;
             }
-            // If the peer's state file does not have the migration any more, the domU may have been
-            // started there since, so its disk is not connected without a person.
-            let is_for_a_person = was_connected || self.has_peer_forgotten();
+            let is_for_a_person = self.needs_person_to_connect(name);
             if is_for_a_person || !self.may_connect(name, there) {
                 // If only the present roles forbid the connect, the migration stays in the state
                 // file. A later `recover` may find other roles, with which DRBD overwrites nothing.
                 self.settlement.needs_later_recover |= !is_for_a_person;
                 let migration = Some(self.migration);
+                let mut hosts_advised_to_destroy = Vec::new();
                 let split = split_brain::split_between_two(
                     resource,
                     self.here,
                     Some(there),
                     migration,
-                    &mut vec![],
+                    &mut hosts_advised_to_destroy,
                 );
                 self.report(split);
                 continue;
             }
             let connect = Action::Connect(name.clone());
-            let entry_ends =
+            let peer_entry_ends =
                 there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
-            if entry_ends && is_standalone(resource, &there.host) {
+            if peer_entry_ends && is_standalone(resource, &there.host) {
                 // Connect the peer before its options are restored. That clears its entry, and
                 // without an entry it refuses to connect. The early connect is safe, because DRBD
                 // compares nothing until this host connects, too.
@@ -394,16 +415,10 @@ impl Cleanup<'_> {
 
     /// Whether the two hosts may connect, in the roles that they have after the steps so far.
     fn may_connect(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
-        let after_steps = |place: Side, end: LinkEnd| {
+        let after_steps = |side: Side, end: LinkEnd| {
             let action = Action::Demote(name.clone());
-            if self.settlement.steps.contains(&Step {
-                side: place,
-                action,
-            }) {
-                end.demoted()
-            } else {
-                end
-            }
+            let is_demoted = self.settlement.steps.contains(&Step { side, action });
+            if is_demoted { end.demoted() } else { end }
         };
         let local_end = after_steps(Side::Here, LinkEnd::of(self.here, name, &there.host));
         let peer_end = after_steps(Side::There, LinkEnd::of(there, name, &self.here.host));
@@ -416,16 +431,7 @@ impl Cleanup<'_> {
             // The link is down, or the resource is down on one of the hosts.
             if !self.is_connected(name) && !self.is_standalone(name) {
                 self.defer_to_recover(not_connected(name));
-                let is_down =
-                    |end: &&&DomuSnapshot| !end.replica(name).is_some_and(|r| r.replica.is_up());
-                let up = format!("drbdadm up {name}");
-                let advice = match [self.here, there].iter().find(is_down) {
-                    Some(end) => {
-                        let file = self.here.replica(name).map(|resource| &resource.configured);
-                        connect::guard_adjust_advice(Advice::Fix(up), file, None).on(&end.host)
-                    }
-                    None => Advice::Do(msg!("Restore the network link between the hosts.")),
-                };
+                let advice = self.how_to_reconnect(name, there);
                 self.settlement.advice.push(advice);
             }
             // The state file does not wait for a third host. One that is away connects by itself.
@@ -433,6 +439,20 @@ impl Cleanup<'_> {
                 self.report(problem);
             }
         }
+    }
+
+    /// The advice for a resource that is neither connected nor StandAlone: to bring it up on the
+    /// host where it is down, or else to repair the link.
+    fn how_to_reconnect(&self, name: &ResourceName, there: &DomuSnapshot) -> Advice {
+        for end in [self.here, there] {
+            let is_up = end.replica(name).is_some_and(|r| r.replica.is_up());
+            if !is_up {
+                let up = Advice::Fix(format!("drbdadm up {name}"));
+                let file = self.here.replica(name).map(|resource| &resource.configured);
+                return connect::guard_adjust_advice(up, file, None).on(&end.host);
+            }
+        }
+        Advice::Do(msg!("Restore the network link between the hosts."))
     }
 
     fn is_connected(&self, name: &ResourceName) -> bool {
@@ -487,25 +507,21 @@ impl Cleanup<'_> {
         }
     }
 
-    fn report(&mut self, split: ResourceProblem) {
-        self.settlement.pending.push(split.what);
-        self.settlement.advice.extend(split.advice);
+    fn report(&mut self, problem: ResourceProblem) {
+        self.settlement.pending.push(problem.what);
+        self.settlement.advice.extend(problem.advice);
     }
 
     /// Tells the peer that the migration is over, if its state file still has it or waits for the
     /// connection. That happens if the target restored its options while this host was away.
     fn notify_peer(&mut self) {
-        let must_be_told = |there: &DomuSnapshot| {
-            let has_unrestored_resources = there
-                .state_entry
-                .as_ref()
-                .is_some_and(|entry| !entry.resources_to_restore.is_empty());
-            there.has_unfinished_migration()
-                || has_unrestored_resources
-                    && !self.settlement.needs_later_recover
-                    && resources_with_changed_options(there).is_empty()
-        };
-        if self.there.is_some_and(must_be_told) {
+        let Some(there) = self.there else { return };
+        let entry = there.state_entry.as_ref();
+        let lists_resources = entry.is_some_and(|entry| !entry.resources_to_restore.is_empty());
+        let waits_needlessly = lists_resources
+            && !self.settlement.needs_later_recover
+            && resources_with_changed_options(there).is_empty();
+        if there.has_unfinished_migration() || waits_needlessly {
             self.add_steps([Step::there(Action::RecordArrival)]);
         }
     }
@@ -522,7 +538,7 @@ impl Cleanup<'_> {
             }
             None => {}
         }
-        // If nothing had to be done in between, the first entry and the last are the same.
+        // If nothing had to be done in between, the interim and the final entry are one write.
         self.settlement.steps.dedup();
     }
 }
@@ -563,16 +579,16 @@ fn primaries(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
     primary.map(|replica| &replica.resource)
 }
 
-pub(crate) fn demote_steps(place: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
+pub(crate) fn demote_steps(side: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
     primaries(end).map(move |name| Step {
-        side: place,
+        side,
         action: Action::Demote(name.clone()),
     })
 }
 
-pub(crate) fn restore_options_step(place: Side, name: &ResourceName) -> Step {
+pub(crate) fn restore_options_step(side: Side, name: &ResourceName) -> Step {
     Step {
-        side: place,
+        side,
         action: Action::RestoreOptions(name.clone()),
     }
 }

@@ -1,14 +1,19 @@
 //! A migration between two hosts while a third replica or a tiebreaker is away (DRBD 9).
 //!
 //! The domU runs on the source, so moving it starts no second instance, whatever the absent host
-//! does. But fencing towards that host would refuse the target's promotion, so the target lifts it.
-//! And a host that came back while two are Primary would go StandAlone and stay so. So both hosts
-//! disconnect from it for the time of the migration, and reconnect afterwards.
+//! does. Two things are in the way all the same:
+//!
+//! * Fencing towards the absent host would refuse the target's promotion. So the target lifts it.
+//! * If that host came back while two are Primary, it would go StandAlone and stay so. So both ends
+//!   disconnect from it for the time of the migration, and reconnect afterwards.
 //!
 //! In a cold move there is a moment in which no host is Primary. A third host that connected then
 //! could start the domU, be cut off again, and look as before. So both hosts disconnect from it
 //! while the guest still runs. As long as they are StandAlone it has not met them since, and cannot
 //! have started the domU.
+//!
+//! The **partner** of a host is the other end of the migration. A third host is **lost** to a host
+//! whose DRBD tries in vain to reach it. It is **away**, or **absent**, if both ends have lost it.
 
 use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
@@ -62,8 +67,8 @@ impl ResourceSnapshot {
     }
 
     /// Whether a migration may go on without this peer. The connection needs options of its own, so
-    /// that its fencing can be lifted. With a policy that has a cluster fence the host, the peer
-    /// must be Outdated already.
+    /// that its fencing can be lifted. With `resource-and-stonith`, or a policy that is not known,
+    /// the peer must be Outdated already.
     fn can_go_without(&self, peer: &Peer) -> bool {
         let is_outdated = peer
             .volumes
@@ -86,9 +91,10 @@ impl ResourceSnapshot {
     }
 }
 
-/// A resource on the source and on the target, without the third hosts that both have lost. One
-/// that only one of them has lost is not away: a link is broken. `None` if the target lacks the
-/// resource, or its version cannot migrate without them.
+/// A resource on the source and on the target, without the third hosts that both have lost. If
+/// only one end has lost a host, just a link is broken, so it stays.
+///
+/// `None` if the target lacks the resource, or its version cannot migrate without third hosts.
 pub(crate) fn replicas_without_absent(
     on_source: &ResourceSnapshot,
     source: &HostName,
@@ -102,14 +108,16 @@ pub(crate) fn replicas_without_absent(
         return None;
     }
     let (mut source_without, mut target_without) = (on_source.clone(), on_target.clone());
-    for peer in on_source.lost_thirds(&target.host) {
-        let link = DrbdLink::of(peer, Some(&on_source.configured));
-        let is_same =
+    for peer_of_source in on_source.lost_thirds(&target.host) {
+        let link = DrbdLink::of(peer_of_source, Some(&on_source.configured));
+        let is_same_host =
             |other: &&Peer| DrbdLink::of(other, Some(&on_target.configured)).hosts == link.hosts;
-        let same = on_target.lost_thirds(source).into_iter().find(is_same);
-        if let Some(same) = same.filter(|third| on_target.can_go_without(third)) {
-            source_without.remove_peer(peer);
-            target_without.remove_peer(same);
+        let mut lost_by_target = on_target.lost_thirds(source).into_iter();
+        if let Some(peer_of_target) = lost_by_target.find(is_same_host)
+            && on_target.can_go_without(peer_of_target)
+        {
+            source_without.remove_peer(peer_of_source);
+            target_without.remove_peer(peer_of_target);
         }
     }
     Some((source_without, target_without))
@@ -137,6 +145,7 @@ pub(crate) fn resources_to_disconnect(
 }
 
 /// Whether `partner` is connected, and the link is StandAlone to every other host that has a disk.
+/// At least one link must be StandAlone.
 pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
     let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|link| link.leads_to(partner));
     towards.iter().any(|link| link.is_connected())
@@ -169,10 +178,13 @@ pub(crate) fn has_lost_needed_peer(
     let is_needed = |peer: &Peer| {
         let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
         let options = before.configured.options_of(&peer.name);
-        thirds.iter().find(is_this).is_none_or(|third| {
-            third.is_connected()
-                && options.is_none_or(|options| options.fencing.prevents_lone_promotion())
-        })
+        let Some(third) = thirds.iter().find(is_this) else {
+            // It is no third host, so it is the target.
+            return true;
+        };
+        // A third host that was not connected before has not been lost during the migration.
+        third.is_connected()
+            && options.is_none_or(|options| options.fencing.prevents_lone_promotion())
     };
     let mut lost = now
         .peers

@@ -1,4 +1,11 @@
 //! What an event changes in the files behind a domU's placement, on each host.
+//!
+//! The placement says where a domU belongs and whether it should run. Three records make it up: the
+//! mark of the last `stop` or `start`, a takeover, and the state entry of a **visit**, which is the
+//! domU's stay on a host other than its home.
+//!
+//! [`changes`] turns a [`PlacementEvent`] into a list of writes, which `host/placement` carries
+//! out. For example, a `stop` saves its mark here and on each other host that needs it.
 
 use super::{DesiredState, takeover};
 use crate::core::contact::Ability;
@@ -48,8 +55,10 @@ pub(crate) struct OperatorCommand {
 pub(crate) enum PlacementWrite {
     /// Save this mark, unless a later one is known.
     Mark(StopMark),
+    /// Note that the host keeps the domU in place of its home.
     TakeOver(Takeover),
     EndTakeover,
+    /// Note that the domU has run on the disks that the host has outside DRBD.
     AcceptLocalDisks,
     /// Take this entry out of the state file. The domU is at home then.
     EndVisit(StateEntry),
@@ -84,10 +93,7 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
         PlacementEvent::Started(command) => writes_after_start(domu, command),
         PlacementEvent::MarkReceived(mark) => writes_for_received_mark(domu, mark),
         PlacementEvent::MarksCompared => writes_for_missed_mark(domu),
-        PlacementEvent::RunsOn {
-            host,
-            lost_hosts: lost,
-        } => writes_for_new_host(domu, host, lost),
+        PlacementEvent::RunsOn { host, lost_hosts } => writes_for_new_host(domu, host, lost_hosts),
         PlacementEvent::RunsOnUnasked { host, has_entry } => {
             writes_for_unasked_host(domu, host, has_entry)
         }
@@ -108,7 +114,7 @@ fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite>
     // A second `stop` keeps the mark of the first, unless it gives a reason.
     let mark = match &domu.placement.desired_state {
         DesiredState::Stopped(mark) if command.reason.is_none() => mark.clone(),
-        _ => new_mark(domu, command, true),
+        _ => new_stop_mark(domu, command),
     };
     let mut writes = mark_everywhere(domu, &mark);
     if let Some(runner) = domu
@@ -128,7 +134,7 @@ fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
         return Vec::new();
     };
     let mut writes = Vec::from_iter(end_of_visit_here(domu));
-    for on_host in &domu.hosts[1..] {
+    for on_host in remote_hosts(domu) {
         if on_host.state_entry.is_some() && on_host.release.supports(Ability::Lifecycle) {
             writes.push(optional_write(
                 domu,
@@ -146,23 +152,23 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
     let is_down = domu.location == Location::Stopped && here.seems_stopped_everywhere();
     // After a takeover, this host stands in for the home if it has forwarded the domU.
-    let mut other_entries = domu.hosts[1..]
+    let mut other_entries = remote_hosts(domu)
         .iter()
         .filter_map(|on_host| on_host.state_entry);
     let was_forwarded = domu.is_taken_over()
         && here.has_state(MigrationState::Passed)
         && other_entries.all(|entry| entry.is_visiting_from(here.host));
-    // Only the home or its stand-in ends a visit, and only if the domU is down and nothing works on
-    // it.
-    if !(here.is_home() || was_forwarded)
-        || !(is_down || domu.has_ended_on_last_host())
-        || domu.is_busy()
-        || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight)
-    {
+    let may_end_visit = here.is_home() || was_forwarded;
+    let has_ended = is_down || domu.has_ended_on_last_host();
+    let is_worked_on = domu.is_busy() || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight);
+    if !may_end_visit || !has_ended || is_worked_on {
         return Vec::new();
     }
     let mut writes = Vec::new();
-    for on_host in domu.hosts[1..].iter().filter(|on_host| !on_host.is_home()) {
+    for on_host in remote_hosts(domu)
+        .iter()
+        .filter(|on_host| !on_host.is_home())
+    {
         if let Some(entry) = on_host.state_entry {
             writes.push(optional_write(
                 domu,
@@ -171,7 +177,9 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
             ));
         }
     }
-    if let Some(entry) = here.state_entry.filter(|_| here.sent_to().is_some()) {
+    if let Some(entry) = here.state_entry
+        && here.sent_to().is_some()
+    {
         writes.push(required_write(
             domu,
             here,
@@ -186,12 +194,13 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
 /// would turn the domU off when that host is back.
 fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
     let mut links = domu.here().links();
+    // A peer that is not connected and has no name in drbd.conf cannot have been asked.
     let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
     let is_certain = domu.placement.desired_state == DesiredState::Running
         && domu.missing_hosts().is_empty()
         && !misses_unnamed_host;
     if !is_certain {
-        return mark_everywhere(domu, &new_mark(domu, command, false));
+        return mark_everywhere(domu, &new_start_mark(domu, command));
     }
     match domu.stop_mark() {
         Some(mark) => mark_everywhere(domu, mark),
@@ -237,11 +246,15 @@ fn writes_for_missed_mark(domu: &Domu<'_>) -> Vec<HostWrite> {
 /// The writes when the domU has come to run on `host`. A takeover passes to the host that runs the
 /// domU, and ends if that is the home. The new takeover is saved first, and the old one stays
 /// if that fails.
-fn writes_for_new_host(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> Vec<HostWrite> {
+fn writes_for_new_host(
+    domu: &Domu<'_>,
+    host: &HostName,
+    lost_hosts: &[HostName],
+) -> Vec<HostWrite> {
     let Some(runner) = domu.on(host) else {
         return Vec::new();
     };
-    let wanted = takeover::needed_takeover(domu, runner, lost);
+    let wanted = takeover::needed_takeover(domu, runner, lost_hosts);
     let mut writes = Vec::new();
     if let Some(new) = wanted.as_ref().filter(|new| runner.takeover != Some(new)) {
         writes.push(required_write(
@@ -260,22 +273,37 @@ fn writes_for_new_host(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> V
 }
 
 /// The writes when the domU runs on a host that was not asked. A takeover cannot pass to a host
-/// that was not asked, but it ends if that is the home. Without its list, the name of the home has
-/// to do.
+/// that was not asked, but it ends if that is the home. It is the home if its list has an entry for
+/// the domU (`has_entry`), or if the takeover names it as the home.
 fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
     let here = domu.here();
     let Some(takeover) = here.takeover else {
         return Vec::new();
     };
-    let has_its_name = takeover
+    let is_named_as_home = takeover
         .home
         .as_ref()
         .is_some_and(|home| home.same_host(host));
-    if has_entry || has_its_name {
+    if has_entry || is_named_as_home {
         vec![optional_write(domu, here, PlacementWrite::EndTakeover)]
     } else {
         Vec::new()
     }
+}
+
+/// The domU on each host but this one, which is the first of `hosts`.
+fn remote_hosts<'a, 'fleet>(domu: &'a Domu<'fleet>) -> &'a [DomuOnHost<'fleet>] {
+    &domu.hosts[1..]
+}
+
+fn new_stop_mark(domu: &Domu<'_>, command: &OperatorCommand) -> StopMark {
+    let off = true;
+    new_mark(domu, command, off)
+}
+
+fn new_start_mark(domu: &Domu<'_>, command: &OperatorCommand) -> StopMark {
+    let off = false;
+    new_mark(domu, command, off)
 }
 
 /// A mark that replaces those of all hosts.
@@ -290,11 +318,12 @@ fn new_mark(domu: &Domu<'_>, command: &OperatorCommand, off: bool) -> StopMark {
     )
 }
 
-/// The writes that save a mark here, and on every host that knows marks and needs this one.
+/// The writes that save a mark here, and on each other host that needs it: one whose release
+/// supports marks, that has something of the domU, and that has no mark or an older one.
 fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let write = PlacementWrite::Mark(mark.clone());
     let mut writes = vec![required_write(domu, domu.here(), write.clone())];
-    for on_host in &domu.hosts[1..] {
+    for on_host in remote_hosts(domu) {
         if on_host.release.supports(Ability::Lifecycle)
             && (on_host.has_more_than_table_entry() || on_host.stop_mark.is_some())
             && mark.replaces(on_host.stop_mark)

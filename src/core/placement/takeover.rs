@@ -3,6 +3,9 @@
 //! That host starts the domU at boot, lists it, and migrates it although its table has no entry.
 //! This outlasts the declaration that the home is dead: a home that is back, or its replacement,
 //! may not be able to run the domU yet.
+//!
+//! A [`Takeover`] records this, with the name of the home if that is known. The **runner** is the
+//! host that runs the domU now, and the **lost** hosts are those that cannot run it.
 
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost};
 use crate::core::lifecycle::notes::Takeover;
@@ -21,36 +24,44 @@ pub(super) fn needed_takeover(
         return None;
     }
     let is_not_runner = |home: &&HostName| !home.same_host(runner.host);
-    let homes_by_table = domu.hosts.iter().filter(|on| on.is_home_by_table());
-    let mut homes = homes_by_table.map(|on| on.host);
-    let home = if domu.is_taken_over() {
-        homes
-            .chain(homes_named_by_takeovers(domu))
-            .find(is_not_runner)
-            .cloned()
-    } else if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
-        // By the state file, the domU had left from here.
+    let with_table_entry = domu.hosts.iter().filter(|on| on.is_home_by_table());
+    let mut homes_by_table = with_table_entry.map(|on| on.host);
+    if domu.is_taken_over() {
+        // The existing takeover passes to the runner.
+        let mut homes = homes_by_table.chain(homes_named_by_takeovers(domu));
+        let home = homes.find(is_not_runner).cloned();
+        return Some(Takeover { home });
+    }
+    if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
+        // The runner's state file shows that it is the home: the domU had left from there.
         return None;
-    } else {
-        match domu.home().filter(is_not_runner).or_else(|| homes.next()) {
-            Some(home) if has_host(lost, home) => Some(home.clone()),
-            None if !lost.is_empty() => only_host_without_answer(domu, runner),
-            _ => return None,
-        }
-    };
-    Some(Takeover { home })
+    }
+    let known_home = domu
+        .home()
+        .filter(is_not_runner)
+        .or_else(|| homes_by_table.next());
+    match known_home {
+        Some(home) if has_host(lost, home) => Some(Takeover {
+            home: Some(home.clone()),
+        }),
+        // Nothing names the home, so it may be one of the lost hosts.
+        None if !lost.is_empty() => Some(Takeover {
+            home: only_host_without_answer(domu, runner),
+        }),
+        _ => None,
+    }
 }
 
 /// Whether a host's files show that it is the home. Its name alone does not: a replacement has the
 /// name of the home, and none of its files.
 fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
     // A host that has taken the domU over starts it at boot. A new entry in its table ends the
-    // takeover only if the config is in the boot folder, so that it still does.
+    // takeover only if the config is in the boot folder, so that the domU still starts at boot.
     if on.takeover.is_some() {
         return on.is_home_by_table() && on.has_config_for_boot;
     }
     let is_named = homes_named_by_takeovers(domu).any(|home| home.same_host(on.host));
-    on.is_home_by_table() || is_named && on.has_config_for_boot
+    on.is_home_by_table() || (is_named && on.has_config_for_boot)
 }
 
 /// The homes that the takeovers of all hosts name.

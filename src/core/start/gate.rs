@@ -3,6 +3,10 @@
 //! [`may_start`] checks this host's domains, its state file and DRBD, then a `stop`, the answers of
 //! the other hosts, doubts about the disks, and maintenance. It returns a [`Permit`], or the
 //! [`Decision`] that says why the domU is not started.
+//!
+//! The core of it is a [`Proof`] for each resource: the reason to be sure that no other host uses
+//! it, such as that all peers are Secondary. A **doubt** is something that speaks against a disk
+//! although DRBD accepts it. The **evidence** is the text that explains a decision to a person.
 
 use crate::core::advice::Advice;
 use crate::core::advice::Note;
@@ -123,12 +127,13 @@ impl Permit {
         &self.doubts
     }
 
+    /// The proofs in words.
     pub(crate) fn evidence(&self) -> &Message {
         &self.evidence
     }
 }
 
-/// The DRBD resources of the domU; `None` if a resource is down.
+/// DRBD resources of the domU, each with its replica here, which is `None` if it is down.
 type Replicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 
 /// Whether the domU may be started here. The error is never [`Decision::Claim`].
@@ -140,16 +145,20 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     Ok(permit)
 }
 
-/// Checks everything but the answers that only count under the domU's lock.
+/// Checks everything but one thing: that the other hosts of a shared resource do not have the domU
+/// and are not starting it. Their answers on that count only under the domU's lock.
 fn check_all_but_locked_answers(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
-    let permit = check_this_host(facts);
+    let local_result = check_this_host(facts);
     // A `stop` is reported in place of any other result, unless that shows that the domU may be
     // running, or is a fault.
-    let finds_no_domu = permit.as_ref().err().is_none_or(Decision::finds_no_domu);
+    let finds_no_domu = local_result
+        .as_ref()
+        .err()
+        .is_none_or(Decision::finds_no_domu);
     if finds_no_domu && let Some(decision_by_stop) = elsewhere::stopped_on_purpose(facts) {
         return Err(decision_by_stop);
     }
-    let permit = permit?;
+    let permit = local_result?;
     if let Some(decision) = elsewhere::objection(facts).or_else(|| visit::objection(facts)) {
         return Err(decision);
     }
@@ -177,12 +186,15 @@ pub fn decide(facts: &StartFacts<'_>) -> Decision {
 /// What the domains, the state file and DRBD of this host allow.
 fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let resources = resources_of(facts.disks);
-    // A domU without a usable DRBD disk is a fault, with one exception: `start` has to take back
-    // the `stop` of a running guest, also while its volume has a snapshot.
-    let runs_on_drbd = facts.cause == StartCause::Operator
+    // A domU without a usable DRBD disk is a fault, with one exception. An operator's `start` of a
+    // running guest takes back its `stop`. That must also work while an LVM snapshot of its volume
+    // makes the disk count as unusable.
+    let is_start_of_running_guest = facts.cause == StartCause::Operator
         && !facts.domains.is_empty()
         && facts.disks.iter().any(|disk| disk.stack.is_some());
-    if let Some(why) = storage::why_unmanaged(facts.disks).filter(|_| !runs_on_drbd) {
+    if let Some(why) = storage::why_unmanaged(facts.disks)
+        && !is_start_of_running_guest
+    {
         return Err(Decision::Fault(why));
     }
     if !facts.domains.is_empty() {
@@ -227,8 +239,10 @@ fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
 
 /// Finds a proof for each resource. If any has none, the decision is to wait, with all reasons.
 fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Permit, Decision> {
-    let (mut proofs, mut evidence) = (Vec::new(), Vec::new());
-    let (mut reasons, mut all_advice) = (Vec::new(), Vec::new());
+    let mut evidence = Vec::new();
+    let mut obstacles: Vec<Note> = Vec::new();
+
+    let mut proofs = Vec::new();
     for &name in resources {
         if facts.is_already_in_read_only_use(name) {
             continue;
@@ -236,60 +250,60 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match replicas::proof(facts, name) {
             Ok(proof) => {
                 proofs.push((name.clone(), proof));
-                evidence.extend(
-                    facts
-                        .replica(name)
-                        .map(|replica| replicas::describe_proof(replica, proof)),
-                );
+                if let Some(replica) = facts.replica(name) {
+                    evidence.push(replicas::describe_proof(replica, proof));
+                }
             }
-            Err(Note { what, advice }) => {
-                reasons.push(what);
-                all_advice.extend(advice);
-            }
+            Err(obstacle) => obstacles.push(obstacle),
         }
     }
-    let mut shared = Vec::new();
+
+    let mut shared_proofs = Vec::new();
     for name in shared_resources_of(facts.disks) {
         match shared::proof(facts, name) {
             Ok(proof) => {
-                shared.push((name.clone(), proof));
-                evidence.extend(
-                    facts
-                        .replica(name)
-                        .map(|replica| shared::describe_proof(replica, proof)),
-                );
+                shared_proofs.push((name.clone(), proof));
+                if let Some(replica) = facts.replica(name) {
+                    evidence.push(shared::describe_proof(replica, proof));
+                }
             }
-            Err(Note { what, advice }) => {
-                reasons.push(what);
-                all_advice.extend(advice);
-            }
+            Err(obstacle) => obstacles.push(obstacle),
         }
     }
-    if reasons.is_empty()
-        && let Err(Note { what, advice }) = shared::check_below_one_host_disks(facts)
+
+    if obstacles.is_empty()
+        && let Err(obstacle) = shared::check_below_one_host_disks(facts)
     {
-        reasons.push(what);
-        all_advice.extend(advice);
+        obstacles.push(obstacle);
     }
-    if !reasons.is_empty() {
-        all_advice.dedup();
-        let reasons = Message::join(reasons, "; ");
-        return Err(Decision::Wait(Note::new(reasons, all_advice)));
+    if !obstacles.is_empty() {
+        return Err(Decision::Wait(join_obstacles(obstacles)));
     }
     // The permit keeps only the declarations on which a proof rests.
     let mut dead_peers = facts.dead_peers.to_vec();
     dead_peers.retain(|dead| {
         let relied_on = (dead.resource.clone(), Proof::DeclaredDeadEarlier);
-        proofs.contains(&relied_on) || shared.contains(&relied_on)
+        proofs.contains(&relied_on) || shared_proofs.contains(&relied_on)
     });
     Ok(Permit {
         cause: facts.cause,
         proofs,
-        shared_proofs: shared,
+        shared_proofs,
         dead_peers,
         doubts: facts.doubts.to_vec(),
         evidence: Message::join(evidence, "; "),
     })
+}
+
+/// One note with the reasons and the advice of all of these.
+fn join_obstacles(obstacles: Vec<Note>) -> Note {
+    let (mut reasons, mut all_advice) = (Vec::new(), Vec::new());
+    for Note { what, advice } in obstacles {
+        reasons.push(what);
+        all_advice.extend(advice);
+    }
+    all_advice.dedup();
+    Note::new(Message::join(reasons, "; "), all_advice)
 }
 
 /// Refuses if the state file has the domU on another host, or in a migration.
@@ -371,7 +385,8 @@ fn interrupted_migration_note(entry: &StateEntry) -> Note {
     Note::new(what, [Advice::recover(&entry.domu)])
 }
 
-/// The reason for [`Decision::Migrated`].
+/// The reason for [`Decision::Migrated`]. The state file has the domU on another host, and DRBD
+/// shows whether it is stopped there, or whether that host is cut off from this one.
 fn migrated_reason(
     facts: &StartFacts<'_>,
     entry: &StateEntry,
@@ -379,27 +394,16 @@ fn migrated_reason(
 ) -> NoStartReason {
     let (domu, host) = (facts.domu, &entry.host);
     let is_away = entry.state == MigrationState::Away;
-    // No other host uses a replica if each is a connected Secondary, or is a lost third host that
-    // has no disk or counts as dead.
-    let is_unused = |replica: &Replica| {
-        let file = facts.resource_config(&replica.resource);
-        let cannot_run_it = |link: &DrbdLink<'_>| {
-            let is_diskless_or_dead =
-                link.is_diskless || absent::is_declared_dead(facts, &replica.resource, link);
-            link.is_secondary()
-                || is_diskless_or_dead && link.is_trying_to_connect() && !link.may_lead_to(host)
-        };
-        replica.has_connected_peer()
-            && links(replica, file).iter().all(cannot_run_it)
-            && file.is_some_and(|file| file.describe_missing_in_kernel(replica).is_none())
-    };
-    let is_stopped = replicas.iter().all(|(_, r)| r.is_some_and(is_unused));
+    let is_stopped = replicas.iter().all(|(_, replica)| {
+        replica.is_some_and(|replica| is_unused_by_peers(facts, replica, host))
+    });
     let replicas_up = || replicas.iter().filter_map(|(_, replica)| *replica);
     let all_links: Vec<DrbdLink<'_>> = replicas_up()
         .flat_map(|replica| links(replica, facts.resource_config(&replica.resource)))
         .collect();
     let primary = all_links.iter().find(|link| link.is_primary());
-    let is_cut_off = replicas_up().count() < replicas.len()
+    let is_any_down = replicas_up().count() < replicas.len();
+    let is_cut_off = is_any_down
         || all_links
             .iter()
             .any(|link| !link.is_connected() && link.may_lead_to(host));
@@ -429,6 +433,21 @@ fn migrated_reason(
         is_healthy: !is_stopped,
         is_stopped_on_purpose: false,
     }
+}
+
+/// Whether no other host uses this resource of a domU that was sent to `host`. Each peer must be a
+/// connected Secondary, or an unreachable third host that has no disk or counts as dead.
+fn is_unused_by_peers(facts: &StartFacts<'_>, replica: &Replica, host: &HostName) -> bool {
+    let file = facts.resource_config(&replica.resource);
+    let cannot_run_domu = |link: &DrbdLink<'_>| {
+        let is_diskless_or_dead =
+            link.is_diskless || absent::is_declared_dead(facts, &replica.resource, link);
+        let is_lost_third = link.is_trying_to_connect() && !link.may_lead_to(host);
+        link.is_secondary() || (is_diskless_or_dead && is_lost_third)
+    };
+    replica.has_connected_peer()
+        && links(replica, file).iter().all(cannot_run_domu)
+        && file.is_some_and(|file| file.describe_missing_in_kernel(replica).is_none())
 }
 
 /// The reason for [`Decision::Ignored`], if another host has a disk Primary.
@@ -465,7 +484,8 @@ impl<'a> StartFacts<'a> {
     }
 
     /// The advice for a domU that has ended on the host that it was visiting. `xen-migrate start`
-    /// ends such a visit first, so if it has come this far, it could not.
+    /// ends such a visit before it asks the gate. So if an operator's start still finds the visit,
+    /// the end of the domU could not be confirmed.
     pub(super) fn how_to_start_after_end_on(&self, host: &HostName) -> Advice {
         let why = match self.cause {
             StartCause::Operator => WhyDown::UnconfirmedEndOn(host),
@@ -510,8 +530,9 @@ impl<'a> StartFacts<'a> {
         }
     }
 
-    /// Whether other guests may use this resource too: the domU only reads it, and something else
-    /// keeps it from running twice.
+    /// Whether other guests may use this resource too: the domU only reads it. Something else must
+    /// keep the domU from running twice: a resource that it writes to, or the checks for a domU on
+    /// a shared resource.
     fn may_share_read_only(&self, name: &ResourceName) -> bool {
         let written = resources_of(self.disks.iter().filter(|disk| disk.writable));
         (!written.is_empty() || self.is_shared_only()) && !written.contains(&name)
@@ -520,12 +541,12 @@ impl<'a> StartFacts<'a> {
     /// Whether the resource needs no claim, because another guest has made it Primary and this one
     /// only reads it. A claim would demote it.
     fn is_already_in_read_only_use(&self, name: &ResourceName) -> bool {
-        let Some(replica) = self
-            .replica(name)
-            .filter(|_| self.may_share_read_only(name))
-        else {
+        let Some(replica) = self.replica(name) else {
             return false;
         };
+        if !self.may_share_read_only(name) {
+            return false;
+        }
         if !replica.peer_is_primary() {
             return replica.role == Role::Primary && !self.is_primary_role_explained(name);
         }

@@ -1,5 +1,9 @@
 //! Judges the state of a shared resource: whether a domU on it may be handed over to another host,
 //! how to make it usable, and what to tell the operator about a split brain.
+//!
+//! A shared resource is Primary on two hosts, and has the disks of many domUs. So after a split
+//! brain each host, or **side**, may have the newest data of some domUs. Throughout, `file` is the
+//! resource as drbd.conf describes it.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::connect;
@@ -12,8 +16,9 @@ use crate::msg;
 
 /// Whether both this host and `other` have every write, and can go on writing.
 ///
-/// Each host notices a cut link by itself, up to ten seconds apart, and no promotion makes them
-/// agree. So both check this after the guest was suspended.
+/// Each host notices a cut link by itself, up to ten seconds apart, and both are Primary already,
+/// so there is no promotion that DRBD could refuse. So both hosts check this after the guest was
+/// suspended.
 pub(crate) fn check_handover(resource: &ResourceSnapshot, other: &HostName) -> Result<(), Message> {
     let replica = &resource.replica;
     let links = resource.links_towards(other);
@@ -73,12 +78,11 @@ fn old_data_warning(replica: &Replica) -> Option<Message> {
     let has_good_peer = links(replica, None)
         .iter()
         .any(|link| link.is_connected() && link.is_up_to_date());
-    if has_good_peer
-        || replica
-            .volumes
-            .iter()
-            .any(|volume| volume.disk.is_unusable())
-    {
+    let has_unusable_disk = replica
+        .volumes
+        .iter()
+        .any(|volume| volume.disk.is_unusable());
+    if has_good_peer || has_unusable_disk {
         None
     } else if has(Disk::Outdated) {
         Some(msg!(
@@ -157,6 +161,8 @@ impl SharedSplitBrain {
         split.into_split_brain()
     }
 
+    /// Begins without sides. Call [`Self::add_host`] for each host, and then
+    /// [`Self::into_split_brain`] to learn whether there is a split brain at all.
     pub(crate) fn new(resource: &ResourceName) -> SharedSplitBrain {
         SharedSplitBrain {
             resource: resource.clone(),
@@ -220,14 +226,15 @@ impl SharedSplitBrain {
     /// Whether two sides with guests each have data that the other lacks. DRBD finds such a split
     /// brain only when the link is back.
     fn has_diverged(&self) -> bool {
+        let has_guests = |side: &&SplitBrainSide| {
+            side.guests
+                .as_ref()
+                .is_some_and(|guests| !guests.is_empty())
+        };
         let writers: Vec<WriteReach> = self
             .sides
             .iter()
-            .filter(|side| {
-                side.guests
-                    .as_ref()
-                    .is_some_and(|guests| !guests.is_empty())
-            })
+            .filter(has_guests)
             .filter_map(|side| side.write_reach.clone())
             .collect();
         WriteReach::any_diverged(&writers)

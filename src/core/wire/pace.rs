@@ -1,4 +1,14 @@
 //! Decides for each piece of the memory stream when it may go.
+//!
+//! In a live migration, the source reads the stream from `xl`, which writes the pages in
+//! **batches**, and sends it to the target. The target confirms with **receipts** how much it has
+//! passed on to its own `xl`. Three limits apply on the source:
+//!
+//! * [`window`]: how much may be sent and not yet confirmed.
+//! * [`read_ahead`]: how much may wait in the **queue**, read from `xl` and not yet sent.
+//! * [`book_link`]: the bandwidth limit, which all migrations of a host share.
+//!
+//! Whatever is queued or on its way when the domU is suspended makes its pause longer.
 
 use crate::core::migration::stream::{CopyRound, StreamParser};
 use crate::core::wire::options::Rate;
@@ -18,7 +28,8 @@ pub(crate) const MAX_IN_FLIGHT: u64 = 6 * MIB;
 const MAX_IN_FLIGHT_FIRST_ROUND: u64 = 24 * MIB;
 
 /// How many bytes of the stream may be without a receipt. What is on its way when the domU is
-/// suspended adds to its pause, so the later rounds have less.
+/// suspended adds to its pause, so the later rounds have less. `confirmed` is the number of bytes
+/// with a receipt so far. The larger window applies only once that shows that the target reads.
 pub(crate) fn window(round: CopyRound, confirmed: u64) -> u64 {
     let is_target_reading = confirmed >= MAX_IN_FLIGHT;
     match round {
@@ -47,8 +58,12 @@ pub(crate) fn read_ahead(recent: &RecentReceipts) -> usize {
 /// the queue runs empty in the last batch of each round, while `xl` still has to write the rest.
 pub(crate) fn may_read_ahead(stream: &StreamParser) -> bool {
     let has_pages = matches!(stream.round(), CopyRound::Pages { number: 1.., .. });
-    has_pages && stream.rest_of_round().is_none()
+    let is_end_of_round_near = stream.rest_of_round().is_some();
+    has_pages && !is_end_of_round_near
 }
+
+/// Up to this size, the second round is sent at full speed.
+const SMALL_ROUND_BYTES: u64 = 16 * MIB;
 
 /// Whether the bandwidth limit holds at this point of the copy.
 ///
@@ -59,8 +74,9 @@ pub(crate) fn may_read_ahead(stream: &StreamParser) -> bool {
 pub(crate) fn is_bandwidth_limited(round: CopyRound) -> bool {
     match round {
         CopyRound::Pages { number: ..=1, .. } => true,
-        // For an idle domU this one is small, and can be the last.
-        CopyRound::Pages { number: 2, bytes } => bytes > 16 * MIB,
+        // For an idle domU the second round is small, and can be the last. So it is limited only
+        // once it has turned out to be large.
+        CopyRound::Pages { number: 2, bytes } => bytes > SMALL_ROUND_BYTES,
         CopyRound::Pages { .. } | CopyRound::AllPagesSent => false,
     }
 }

@@ -4,6 +4,8 @@
 //! With libpam-systemd that is the scope of the ssh login by which the domU arrived. systemd ends
 //! such scopes at the beginning of a shutdown, before the evacuation, and with `KillUserProcesses`
 //! at the end of the login. An HVM guest dies with its qemu.
+//!
+//! So these processes are moved to a scope of their own, which systemd stops after the evacuation.
 
 use crate::core::names::{DomuName, join};
 use crate::core::xen::Domain;
@@ -63,7 +65,8 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
 }
 
 /// The call that makes systemd create the scope. `systemd-run --scope` cannot take a process that
-/// is running already, and if it failed, `xl` would not run at all.
+/// is running already, and if it failed, `xl` would not run at all. So `busctl` calls
+/// `StartTransientUnit(name, mode, properties, further units)`.
 fn start_scope(pids: &[u32], description: &str) -> Call {
     let mut words: Vec<String> = [
         "call",
@@ -71,8 +74,10 @@ fn start_scope(pids: &[u32], description: &str) -> Call {
         "/org/freedesktop/systemd1",
         "org.freedesktop.systemd1.Manager",
         "StartTransientUnit",
+        // The D-Bus types of the four arguments.
         "ssa(sv)a(sa(sv))",
         &format!("xen-drbd-domu-{}.scope", pids[0]),
+        // The mode: fail if it conflicts with a queued job.
         "fail",
         // The number of properties. Each has its name, its type and its value.
         "3",
@@ -89,8 +94,13 @@ fn start_scope(pids: &[u32], description: &str) -> Call {
     Call::new("busctl", words).with_time_limit(Duration::from_secs(10))
 }
 
-fn array<T: ToString>(name: &str, kind: &str, values: &[T]) -> Vec<String> {
-    let mut words = vec![name.to_string(), kind.to_string(), values.len().to_string()];
+/// A property whose value is an array, as `busctl` wants it: name, type, length and elements.
+fn array<T: ToString>(name: &str, dbus_type: &str, values: &[T]) -> Vec<String> {
+    let mut words = vec![
+        name.to_string(),
+        dbus_type.to_string(),
+        values.len().to_string(),
+    ];
     words.extend(values.iter().map(T::to_string));
     words
 }

@@ -10,13 +10,14 @@ use crate::host::outlived_disks;
 use crate::{msg, xen};
 use std::time::Duration;
 
-/// How long a domain may linger. One that was powered off and is still there after this time is
-/// kept by its config (`on_poweroff = "preserve"`), or has lost its monitor.
+/// A domain that was powered off and is still there after this time is destroyed. Its config keeps
+/// it (`on_poweroff = "preserve"`), or it has lost the `xl` that monitors it.
 const POWERED_OFF_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What SIGINT or SIGTERM does while the guest shuts down, which cannot be called off.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OnSignal {
+    /// Stop waiting, and return an error.
     GiveUp,
     /// The domU is to be started again, so its end must be seen.
     KeepWaiting,
@@ -30,7 +31,10 @@ pub(crate) fn shut_down(
     timeout: Duration,
     on_signal: OnSignal,
 ) -> Result<(), Message> {
-    if shut_down_guest(context, here, timeout, on_signal)? {
+    let had_domain = shut_down_guest(context, here, timeout, on_signal)?;
+    if had_domain {
+        // Note the peers' disks that failed while the guest ran. A later start needs to know that
+        // the guest has outlived them.
         for resource in &here.replicas {
             outlived_disks::record_failed_peer_disk(
                 context.system,
@@ -44,7 +48,8 @@ pub(crate) fn shut_down(
     Ok(())
 }
 
-/// Asks the guest to shut down, and waits until its domain is gone. False: there was none.
+/// Asks the guest to shut down, and waits until its domain is gone. Returns whether the domU had a
+/// domain here.
 pub(crate) fn shut_down_guest(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -66,7 +71,8 @@ pub(crate) fn shut_down_guest(
         let domains = xen::domains(system, toolstack)?;
         match domains.iter().find(|domain| domain.name == domu.as_str()) {
             None if !is_rebooting => break,
-            // A guest that has rebooted has a new id, and has not heard the request.
+            // Ask each domain once. A guest that has rebooted has a new id, and has not heard the
+            // request.
             Some(domain) if domain.state.is_executing() && asked_id != Some(domain.id) => {
                 xen::shut_down(system, toolstack, domain.id, &domain.name)?;
                 asked_id = Some(domain.id);
@@ -96,11 +102,11 @@ pub(crate) fn shut_down_guest(
 pub(crate) fn release_disks(context: Context<'_>, here: &DomuSnapshot) -> Result<(), Message> {
     for resource in &here.replicas {
         let name = &resource.replica.resource;
-        let is_shared = here
+        let is_used_by_others = here
             .resources_used_by_others
             .iter()
-            .any(|(shared, _)| shared == name);
-        if resource.replica.role == Role::Primary && !is_shared {
+            .any(|(used, _)| used == name);
+        if resource.replica.role == Role::Primary && !is_used_by_others {
             actions::demote(context.system, name)?;
         }
     }

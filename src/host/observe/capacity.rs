@@ -1,5 +1,8 @@
 //! Finds out this host's [`StartCapacity`]: its free memory, and what each domU would need to start
 //! here. It runs `xl info`, and `xl cpupool-list` if a config names a pool.
+//!
+//! With that, other code can tell whether this host could take over the domUs of a host that dies.
+//! An **obstacle** is a reason why a domU could not start here, however much memory is free.
 
 use crate::core::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::inventory::Inventory;
@@ -26,35 +29,28 @@ type CpuPools = OnceCell<Option<Vec<String>>>;
 impl HostState {
     /// What this host can offer the domUs of its inventory, and what each would need to start here.
     pub(crate) fn capacity(&self, system: &dyn System, inventory: &Inventory) -> StartCapacity {
-        let mut domus: BTreeSet<&DomuName> = inventory
-            .configs
-            .iter()
-            .map(|config| &config.domu)
-            .collect();
-        // The inventory leaves out a config with an error, so the domUs of the lists are added.
-        for list in inventory.received_lists.values() {
-            domus.extend(list.current_records().map(|(domu, _)| domu));
-        }
+        let mut domus = known_domus(inventory);
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
         let pools = OnceCell::new();
         let mut configs = BTreeMap::new();
+        // A snapshot has its config already. For the remaining domUs it has to be looked up.
         for snapshot in &inventory.snapshots {
             if let Some(config) = snapshot.config.found() {
-                let outlook = self.boot_outlook(system, &snapshot.domu, config, &pools);
-                configs.insert(snapshot.domu.clone(), outlook);
+                let needs = self.start_needs(system, &snapshot.domu, config, &pools);
+                configs.insert(snapshot.domu.clone(), needs);
             }
             domus.remove(&snapshot.domu);
         }
         for domu in domus {
             if let (Some(config), _) = self.find_config(system, domu) {
-                let outlook = self.boot_outlook(system, domu, &config, &pools);
-                configs.insert(domu.clone(), outlook);
+                let needs = self.start_needs(system, domu, &config, &pools);
+                configs.insert(domu.clone(), needs);
             }
         }
         // Memory that cannot be seen must not count as enough.
         if let Some(Err(why)) = &memory {
-            for outlook in configs.values_mut() {
-                outlook
+            for needs in configs.values_mut() {
+                needs
                     .obstacle
                     .get_or_insert(msg!("the free memory is unknown: {}", why));
             }
@@ -69,7 +65,7 @@ impl HostState {
     }
 
     /// What a start from this config would need here, and what would be in its way.
-    fn boot_outlook(
+    fn start_needs(
         &self,
         system: &dyn System,
         domu: &DomuName,
@@ -90,25 +86,27 @@ impl HostState {
         if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
             obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
         }
+        // A disk outside DRBD prevents a failover, unless the placement allows one onto such disks.
         let mut disks = boot.disks.iter();
         let local_disk = disks.find(|disk| disk.is_local() && !disk.is_missing());
         let may_fail_over = || {
             self.placement(system, domu, Some(&config.path))
                 .may_fail_over_onto_local_disks()
         };
-        let xen = self.info.get().map_or("", |info| &info.xen_version);
+        let xen_version = self.info.get().map_or("", |info| &info.xen_version);
         let memory = config
             .settings
             .as_ref()
             .and_then(|settings| settings.memory());
         DomuStartNeeds {
-            memory: memory.map(|memory| boot.needs.memory_with_overhead(memory, xen)),
+            memory: memory.map(|memory| boot.needs.memory_with_overhead(memory, xen_version)),
             bridges: boot.bridges.clone(),
             volumes: volumes::written_shared_volumes(&boot.disks),
             obstacle: obstacle.or_else(|| self.why_no_usable_cpu(system, &boot.needs, pools)),
-            local_disk_refusal: local_disk
-                .filter(|_| !may_fail_over())
-                .map(DiskSnapshot::why_local),
+            local_disk_refusal: match local_disk {
+                Some(disk) if !may_fail_over() => Some(DiskSnapshot::why_local(disk)),
+                _ => None,
+            },
             ignores_disks: self.entry_ignores_disks(domu),
             has_qemu: boot.needs.qemu.then(|| details::has_qemu(system)),
             stays_on_its_host: why_unmanaged(&boot.disks).is_some(),
@@ -140,4 +138,18 @@ impl HostState {
         }
         None
     }
+}
+
+/// The domUs that have a config here, or are in a list that another host has sent.
+fn known_domus(inventory: &Inventory) -> BTreeSet<&DomuName> {
+    let mut domus: BTreeSet<&DomuName> = inventory
+        .configs
+        .iter()
+        .map(|config| &config.domu)
+        .collect();
+    // The inventory leaves out a config with an error, so the domUs of the lists are added.
+    for list in inventory.received_lists.values() {
+        domus.extend(list.current_records().map(|(domu, _)| domu));
+    }
+    domus
 }

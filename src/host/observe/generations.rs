@@ -1,5 +1,9 @@
-//! Reads the UUIDs by which DRBD tells generations of data apart. They are needed to compare three
-//! or more disks, and to recognise old data that a failover has left behind.
+//! Reads the UUIDs by which DRBD tells generations of data apart (`get-gi`). They have two uses:
+//!
+//! * With three or more disks, two connected ones can disagree although DRBD does not show it.
+//!   Their generations reveal that.
+//! * When a host is declared dead, the generation of its data is noted as [`AbandonedData`]. A
+//!   replica that has this generation again lacks all that was written since.
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::lifecycle::notes::AbandonedData;
@@ -25,15 +29,16 @@ impl DrbdState {
         }
     }
 
-    /// Whether the replica is to have a [`Replica::data_generation`].
+    /// Whether the replica needs a [`Replica::data_generation`], because a connected disk may
+    /// disagree with it unnoticed.
     pub(crate) fn needs_data_generation(&self, replica: &Replica) -> bool {
         self.configured_resource(&replica.resource)
             .is_some_and(|file| replica.may_have_hidden_mismatch(file))
     }
 }
 
-/// The note among `noted` whose abandoned data the replica has as its current data. No program is
-/// run unless there is a note for its resource.
+/// Checks whether the replica's current data is one of the `noted` abandoned generations, and
+/// returns that note. No program is run unless there is a note for its resource.
 pub(crate) fn find_abandoned_data<'a>(
     system: &dyn System,
     replica: &Replica,
@@ -55,14 +60,17 @@ pub(crate) fn find_abandoned_data<'a>(
         .find(|old| old.uuids.is_current_in(&volumes)))
 }
 
-/// The old data on any disk of a domU that has no domain here, by the notes of this host. What
-/// cannot be read is left for a start to report.
+/// The abandoned data on any disk of a domU that has no domain here, by the notes of this host.
+/// What cannot be read is left for a start to report.
 pub(super) fn old_data_of_domu(system: &dyn System, snapshot: &DomuSnapshot) -> Vec<AbandonedData> {
     let noted = snapshot.abandoned_data();
     let mut found = Vec::new();
     for resource in snapshot.all_replicas() {
-        let old = find_abandoned_data(system, &resource.replica, &resource.configured, noted);
-        found.extend(old.unwrap_or_default().cloned());
+        if let Ok(Some(old)) =
+            find_abandoned_data(system, &resource.replica, &resource.configured, noted)
+        {
+            found.push(old.clone());
+        }
     }
     found
 }

@@ -23,8 +23,11 @@ pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.
 pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
-    let answer = || system.run(&Call::new("hostname", ["-f"])).ok();
-    let found = in_hosts(system, host).or_else(|| Some(answer()?.stdout.trim().to_string()));
+    let ask_resolver = || {
+        let output = system.run(&Call::new("hostname", ["-f"])).ok()?;
+        Some(output.stdout.trim().to_string())
+    };
+    let found = in_hosts(system, host).or_else(ask_resolver);
     let found = found.filter(|name| name.parse::<HostName>().is_ok());
     found.unwrap_or_else(|| host.to_string())
 }
@@ -35,13 +38,16 @@ fn in_hosts(system: &dyn System, host: &HostName) -> Option<String> {
     name_in(&String::from_utf8_lossy(&hosts), host)
 }
 
-/// The first name of the first line that has this one (hosts(5)).
+/// The canonical name of `host` in the text of `/etc/hosts`: the first name in the first line that
+/// lists `host`. A line is `ADDRESS CANONICAL_NAME ALIASES...` (hosts(5)).
 fn name_in(hosts: &str, host: &HostName) -> Option<String> {
     hosts.lines().find_map(|line| {
         let line = line.split('#').next()?;
         let names: Vec<&str> = line.split_whitespace().skip(1).collect();
-        let name = names.first().filter(|_| names.contains(&host.as_str()))?;
-        Some(name.to_string())
+        if !names.contains(&host.as_str()) {
+            return None;
+        }
+        names.first().map(|name| name.to_string())
     })
 }
 

@@ -1,5 +1,8 @@
 //! Checks of what the domU itself needs: that it can migrate at all, and that the target has the
 //! memory, CPU, files and bridges for it to arrive and to reboot there.
+//!
+//! `here` is the domU on the source, and `there` is the domU on the target. A check that fails adds
+//! an [`Objection`], which prevents the migration. [`cautions`] only warns.
 
 use crate::core::advice::Advice;
 use crate::core::cpu::{CpuMismatch, Cpuid};
@@ -50,8 +53,8 @@ impl Checks<'_> {
         self.check_cached_disks();
     }
 
-    /// Checks for disks with a write cache in qemu. The source writes that only when the guest
-    /// already runs on the target.
+    /// Checks for disks with a write cache in qemu. The source flushes that cache only when the
+    /// guest already runs on the target.
     fn check_cached_disks(&mut self) {
         let here = self.here;
         if here.running_domain().is_none() {
@@ -59,14 +62,11 @@ impl Checks<'_> {
         }
         // A source with an older version does not report such disks. The config on the target shows
         // them then.
-        let of_config = || {
-            self.there?
-                .config_requirements()?
-                .needs
-                .cached_disks
-                .as_ref()
+        let from_target_config = || {
+            let requirements = self.there?.config_requirements()?;
+            requirements.needs.cached_disks.as_ref()
         };
-        let cached = here.needs.cached_disks.as_ref().or_else(of_config);
+        let cached = here.needs.cached_disks.as_ref().or_else(from_target_config);
         for path in cached.into_iter().flatten() {
             let what = msg!(
                 "qemu caches {}, so a live migration of a PV or PVH domU can corrupt it",
@@ -140,14 +140,14 @@ impl Checks<'_> {
         let what = match mismatch {
             CpuMismatch::Vendor {
                 domu: domu_vendor,
-                host,
+                host: target_vendor,
             } => {
                 msg!(
                     "{} booted on a CPU of {}, {} has {}",
                     domu,
                     domu_vendor,
                     to,
-                    host
+                    target_vendor
                 )
             }
             CpuMismatch::Features(names) | CpuMismatch::SpeculationControls(names) => {
@@ -186,13 +186,13 @@ impl Checks<'_> {
     /// with a vCPU that has no CPU to run on (`libxl__build_pre`).
     fn check_cpu_pinning(&mut self, there: &DomuSnapshot) {
         let (domu, to) = (&self.here.domu, &there.host);
-        let lowest_pinned = self.here.needs.needed_cpu_number;
+        let needed_cpu = self.here.needs.needed_cpu_number;
         let highest = there.offers.as_ref().and_then(|offers| offers.highest_cpu);
-        if highest.is_some_and(|highest| highest < lowest_pinned) {
+        if highest.is_some_and(|highest| highest < needed_cpu) {
             let what = msg!(
                 "{} is pinned to CPU {}, which {} lacks",
                 domu,
-                lowest_pinned,
+                needed_cpu,
                 to
             );
             let change = msg!("Change cpus= in the config of {}, and restart it.", domu);
@@ -227,18 +227,13 @@ impl Checks<'_> {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let Some(offers) = &there.offers else { return };
         let is_missing = |path: &&String| offers.details.files.get(*path) == Some(&false);
-        // A disk that the guest writes to has checks of its own: a new one or a copy would not do.
-        let is_no_disk = |path: &&String| {
+        for path in here.needs.files.iter().filter(is_missing) {
+            // A disk that the guest writes to has checks of its own. The advice to create or copy
+            // the file would be wrong for it.
             let mut disks = here.disks.iter();
-            !disks.any(|disk| disk.is_writable_disk() && disk.target == **path)
-        };
-        for path in here
-            .needs
-            .files
-            .iter()
-            .filter(is_missing)
-            .filter(is_no_disk)
-        {
+            if disks.any(|disk| disk.is_writable_disk() && disk.target == *path) {
+                continue;
+            }
             let what = msg!("{} has no {}", to, path);
             self.add_objection(Check::Files, what, how_to_provide(here, there, path));
         }
@@ -319,6 +314,7 @@ fn abridged_list(names: &[&str]) -> String {
     }
 }
 
+/// The advice for a file or device of the domU that the target lacks.
 fn how_to_provide(here: &DomuSnapshot, there: &DomuSnapshot, path: &str) -> Advice {
     let drive = here
         .disks
