@@ -4,7 +4,7 @@ use crate::cli::lifecycle::HistoryArgs;
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::history::{self, HistoryRecord};
 use crate::core::message::{Message, ToMessage};
-use crate::core::names::{HostName, join, unique};
+use crate::core::names::{DomuName, HostName, join, unique};
 use crate::core::similar::did_you_mean;
 use crate::core::table_cell::{Color, TableCell};
 use crate::fleet;
@@ -27,15 +27,19 @@ struct HistoryJson<'a> {
 pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
     let us = hostname::host(context.system)?;
     let text = read(context.system).map_err(|why| failed(msg!("{}: {}", PATH, why)))?;
-    let (all, damaged) = history::parse(&text);
+    let (all, damaged_lines) = history::parse(&text);
     let is_wanted =
         |record: &HistoryRecord| args.domu.as_ref().is_none_or(|domu| record.domu == *domu);
     let (mut records, others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
     // The file is not in the order of time: an entry is written when its operation ends, and the
     // migrations of `migrate ALL` overlap.
     records.sort_by_key(|record| record.time);
-    if damaged > 0 {
-        context.warn(msg!("Warning: damaged lines in {}: {}", PATH, damaged));
+    if damaged_lines > 0 {
+        context.warn(msg!(
+            "Warning: damaged lines in {}: {}",
+            PATH,
+            damaged_lines
+        ));
     }
 
     if args.json {
@@ -50,21 +54,29 @@ pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
         let mut rows = vec![header()];
         rows.extend(records.iter().map(|record| row(context, record)));
         let colors = context.console.wants_colors(args.color.when);
-        context.console.print_table(&rows, colors, true);
+        let ends_in_text = true;
+        context.console.print_table(&rows, colors, ends_in_text);
     } else if let Some(domu) = &args.domu {
         context.out(msg!("No history of {} on {}.", domu, us));
-        let known = unique(others.into_iter().map(|record| record.domu));
-        if let Some(note) = fleet::redirect_to_right_host(context, domu) {
-            context
-                .console
-                .print_with_advice(To::Out, &note.what, &note.advice, 2);
-        } else if let Some(advice) = did_you_mean(domu.as_str(), &known) {
-            context.out(advice.to_message());
-        }
+        let domus_with_history = unique(others.into_iter().map(|record| record.domu));
+        print_hint(context, domu, &domus_with_history);
     } else {
         context.out(msg!("No history on {}.", us));
     }
     Ok(Exit::Done)
+}
+
+/// Helps with a domU that has no history here: names the host on which to type the command, or else
+/// a domU with a similar name.
+fn print_hint(context: Context<'_>, domu: &DomuName, domus_with_history: &[DomuName]) {
+    if let Some(note) = fleet::redirect_to_right_host(context, domu) {
+        let indent = 2;
+        context
+            .console
+            .print_with_advice(To::Out, &note.what, &note.advice, indent);
+    } else if let Some(advice) = did_you_mean(domu.as_str(), domus_with_history) {
+        context.out(advice.to_message());
+    }
 }
 
 fn header() -> Vec<TableCell> {
@@ -96,7 +108,10 @@ fn row(context: Context<'_>, record: &HistoryRecord) -> Vec<TableCell> {
 /// The last column of a record: `dom0-alpha -> dom0-beta, by admin (sudo), 12 s: new fan`.
 fn details(record: &HistoryRecord) -> Message {
     let hosts = join(record.from.iter().chain(&record.to), " -> ");
-    let mut parts = Vec::from_iter((!hosts.is_empty()).then(|| Message::plain(hosts)));
+    let mut parts = Vec::new();
+    if !hosts.is_empty() {
+        parts.push(Message::plain(hosts));
+    }
     parts.push(msg!("by {}, {} s", record.who, record.seconds));
     parts.extend(record.pause_ms.map(progress::format_pause));
     let mut text = Message::join(parts, ", ");

@@ -16,6 +16,8 @@ use crate::status::nagios::{self, PluginOutput};
 use crate::status::{check, where_is};
 use crate::{batch, failover, standby, status};
 
+/// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's
+/// list of domUs, the standbys are brought up to date afterwards.
 pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<i32> {
     if let Some(output) = run_as_nagios_plugin(context, verb) {
         return Ok(output.print(context));
@@ -69,9 +71,12 @@ fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
         XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
         XenMigrateVerb::Init(args) => args.write,
         XenMigrateVerb::Rebalance(args) => !args.dry_run,
-        // `only_up_to_date` marks a process that `failover ALL` has started for one domU. It sends
-        // no list: `failover ALL` does that once, at its end.
-        XenMigrateVerb::Failover(args) => !args.dry_run && !args.only_up_to_date,
+        XenMigrateVerb::Failover(args) => {
+            // `failover ALL` starts a process with this option for each domU. Such a process sends
+            // no list: `failover ALL` does that once, at its end.
+            let is_part_of_failover_all = args.only_up_to_date;
+            !args.dry_run && !is_part_of_failover_all
+        }
         _ => false,
     }
 }

@@ -1,7 +1,11 @@
 //! Makes sure that the dead hosts are still silent, for a failover that has waited for its turn.
 //!
-//! Each failover of a `failover ALL` probes the dead hosts while earlier domUs are being created,
-//! and shares the result. So when its turn comes, it can usually rely on a recent probe by a later
+//! To *probe* a host is to try to reach it, from here and from the witnesses. It is *silent* if it
+//! does not respond in any way. A probe of a dead host is slow, because it ends by a timeout.
+//!
+//! `failover ALL` runs one process for each domU, called a failover here. Each of them probes the
+//! dead hosts while earlier domUs are being created, and shares the result in a file
+//! (`last_probes`). So when its turn comes, it can usually rely on a recent probe by a later
 //! failover, and need not wait for one of its own.
 //!
 //! The first probe, by `failover ALL` itself, is not shared: a single failed connection must not be
@@ -37,6 +41,7 @@ impl<'a> SharedProbes<'a> {
         let lock = system
             .lock("shared-probes", "xen-migrate failover ALL")
             .ok()?;
+        // Note which disks are Primary now, to tell them from those that a failover promotes.
         let primaries = fleet
             .here
             .replicas
@@ -84,20 +89,21 @@ impl SilenceCheck {
         fleet: &Fleet,
         drbd: &DrbdState,
     ) -> SilenceCheck {
-        // If all peers are connected, DRBD itself shows that none of them runs the domU.
-        let hosts = if plan.forced_resources.is_empty() {
+        // No resource is forced if all peers are connected. DRBD itself then shows that none of
+        // them runs the domU, so no host has to be checked.
+        let dead_hosts = if plan.forced_resources.is_empty() {
             Vec::new()
         } else {
             plan.dead_hosts.clone()
         };
-        let probed = system.now();
-        last_probes::note_silence(system, &hosts, probed);
+        let probed_at = system.now();
+        last_probes::note_silence(system, &dead_hosts, probed_at);
         SilenceCheck {
             us: fleet.here.host.clone(),
-            dead_hosts: hosts,
+            dead_hosts,
             witnesses: fleet.witnesses().into_iter().cloned().collect(),
             drbd_at_plan: drbd.clone(),
-            last_silent_at: probed,
+            last_silent_at: probed_at,
         }
     }
 
@@ -156,9 +162,11 @@ impl SilenceCheck {
     }
 
     /// Whether a disk that a failover has promoted has become StandAlone towards the host. That
-    /// shows that the host is up: one that was only cut off is Primary too, so DRBD finds a split
-    /// brain when they meet. The disks of this host's own domUs prove nothing: a migration or the
-    /// operator may have disconnected them.
+    /// shows that the host is up. A host that was only cut off is Primary too, so when the two meet
+    /// again, DRBD finds a split brain and disconnects.
+    ///
+    /// The disks that were Primary before `failover ALL` prove nothing. They belong to this host's
+    /// own domUs, and a migration or the operator may have disconnected them.
     fn has_failed_handshake(&self, system: &dyn System, now: &DrbdState, host: &HostName) -> bool {
         let is_standalone = |drbd: &DrbdState, name| {
             let mut links = drbd.absent_links(name).into_iter();
@@ -186,7 +194,9 @@ impl SilenceCheck {
 
     fn has_recent_probe(&self, system: &dyn System, host: &HostName) -> bool {
         let shared = last_probes::find(system, host).and_then(|probe| probe.last_silent_at);
-        let last = shared.map_or(self.last_silent_at, |ended| ended.max(self.last_silent_at));
+        let last = shared.map_or(self.last_silent_at, |shared| {
+            shared.max(self.last_silent_at)
+        });
         is_recent_probe(last, system.now())
     }
 }

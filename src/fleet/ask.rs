@@ -1,4 +1,12 @@
 //! Asks other hosts for their inventories, and then the hosts that their answers name.
+//!
+//! The result is a [`Fleet`]: this host's inventory, and each other host's answer or the reason why
+//! it gave none. [`ask_all`], [`ask_all_except_failed`] and [`ask_for_snapshots`] build a request
+//! and pass it to [`ask`]. [`ask_transitively`] sends it, in rounds, until no new host turns up.
+//!
+//! Asking has side effects. A host that responds is no longer declared dead, here or on the hosts
+//! that have answered. Some callers also save the others' notes of *old data*, which say that a
+//! replica of a disk is out of date.
 
 use super::{dependents, local};
 use crate::core::advice::Advice;
@@ -50,7 +58,8 @@ impl FleetRequest {
         domus: &[DomuName],
         without_key: WithoutKey,
     ) -> FleetRequest {
-        // A peer that has no config of a domU does not know its resources.
+        // The request names each domU's resources, because a peer without its config would not know
+        // them.
         let domus = domus.iter().map(|domu| {
             let resources = here.config(domu).map(|config| config.resources.clone());
             (domu.clone(), resources.unwrap_or_default())
@@ -87,8 +96,8 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
     Ok(fleet)
 }
 
-/// Asks all hosts and tiebreakers about all domUs, except the hosts that have failed to give an
-/// `earlier` answer. It saves the same as [`ask_all`].
+/// Asks all hosts and tiebreakers about all domUs, except the hosts that have failed among the
+/// `earlier` answers. It has the same side effects as [`ask_all`].
 pub(crate) fn ask_all_except_failed(
     context: Context<'_>,
     host_state: &HostState,
@@ -154,22 +163,22 @@ pub(crate) fn ask_with_optional_hosts(
     for host in hosts_that_may_have_domus(&here).iter().chain(also) {
         add_host(&mut needed, host);
     }
-    let mut first = needed.clone();
+    let mut asked_first = needed.clone();
     for host in optional_hosts {
-        add_host(&mut first, host);
+        add_host(&mut asked_first, host);
     }
-    let answers = ask_transitively(system, &here, first, request, |inventory| {
+    let answers = ask_transitively(system, &here, asked_first, request, |inventory| {
         let depended_on = hosts_that_may_have_domus(inventory);
         for host in &depended_on {
             add_host(&mut needed, host);
         }
         [depended_on, inventory.known_hosts()].concat()
     });
-    let (answers, strangers) = answers.into_iter().partition(|asked: &HostAnswer| {
+    let (answers, unrelated_hosts) = answers.into_iter().partition(|asked: &HostAnswer| {
         asked.answer.is_ok() || needed.iter().any(|host| host.same_host(&asked.host))
     });
     let mut fleet = Fleet {
-        unrelated_hosts: strangers,
+        unrelated_hosts,
         ..Fleet::new(here, answers)
     };
     note_signs_of_life(system, &mut fleet);
@@ -200,7 +209,12 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     let mut still_dead = fleet.here.dead_hosts.clone();
     still_dead.retain(|dead| !has_responded(fleet, &dead.host));
     fleet.here.dead_hosts = still_dead;
-    // The other hosts are told too. A declaration stays in their answer only if that fails.
+    report_signs_of_life_to_peers(system, fleet);
+}
+
+/// Tells each host that has answered which of the hosts that it counts as dead have responded, and
+/// removes those declarations from its answer. A declaration stays if the host cannot be told.
+fn report_signs_of_life_to_peers(system: &dyn System, fleet: &mut Fleet) {
     let mut alive = Vec::new();
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
         let declared_dead = there.dead_hosts.iter().map(|dead| &dead.host);
@@ -213,13 +227,14 @@ fn note_signs_of_life(system: &dyn System, fleet: &mut Fleet) {
     for other in &mut fleet.others {
         if let Ok(there) = &mut other.answer {
             there.dead_hosts.retain(|dead| {
-                !alive.contains(&dead.host)
-                    || !signs_of_life::report_to_peer(
+                let is_ended = alive.contains(&dead.host)
+                    && signs_of_life::report_to_peer(
                         system,
                         &fleet.here.host,
                         &other.host,
                         &dead.host,
-                    )
+                    );
+                !is_ended
             });
         }
     }
@@ -232,13 +247,13 @@ fn has_responded(fleet: &Fleet, host: &HostName) -> bool {
         || fleet.witness_that_reaches(host).is_some()
 }
 
-/// Asks `hosts`, and then those that `next` finds in each answer, until no new one is left.
+/// Asks `hosts`, and then those that `hosts_named_by` finds in each answer, until none is new.
 pub(crate) fn ask_transitively(
     system: &dyn System,
     here: &Inventory,
     mut hosts: Vec<HostName>,
     request: &FleetRequest,
-    mut next: impl FnMut(&Inventory) -> Vec<HostName>,
+    mut hosts_named_by: impl FnMut(&Inventory) -> Vec<HostName>,
 ) -> Vec<HostAnswer> {
     let this_host = &here.host;
     hosts.retain(|host| !host.same_host(this_host));
@@ -248,6 +263,7 @@ pub(crate) fn ask_transitively(
     }
     let limit = hosts.len() + MAX_FOLLOWED_HOSTS;
     let mut answers: Vec<HostAnswer> = Vec::new();
+    // Each host gets exactly one answer, so the hosts beyond `answers.len()` are yet to be asked.
     while answers.len() < hosts.len() {
         let mut round = Vec::new();
         for host in &hosts[answers.len()..] {
@@ -262,7 +278,10 @@ pub(crate) fn ask_transitively(
         }
         answers.extend(ask_round(system, &mut peers, here, &round, &request.scopes));
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|asked| &asked.answer).collect();
-        for host in inventories.iter().flat_map(|inventory| next(inventory)) {
+        for host in inventories
+            .iter()
+            .flat_map(|inventory| hosts_named_by(inventory))
+        {
             // A host that was asked by its address is known to the others by its name.
             let has_answered = inventories
                 .iter()
@@ -276,6 +295,7 @@ pub(crate) fn ask_transitively(
     answers
 }
 
+/// Asks these hosts for their inventories. Returns an answer or an error for each of them.
 fn ask_round(
     system: &dyn System,
     peers: &mut Peers,
@@ -293,8 +313,10 @@ fn ask_round(
     answers
 }
 
-/// Begins to try the other addresses of each host that a failover here could take for dead. The
-/// result has one item for each host, which is empty for the others.
+/// Begins to try the addresses that DRBD has for the hosts to which it is not connected. A failover
+/// here could take such a host for dead, although only its address for ssh is silent.
+///
+/// The result has one item for each of `hosts`. For a host that is not tried, the item is empty.
 fn probe_other_addresses<'a>(
     system: &'a dyn System,
     here: &Inventory,
@@ -311,8 +333,8 @@ fn probe_other_addresses<'a>(
     hosts.iter().map(start).collect()
 }
 
-/// Corrects the error of a host that responds at another address. It is silent only if it is so at
-/// all of them.
+/// Corrects the error of a host that responds at another address. A host counts as silent only if
+/// none of its addresses responds.
 fn with_probe_result(
     system: &dyn System,
     no_answer: NoAnswer,

@@ -1,7 +1,11 @@
 //! Notes in `/run` that a resource is Primary for a disk that is about to be attached.
 //!
-//! As long as it is Primary, no other host starts the guest, and DRBD need not agree to another
-//! promotion. A process in the background demotes it if the disk is not attached after all.
+//! The hotplug script `block-drbd` normally demotes a resource when Xen detaches its disk. But when
+//! a guest reboots, or pygrub has read its disk, the same `xl` attaches the disk again a moment
+//! later. A *reservation* keeps the resource Primary in between. So no other host can start the
+//! guest meanwhile, and no second promotion is needed, which DRBD might refuse.
+//!
+//! A process in the background demotes the resource if the disk is not attached after all.
 
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
@@ -27,7 +31,7 @@ pub(super) enum ReservedFor {
     Reboot,
     /// pygrub has read the disk. Whether the guest may start is still to be decided.
     Bootloader,
-    /// `add` is changing DRBD's options and role, and may be killed meanwhile.
+    /// `block-drbd add` is changing DRBD's options and role, and may be killed meanwhile.
     Claim,
 }
 
@@ -35,6 +39,7 @@ pub(super) enum ReservedFor {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reservation {
     pub purpose: ReservedFor,
+    /// The minor number of the DRBD device, which tells the volumes of a resource apart.
     pub minor: u32,
     pub mode: DiskAccessMode,
     /// The `xl` that is going to attach the disk. The reservation lasts while that is at work.
@@ -62,7 +67,10 @@ impl Reservation {
     pub(crate) fn is_valid(&self, system: &dyn System) -> bool {
         match self.xl {
             Some(xl) => xl.may_still_attach(system),
-            None => Moment::from(system.now()).0.abs_diff(self.since.0) < SECONDS_WITHOUT_XL,
+            None => {
+                let age_in_seconds = Moment::from(system.now()).0.abs_diff(self.since.0);
+                age_in_seconds < SECONDS_WITHOUT_XL
+            }
         }
     }
 

@@ -1,4 +1,6 @@
 //! Emits the events of `--json` that come before the migration of one domU.
+//!
+//! `context.events` is the function that prints an event. Without `--json` there is none.
 
 use crate::core::event::{Event, FailedCheck, PlannedMove, RefusedDomu};
 use crate::core::message::ToMessage;
@@ -24,7 +26,7 @@ pub(crate) fn emit_plan(
         memory_mib: source.memory_needed(),
         passed_over: vec![],
     };
-    report_plan(context, vec![planned], vec![]);
+    emit_plan_event(context, vec![planned], vec![]);
 }
 
 /// Reports that one domU can go to none of these hosts.
@@ -33,14 +35,14 @@ pub(crate) fn emit_refusal(
     domu: &DomuName,
     objections: &[(HostName, Vec<Objection>)],
 ) {
-    report_plan(context, vec![], vec![describe_refused(domu, objections)]);
+    emit_plan_event(context, vec![], vec![describe_refused(domu, objections)]);
 }
 
-fn report_plan(context: Context<'_>, moves: Vec<PlannedMove>, refused_domus: Vec<RefusedDomu>) {
+fn emit_plan_event(context: Context<'_>, moves: Vec<PlannedMove>, refused: Vec<RefusedDomu>) {
     if let Some(events) = context.events {
         events(&Event::Plan {
             moves,
-            refused: refused_domus,
+            refused,
             skipped: vec![],
             staying_domains: vec![],
             jobs: 1,
@@ -62,7 +64,7 @@ pub(crate) fn describe_refused(
     domu: &DomuName,
     objections: &[(HostName, Vec<Objection>)],
 ) -> RefusedDomu {
-    let objections = objections.iter().flat_map(|(host, list)| {
+    let failed_checks = objections.iter().flat_map(|(host, list)| {
         list.iter().map(|objection| FailedCheck {
             host: host.clone(),
             check: objection.check.to_string(),
@@ -73,6 +75,6 @@ pub(crate) fn describe_refused(
     });
     RefusedDomu {
         domu: domu.clone(),
-        objections: objections.collect(),
+        objections: failed_checks.collect(),
     }
 }

@@ -1,4 +1,11 @@
 //! The programs that DRBD runs on certain events: `handlers` in drbd.conf(5).
+//!
+//! * `fence-peer` runs when DRBD has lost a peer. Its exit code tells DRBD whether this host may go
+//!   on alone. This module gathers the facts, and [`next_step`] decides.
+//! * `after-resync-target` runs when a resync has brought the data here up to date.
+//!
+//! A *note* is a record in the Pacemaker cluster that a host's data of a resource is outdated.
+//! `fence-peer` writes one about the lost peer, and `after-resync-target` removes obsolete ones.
 
 use crate::cli::drbd_handler::DrbdEvent;
 use crate::core::drbd::{Fencing, Role};
@@ -15,6 +22,9 @@ use crate::peer::RemoteHost;
 use crate::system::{SleepEnd, To};
 use std::time::Duration;
 
+/// How long `fence-peer` waits before it checks the lost peer again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Runs a handler. DRBD decides by its exit code which host's data is used.
 pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     let name = context.environment.drbd.get("DRBD_RESOURCE");
@@ -26,15 +36,15 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     match event {
         DrbdEvent::FencePeer => match fence_peer(context, &resource) {
             Ok(exit) => exit as i32,
-            // DRBD would misread the exit code of the failure.
+            // The failure's own exit code is not used: DRBD would take it for an answer.
             Err(why) => {
                 let text = format!("{resource}: {}", why.text().english());
                 context.system.log(&text);
                 FenceExit::Unknown as i32
             }
         },
-        // DRBD is blocked until the handler ends, so there is only one attempt. `monitor` tries
-        // again later.
+        // DRBD is blocked until the handler ends, so there is only one attempt. The resource
+        // agent's `monitor` tries again later.
         DrbdEvent::AfterResyncTarget => {
             if let Err(why) = old_data::remove_obsolete_notes(context.system) {
                 let text = format!("{resource}: {}", why.english());
@@ -49,31 +59,31 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
 fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
-    let began = system.clock();
-    let mut noted = None;
+    let began_at = system.clock();
+    let mut noted_at = None;
     loop {
-        let lost = inspect(context, &us, resource, (began, noted))?;
-        let Some((peer, mut lost)) = lost else {
+        let inspected = inspect(context, &us, resource, began_at, noted_at)?;
+        let Some((peer, mut lost)) = inspected else {
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
         };
         if next_step(&lost) == FenceStep::NotePeerOutdated {
             match old_data::write_note(system, &us, &peer, resource) {
                 Ok(()) => {
-                    noted = Some(system.clock());
+                    noted_at = Some(system.clock());
                     lost.outdated_note_age = Some(Duration::ZERO);
                 }
                 Err(why) => system.log(&format!("{resource}: {}", why.english())),
             }
         }
-        // After a note, the next step is decided without another inspection. That would keep the
-        // guest waiting for ssh to a dead host.
+        // After a note, the next step is decided at once. Another inspection would keep the guest
+        // waiting for ssh to a dead host.
         if let FenceStep::Answer(exit) = next_step(&lost) {
             let text = format!("{resource}: {peer} is lost: {exit:?} ({lost:?})");
             system.log(&text);
             return Ok(exit);
         }
-        if context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted {
+        if context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted {
             return Ok(FenceExit::Unknown);
         }
     }
@@ -82,28 +92,32 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
 /// The lost peer, and what is known of it. `None`: the peer is connected. If this host is Primary
 /// and up to date, this also asks the peer to mark its data as outdated.
 ///
-/// `began` is when the handler started, and `noted` when it noted in the cluster that the peer's
-/// data is old.
+/// `began_at` is when the handler started, and `noted_at` when it noted in the cluster that the
+/// peer's data is old.
 fn inspect(
     context: Context<'_>,
     us: &HostName,
     resource: &ResourceName,
-    (began, noted): (Duration, Option<Duration>),
+    began_at: Duration,
+    noted_at: Option<Duration>,
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
-    let snapshot = drbd_state(system, us);
+    let drbd = drbd_state(system, us);
     let (Some(file), Some(replica)) = (
-        snapshot.configured_resource(resource),
-        snapshot.kernel_replica(resource),
+        drbd.configured_resource(resource),
+        drbd.kernel_replica(resource),
     ) else {
-        let why = snapshot.read_errors.join("; ");
+        let why = drbd.read_errors.join("; ");
         return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
     };
     // If DRBD does not name the peer, a resource with only one peer leaves no doubt.
-    let named = lost_host(context.environment);
-    let only = file.peers.first().filter(|_| file.peers.len() == 1);
-    let named = named.or_else(|| only?.hosts.first()?.parse().ok());
-    let peer = named.ok_or_else(|| failed(msg!("which peer of DRBD {} is lost?", resource)))?;
+    let only_peer = || match file.peers.as_slice() {
+        [only] => only.hosts.first()?.parse::<HostName>().ok(),
+        _ => None,
+    };
+    let peer = lost_host(context.environment)
+        .or_else(only_peer)
+        .ok_or_else(|| failed(msg!("which peer of DRBD {} is lost?", resource)))?;
     if is_connected_to_partner(replica, file, &peer) {
         return Ok(None);
     }
@@ -111,15 +125,14 @@ fn inspect(
     let is_up_to_date = replica.is_up_to_date();
     let remote = RemoteHost::new(system, us, &peer);
     // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be newer.
-    let state = if is_primary && is_up_to_date {
+    let peer_data = if is_primary && is_up_to_date {
         remote.outdate(resource)
     } else {
         remote.data_state(resource)
     };
-    if let Err(why) = &state {
+    if let Err(why) = &peer_data {
         system.log(&format!("{resource}: {}", why.reason()));
     }
-    // Notes do not count for a Primary: its data has been chosen since they were written.
     let is_noted_old = || {
         let notes = old_data::read_notes(system);
         match notes {
@@ -133,11 +146,12 @@ fn inspect(
         is_primary,
         is_up_to_date,
         is_suspended: file.options.fencing == Fencing::Stonith,
-        peer_data: state.ok(),
+        peer_data: peer_data.ok(),
         cluster: cluster::view_of_host(system, &peer),
+        // Notes do not count for a Primary: its data has been chosen since they were written.
         is_noted_outdated_here: !is_primary && is_noted_old(),
-        waited: now.saturating_sub(began),
-        outdated_note_age: noted.map(|at| now.saturating_sub(at)),
+        waited: now.saturating_sub(began_at),
+        outdated_note_age: noted_at.map(|at| now.saturating_sub(at)),
     };
     Ok(Some((peer, lost)))
 }

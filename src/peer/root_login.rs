@@ -8,6 +8,7 @@ use crate::system::{Call, Output, System};
 use std::time::Duration;
 
 /// Prints root's home directory, and then the settings of sshd for this very connection.
+/// `$SSH_CONNECTION` has the client's address and port, and then the server's.
 const SHOW_SETTINGS: &str = "echo \"home $HOME\"; PATH=$PATH:/usr/sbin:/sbin; \
     set -- $SSH_CONNECTION; sshd -T -C \"user=root,host=$1,addr=$1,laddr=$3,lport=$4\"";
 
@@ -15,7 +16,7 @@ const SHOW_SETTINGS: &str = "echo \"home $HOME\"; PATH=$PATH:/usr/sbin:/sbin; \
 pub(crate) struct RootLogin<'a> {
     system: &'a dyn System,
     peer: &'a HostName,
-    /// Options that replace the route of root's own config.
+    /// Options of ssh that override where root's own config connects to. Usually there are none.
     route: Vec<String>,
 }
 
@@ -36,10 +37,11 @@ impl<'a> RootLogin<'a> {
         login
     }
 
+    /// Whether a login fails because no sshd answers, as opposed to one that refuses root.
     fn leads_nowhere(&self) -> bool {
         let stderr = self.run_without_prompt("true").map(|output| output.stderr);
-        let trouble = SshFailure::of(&stderr.unwrap_or_default());
-        trouble.is_some_and(|trouble| trouble.is_silence() || trouble == SshFailure::NoSession)
+        let failure = SshFailure::of(&stderr.unwrap_or_default());
+        failure.is_some_and(|failure| failure.is_silence() || failure == SshFailure::NoSession)
     }
 
     /// The call for a shell command. ssh may ask for a password.
@@ -56,6 +58,7 @@ impl<'a> RootLogin<'a> {
     }
 
     fn call_with(&self, options: &[&str], command: &str) -> Call {
+        // No input, no terminal, and no forwarding of X11 or of the agent.
         let mut words = vec!["-n", "-T", "-x", "-a", "-l", "root"];
         words.extend(["-o", "ConnectTimeout=10"]);
         words.extend(options);

@@ -31,7 +31,13 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
         }
         super::fleet::problems(&fleet, &domus, &missing).print(context);
     }
-    Ok(match domu.map(|domu| &domu.location) {
+    Ok(exit_code(domu, &fleet))
+}
+
+/// The exit code tells a script whether the domU was found on one host. `domu` is `None` if no host
+/// that has answered knows the name.
+fn exit_code(domu: Option<&Domu<'_>>, fleet: &Fleet) -> Exit {
+    match domu.map(|domu| &domu.location) {
         _ if domu.is_some_and(Domu::is_rebooting) => Exit::Done,
         Some(Location::On(..) | Location::OnlyLeftoverDomain(_)) => Exit::Done,
         Some(Location::RunningTwice(_)) => Exit::Undecided,
@@ -41,7 +47,7 @@ pub(crate) fn run(context: Context<'_>, args: &WhereArgs) -> CommandResult {
         Some(Location::Stopped | Location::NotFound) => Exit::Failed,
         None if fleet.have_all_answered() => Exit::Usage,
         None => Exit::Unreachable,
-    })
+    }
 }
 
 /// The message for a domU that no host that answers knows. While others are silent, its name may
@@ -56,8 +62,12 @@ fn not_found_message(
     {
         return Ok(domu_not_found(context, &host_state, domu).text());
     }
-    let missing = join(fleet.unanswered_hosts().map(|(host, _)| host), ", ");
-    Ok(msg!("domU '{}' not found. It may be on {}.", domu, missing))
+    let silent_hosts = join(fleet.unanswered_hosts().map(|(host, _)| host), ", ");
+    Ok(msg!(
+        "domU '{}' not found. It may be on {}.",
+        domu,
+        silent_hosts
+    ))
 }
 
 /// The answer: `web: running on dom0-beta (home: dom0-alpha)`.

@@ -3,6 +3,15 @@
 //!
 //! All of it goes through the trait [`System`]. [`real`] is the machine itself; tests use a
 //! simulated one. Imports only `messages` and `core`.
+//!
+//! After the trait come the types of its methods. The central ones are [`Call`], a program to run
+//! with its limits, and its result, an [`Output`] or a [`CallError`]. The default methods of the
+//! trait are for simulated systems.
+//!
+//! Three methods serve a live migration. On the source, [`System::watch`] runs `xl migrate`, and
+//! [`System::send_stream`] carries its memory stream to ssh. On the target, [`System::relay`] feeds
+//! that stream to the receiving `xl`. The *transport* of a watched program is the child process
+//! that its bytes go through, such as the ssh of `xl migrate`.
 
 mod background;
 pub(crate) mod console;
@@ -48,8 +57,8 @@ pub trait System {
     /// Runs a program found through PATH, and waits until it ends or breaks its limit.
     fn run(&self, call: &Call) -> Result<Output, CallError>;
 
-    /// From now on [`System::run`] ends every program at this time of [`System::clock`] at the
-    /// latest. For a process that is killed if it answers too late.
+    /// Sets a time of [`System::clock`] at which [`System::run`] ends any program that still runs.
+    /// This is for a process that would itself be killed if it answered too late.
     fn set_program_deadline(&self, deadline: Duration) {
         let _ = deadline;
     }
@@ -79,10 +88,10 @@ pub trait System {
 
     /// Runs a long program, and reports what it does while it runs.
     ///
-    /// [`Flow::Stop`] ends it gently: `xl migrate` by ending its transport, so that xl itself
-    /// resumes the domU here; a program without a transport by SIGTERM. The limits of the call do
-    /// the same. The output is returned in each case; the only error is a program that cannot be
-    /// ended at all.
+    /// If `on_event` answers [`Flow::Stop`], or the call reaches a limit, the program is ended
+    /// gently. For `xl migrate` that means ending its transport, so that xl itself resumes the domU
+    /// here. A program without a transport gets SIGTERM. The output is returned in each case; the
+    /// only error is a program that cannot be ended at all.
     ///
     /// SIGINT and SIGTERM to this process do not end the program. They cause a
     /// [`ProgramEvent::Tick`] at once, and the caller decides whether it is safe to stop: `xl
@@ -121,8 +130,8 @@ pub trait System {
 
     /// Runs ssh between the standard streams of this process, which are those of a sending `xl`.
     /// The memory stream goes to ssh in frames, unless the options forbid compression, and within
-    /// their limit. Its totals go to standard error. SIGINT and SIGTERM end ssh. `strongest`: what
-    /// the target can unpack.
+    /// their limit. Its totals go to standard error. SIGINT and SIGTERM end ssh. `strongest` is the
+    /// strongest compression that the target can unpack.
     fn send_stream(
         &self,
         ssh: &Call,
@@ -233,9 +242,11 @@ pub trait System {
     /// Whether SIGHUP was received since the last call.
     fn take_reload_request(&self) -> bool;
 
-    /// Waits until `until` (of [`System::clock`]), until SIGINT, SIGTERM or SIGHUP is received, or
-    /// until `on_line` answers [`Flow::Stop`] to a line of the program. That is one that never ends
-    /// by itself, such as `drbdsetup events2`; it is ended with the wait. Fails if it ends earlier.
+    /// Waits until the time `until` of [`System::clock`], or until SIGINT, SIGTERM or SIGHUP.
+    ///
+    /// `call` is a program that runs meanwhile and never ends by itself, such as `drbdsetup
+    /// events2`. `on_line` gets each of its lines, and can end the wait with [`Flow::Stop`]. The
+    /// program is ended with the wait, and it is an error if it ends earlier.
     fn wait(
         &self,
         call: Option<&Call>,
@@ -359,7 +370,7 @@ pub struct Call {
     pub dies_with_parent: bool,
     /// The program changes something, so it keeps all locks of this process as long as it runs.
     /// Otherwise, if this process were killed, the next holder of the lock could look at the host
-    /// before a slow command changes it (tests/walks then finds a domU running twice).
+    /// before a slow command changes it (a domU can then run twice, as tests/walks shows).
     pub is_change: bool,
     /// [`System::watch`] only: both outputs go to this file, which is created anew (0600), so the
     /// program does not get SIGPIPE if this process dies. [`Output::stderr`] has the text, and

@@ -4,14 +4,19 @@
 //! `xl migrate` runs `sh -c "exec ssh HOST xl migrate-receive"` (`xl_migrate.c`), one process whose
 //! name becomes `ssh`, or [`SENDER_PROCESS_NAME`] if the stream passes through this program. It has
 //! other children at the same time: `libxl-save-helper`, and hotplug scripts at the end.
+//!
+//! A program is *watched* while `System::watch` runs it. Its transport shows how far a migration
+//! has come, and ending the transport cancels the migration. The functions that read `/proc` and
+//! signal processes also serve other callers.
 
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal};
 use std::ffi::CStr;
 use std::fs;
 
-/// The name of the process between xl and its ssh. It is not `xen-migrate`, because `killall
-/// xen-migrate` must leave it to that process whether it is safe to cancel.
+/// The name that this program takes when it runs between xl and its ssh. It is not `xen-migrate`,
+/// so that `killall xen-migrate` does not cut the stream. That signal then reaches only the
+/// migrating command, which decides whether it is safe to cancel.
 pub(crate) const SENDER_PROCESS_NAME: &CStr = c"xen-drbd-send";
 
 /// The transport of one watched program, once it has been found.
@@ -42,7 +47,8 @@ impl Transport {
         }
     }
 
-    /// How many bytes it has read so far, from the program and the little that the peer answers.
+    /// How many bytes the transport has read so far. Nearly all come from the watched program, and
+    /// a few are the peer's answers.
     /// `None`: there is no transport, or the kernel does not count (`CONFIG_TASK_IO_ACCOUNTING`).
     pub(crate) fn bytes_read(&self) -> Option<u64> {
         let transport = self.found.as_ref().filter(|found| found.still_exists())?;
@@ -108,14 +114,15 @@ impl Process {
     pub(crate) fn parse(line: &str) -> Option<Process> {
         let (pid, rest) = line.split_once(" (")?;
         let (name, rest) = rest.rsplit_once(") ")?;
-        // From the third field on.
         let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
+        // proc(5) numbers the fields from 1, and `fields` begins with the third.
+        let field = |number: usize| fields.get(number - 3);
         Some(Process {
             pid: pid.parse().ok()?,
             name: name.to_string(),
-            state: fields.first()?.chars().next()?,
-            parent: fields.get(1)?.parse().ok()?,
-            started: fields.get(19)?.parse().ok()?,
+            state: field(3)?.chars().next()?,
+            parent: field(4)?.parse().ok()?,
+            started: field(22)?.parse().ok()?,
         })
     }
 
@@ -135,7 +142,7 @@ impl Process {
             return;
         };
         // With a pidfd (Linux 5.3) the signal reaches exactly the process that was checked. Without
-        // one, the pid would have to be freed and used again between two lines to go wrong.
+        // one, it reaches another only if the pid is used again between the check and the kill.
         match rustix::process::pidfd_open(pid, PidfdFlags::empty()) {
             Ok(pidfd) if self.still_exists() => {
                 let _ = rustix::process::pidfd_send_signal(pidfd, signal);
@@ -149,7 +156,7 @@ impl Process {
 }
 
 /// The children of a process, zombies included. This reads all of `/proc`, because not every kernel
-/// has `/proc/PID/task/TID/children`, and that can leave one out while another ends.
+/// has `/proc/PID/task/TID/children`, and that file can miss a child while another one ends.
 fn children(parent: u32) -> Vec<Process> {
     // This saves reading `/proc` for a program such as the ssh of `reverse`, which is watched every
     // second on a host that is busy receiving.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 pub(crate) const SOCKET: &str = "/run/xenstored/socket";
 
+// The kinds of request (`enum xsd_sockmsg_type` in Xen's `xs_wire.h`).
 const READ: u32 = 2;
 const TRANSACTION_START: u32 = 6;
 const TRANSACTION_END: u32 = 7;
@@ -29,7 +30,7 @@ pub(crate) fn read(socket: &Path, keys: &[String]) -> Option<Vec<String>> {
     }
     // A value that `xenstore-read` would escape is left to that program, so that both ways give the
     // same text.
-    let is_plain = |c: char| c == ' ' || c.is_ascii_graphic() && c != '\\';
+    let is_plain = |c: char| c == ' ' || (c.is_ascii_graphic() && c != '\\');
     let all_plain = values.iter().all(|value| value.chars().all(is_plain));
     all_plain.then_some(values)
 }
@@ -40,6 +41,7 @@ pub(crate) fn write(socket: &Path, pairs: &[[String; 2]]) -> Option<()> {
     for [key, value] in pairs {
         store.ask(WRITE, &format!("{key}\0{value}"))?;
     }
+    // `T` commits the transaction.
     store.ask(TRANSACTION_END, "T\0").map(drop)
 }
 

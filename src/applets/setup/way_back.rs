@@ -1,5 +1,9 @@
 //! The second half of `setup --install`: creates the peer's key and installs it here, so that the
 //! peer can log in too. This needs a login as root on the peer without a password.
+//!
+//! The first half has given this host a login on the peer. For the way back, root runs
+//! `xen-migrate setup` on the peer, which prints a line for `authorized_keys`. That line is rebuilt
+//! from its harmless parts, added to the file here, and tested with `xen-migrate ping` on the peer.
 
 use super::{program_here, program_on_peer};
 use crate::cli::xen_migrate::{SetupArgs, addresses};
@@ -17,12 +21,13 @@ use crate::system::{System, To};
 use std::io;
 use std::path::Path;
 
-/// Why the peer cannot log in here, or may not.
+/// Why the peer cannot log in here, or why it is not known whether it can.
 enum PeerKeyError {
     /// Root could not run xen-migrate on the peer.
     PeerCommandFailed,
+    /// `authorized_keys` could not be written here.
     NotWritten(io::Error),
-    /// The line is in place, and does not work.
+    /// This line is in `authorized_keys`, but the peer still cannot log in.
     Denied(String),
 }
 
@@ -72,24 +77,27 @@ fn install_key_of_peer(
     us: &HostName,
 ) -> Result<(), PeerKeyError> {
     let (system, peer) = (context.system, &args.host);
-    let ask = |verb: &str| {
+    // Runs `xen-migrate VERB THIS_HOST` on the peer.
+    let run_on_peer = |verb: &str| {
         let output = root.run_without_prompt(&format!("{} {verb} {us}", program_on_peer(args)));
         output.ok_or(PeerKeyError::PeerCommandFailed)
     };
-    if ask("ping")?.is_success() {
+    if run_on_peer("ping")?.is_success() {
         return Ok(());
     }
     send_host_key(system, root, us);
-    let printed = ask("setup")?.stdout;
+    let printed = run_on_peer("setup")?.stdout;
     let line = printed
         .lines()
         .find_map(|line| rebuild_authorized_line(line, peer));
     let line = line.ok_or(PeerKeyError::PeerCommandFailed)?;
-    // sshd follows a symbolic link, which must stay one.
+    // The file may be a symbolic link, which sshd follows. Write to its target, to keep the link.
     let file = system.resolve(Path::new(AUTHORIZED_KEYS));
     let file = file.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string());
-    add_lines(system, &file, "", std::slice::from_ref(&line)).map_err(PeerKeyError::NotWritten)?;
-    if !ask("ping")?.is_success() {
+    let head_of_new_file = "";
+    add_lines(system, &file, head_of_new_file, std::slice::from_ref(&line))
+        .map_err(PeerKeyError::NotWritten)?;
+    if !run_on_peer("ping")?.is_success() {
         return Err(PeerKeyError::Denied(line));
     }
     let text = msg!("Key of {} installed here.", peer);
@@ -108,7 +116,8 @@ fn send_host_key(system: &dyn System, root: &RootLogin<'_>, us: &HostName) {
     }
 }
 
-/// Type and key, if they have no characters that are special to a shell or to sshd.
+/// Splits a public key, such as `ssh-ed25519 AAAA… comment`, into its type and the key itself.
+/// `None` if they have a character that may be special to a shell or to sshd.
 fn plain_key(public: &str) -> Option<(&str, &str)> {
     let mut words = public.split_whitespace();
     let (kind, key) = (words.next()?, words.next()?);
@@ -118,12 +127,15 @@ fn plain_key(public: &str) -> Option<(&str, &str)> {
 }
 
 /// Rebuilds the line that `setup` prints on the peer from its addresses, name and key, so that the
-/// peer cannot choose what its key may run here.
+/// peer cannot choose what its key may run here. `None`: this is not such a line for `peer`.
+///
+/// The line is `from="ADDRESSES",restrict,command="PROGRAM migrate2 --peer NAME" TYPE KEY COMMENT`.
 fn rebuild_authorized_line(line: &str, peer: &HostName) -> Option<String> {
     let (from, rest) = line.strip_prefix("from=\"")?.split_once('"')?;
     let from = addresses(from).ok()?;
     let (command, public) = rest.rsplit_once("\" ")?;
-    let name: HostName = command.rsplit_once(" --peer ")?.1.parse().ok()?;
+    let (_, name) = command.rsplit_once(" --peer ")?;
+    let name: HostName = name.parse().ok()?;
     let (kind, key) = plain_key(public)?;
     let program = program_here();
     name.same_host(peer).then(|| {

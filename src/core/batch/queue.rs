@@ -1,12 +1,12 @@
-//! The order of the migrations. Each target has a queue; the next migration is taken from the queue
-//! with the most memory left to copy.
+//! The order of the migrations of a command that moves several domUs. Each target has a queue; the
+//! next migration is taken from the queue with the most memory left to copy.
 //!
 //! The speed of a link is not known beforehand, but a slow one shows in a queue that stays long.
 //! The largest domU of a queue goes first, so that the last ones are small and all targets finish
 //! at about the same time (longest processing time first).
 //!
-//! Under a deadline the smallest goes first instead, which ends the most migrations in any given
-//! time.
+//! Under a deadline the smallest goes first instead, which completes the most migrations in any
+//! given time.
 //!
 //! By default there is one migration at a time to each target: if autoballoon is on, a receiving
 //! `xl` holds a lock of its host during the whole transfer. `--jobs` allows more.
@@ -16,13 +16,23 @@
 
 use std::cmp::Reverse;
 
-/// The migrations that wait and run, for each target. They are numbered by their index in the plan.
+/// One migration in a queue. These are ordered by their size first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueuedMove {
+    /// The memory to copy.
+    size: u64,
+    /// The index of the migration in the plan.
+    number: usize,
+}
+
+/// The migrations that wait and run, for each target. Targets and migrations are both known by
+/// their numbers, which count from 0.
 #[derive(Debug, Clone)]
 pub struct Queues {
-    /// For each target the (size, number) of the migrations that have not begun, the largest last.
-    waiting: Vec<Vec<(u64, usize)>>,
+    /// For each target the migrations that have not begun, the largest last.
+    waiting: Vec<Vec<QueuedMove>>,
     /// For each target the migrations that have begun.
-    running: Vec<Vec<(u64, usize)>>,
+    running: Vec<Vec<QueuedMove>>,
     /// How many migrations may run at the same time to one target.
     jobs_per_target: usize,
     /// How many may run in all.
@@ -36,12 +46,16 @@ impl Queues {
         let mut waiting = vec![Vec::new(); targets];
         for (number, (target, size)) in moves.iter().enumerate() {
             if let Some(queue) = waiting.get_mut(*target) {
-                queue.push((*size, number));
+                queue.push(QueuedMove {
+                    size: *size,
+                    number,
+                });
             }
         }
-        waiting.iter_mut().for_each(|queue| {
-            queue.sort_unstable_by_key(|(size, number)| (*size, Reverse(*number)))
-        });
+        // A queue is taken from its end. Migrations of equal size keep the order of the plan.
+        for queue in &mut waiting {
+            queue.sort_unstable_by_key(|queued| (queued.size, Reverse(queued.number)));
+        }
         let targets_in_use = waiting
             .iter()
             .filter(|queue| !queue.is_empty())
@@ -56,36 +70,40 @@ impl Queues {
         }
     }
 
-    /// Begins a migration, if one can begin now.
+    /// Begins the largest migration to the free target with the most memory left to copy, and
+    /// returns its number. `None`: no migration can begin now.
     pub fn begin_next(&mut self) -> Option<usize> {
-        let total_size = |queue: &[(u64, usize)]| queue.iter().map(|(size, _)| *size).sum::<u64>();
+        let total_size = |queue: &[QueuedMove]| queue.iter().map(|queued| queued.size).sum::<u64>();
         // A running migration counts as half done.
         let still_to_copy = |target: usize| {
             total_size(&self.waiting[target]) + total_size(&self.running[target]) / 2
         };
         let target = self
             .free_targets()
-            .max_by_key(|t| (still_to_copy(*t), Reverse(*t)))?;
+            .max_by_key(|target| (still_to_copy(*target), Reverse(*target)))?;
         let next = self.waiting[target].pop()?;
         self.running[target].push(next);
-        Some(next.1)
+        Some(next.number)
     }
 
     /// Begins the smallest migration that can begin now. One that cannot end in time would only
     /// take bandwidth, so it is held back while any waiting migration can still end in time.
-    pub(crate) fn begin_smallest(&mut self, can_end: impl Fn(usize) -> bool) -> Option<usize> {
+    pub(crate) fn begin_smallest(
+        &mut self,
+        can_end_in_time: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
         let mut candidates = Vec::new();
         for target in self.free_targets() {
             candidates.extend(self.waiting[target].iter().map(|next| (*next, target)));
         }
         let mut waiting = self.waiting.iter().flatten();
-        if !candidates.is_empty() && waiting.any(|(_, number)| can_end(*number)) {
-            candidates.retain(|((_, number), _)| can_end(*number));
+        if !candidates.is_empty() && waiting.any(|queued| can_end_in_time(queued.number)) {
+            candidates.retain(|(queued, _)| can_end_in_time(queued.number));
         }
         let (next, target) = candidates.into_iter().min()?;
         self.waiting[target].retain(|other| *other != next);
         self.running[target].push(next);
-        Some(next.1)
+        Some(next.number)
     }
 
     /// The targets for which a migration waits and may begin.
@@ -99,11 +117,11 @@ impl Queues {
     }
 
     /// Notes that a migration has ended or has copied its memory, so that the next one may begin.
-    /// It may be called twice.
+    /// A second call for the same migration does nothing.
     pub fn mark_ended(&mut self, number: usize) {
-        self.running
-            .iter_mut()
-            .for_each(|list| list.retain(|(_, n)| *n != number));
+        for running in &mut self.running {
+            running.retain(|queued| queued.number != number);
+        }
     }
 
     /// Begins no more migrations to this target.

@@ -1,15 +1,24 @@
 //! The declaration that hosts are dead, which `failover ALL` makes beside starting their domUs.
+//!
+//! Once a host is declared dead, starts no longer wait for it. The declaration is saved for each
+//! disk, and *counts* for a disk only while that disk is *ahead* of the dead host: it has begun a
+//! DRBD data generation that the host has not seen (see [`crate::core::dead_host`]).
+//!
+//! This module goes through all domUs, and collects in a [`Declaration`] which disks may be
+//! covered, what else has to be recorded, and what the operator must be told. A *survivor* is a
+//! host that has answered. "Stopped" means here that a domU was, or may have been, stopped on
+//! purpose.
 
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
-use crate::core::fleet::{DiskOnHost, Domu, DrbdLink, Fleet, Orphans};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DrbdLink, Fleet, Orphans};
 use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
-use crate::core::status_file::StateEntry;
 
 /// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Declaration {
+    /// The hosts that are declared dead.
     pub hosts: Vec<HostName>,
     /// The disks for which the declaration may count. It does for those of them that are ahead of
     /// one of the dead hosts.
@@ -57,110 +66,144 @@ impl Declaration {
         domus: &[&Domu<'_>],
         orphans: &Orphans,
     ) -> Declaration {
-        let mut declaration = Declaration::default();
-        for domu in domus {
-            let here = domu.here();
-            // Sort its disks into those that the declaration may cover, and the doubtful ones.
-            let is_stopped = orphans.counts_as_stopped_on_purpose(&domu.name);
-            let is_stopped_with_newest_data = is_stopped && is_newest_here(domu, &hosts);
-            let is_down = is_stopped || orphans.names().any(|name| *name == domu.name);
-            let disks = here.disks.iter().map(DiskOnHost::name).cloned();
-            if is_down && !is_stopped_with_newest_data {
-                declaration.possibly_stale_disks.extend(disks);
-            } else {
-                let owned = disks.clone().map(|name| (name, domu.name.clone()));
-                declaration.disk_owners.extend(owned);
-                declaration.disks.extend(disks);
-                declaration.domus.push(domu.name.clone());
-            }
-            if let Some(runner) = domu.current_host() {
-                let config = config_on(fleet, runner.host, &domu.name);
-                let is_in =
-                    |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
-                // If its home is not known, a domU belongs to the host that runs it, unless its
-                // config there is a copy that a home has sent.
-                let is_of_dead_home = match domu.home() {
-                    Some(home) => has_host(&hosts, home),
-                    None => is_in(CONFIG_COPIES_FOLDER),
-                };
-                let has_replica_on_dead_host = runner
-                    .links()
-                    .any(|link| hosts.iter().any(|host| link.leads_to(host)));
-                // The entry of a visitor names the host that it came from, also after a failed
-                // migration to another one. So an entry that is not in flight may wait for any dead
-                // host with a replica.
-                let waits_for_dead_host = |entry: &StateEntry| {
-                    has_host(&hosts, &entry.host)
-                        || has_replica_on_dead_host && !entry.state.is_in_flight()
-                };
-                // The declaration does not cover a disk that is StandAlone, so it would not help to
-                // end the migration.
-                let is_standalone_to_dead_host = runner.links().any(|link| {
-                    link.is_standalone() && hosts.iter().any(|host| link.leads_to(host))
-                });
-                if !is_standalone_to_dead_host
-                    && runner
-                        .state_entry
-                        .is_some_and(|entry| entry.is_unfinished() && waits_for_dead_host(entry))
-                {
-                    let host = runner.host.clone();
-                    declaration
-                        .interrupted_migrations
-                        .push((domu.name.clone(), host));
-                }
-                if is_of_dead_home {
-                    declaration
-                        .takeovers
-                        .push(takeover(domu, runner.host, &hosts));
-                } else if has_replica_on_dead_host
-                    && domu.home().is_none()
-                    && !domu.is_taken_over()
-                    && !is_in(BOOT_FOLDER)
-                {
-                    declaration.domus_without_autostart.push(domu.name.clone());
-                }
-            } else if is_stopped_with_newest_data && !domu.is_taken_over() {
-                let change = takeover(domu, here.host, &hosts);
-                declaration.takeovers.push(change);
-            }
-            // A stopped domU is left to its home, if that is another host that has answered.
-            let has_other_home = domu
-                .home()
-                .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
-            let absent = here.absent_hosts_not_declared_dead();
-            if is_stopped_with_newest_data && !has_other_home {
-                declaration.stopped_domus.push(domu.name.clone());
-                if absent.iter().any(|host| has_host(&hosts, host)) {
-                    declaration.possibly_stale_domus.push(domu.name.clone());
-                }
-            }
-            // Find the hosts that a start would still wait for after this declaration.
-            for host in &absent {
-                if !has_host(&hosts, host)
-                    && fleet.may_be_dead(host)
-                    && !is_declared_dead(domu, host)
-                {
-                    add_host(&mut declaration.other_absent_hosts, host);
-                }
-            }
-            for survivor in survivors_to_notify(fleet, domu, &hosts) {
-                add_host(&mut declaration.survivors_to_notify, survivor);
-            }
-            for disk in here.disks.iter().filter(|disk| disk.is_shared) {
-                let tiebreakers = disk.links.iter().filter(|link| link.is_diskless);
-                for host in tiebreakers.filter_map(DrbdLink::host) {
-                    let resource = disk.name().clone();
-                    declaration
-                        .shared_tiebreakers
-                        .push((host.clone(), resource));
-                }
-            }
-        }
-        Declaration {
+        let mut declaration = Declaration {
             hosts,
-            ..declaration
+            ..Declaration::default()
+        };
+        for domu in domus {
+            declaration.add_domu(fleet, domu, orphans);
+        }
+        declaration
+    }
+
+    /// Adds everything that follows for one domU from the death of the hosts.
+    fn add_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, orphans: &Orphans) {
+        let here = domu.here();
+        let is_stopped = orphans.counts_as_stopped_on_purpose(&domu.name);
+        let is_stopped_with_newest_data = is_stopped && is_newest_here(domu, &self.hosts);
+        let is_down = is_stopped || orphans.names().any(|name| *name == domu.name);
+        if is_down && !is_stopped_with_newest_data {
+            let disks = here.disks.iter().map(DiskOnHost::name).cloned();
+            self.possibly_stale_disks.extend(disks);
+        } else {
+            self.cover_disks_of(domu);
+        }
+
+        if let Some(runner) = domu.current_host() {
+            self.add_running_domu(fleet, domu, runner);
+        } else if is_stopped_with_newest_data && !domu.is_taken_over() {
+            self.takeovers.push(takeover(domu, here.host, &self.hosts));
+        }
+        if is_stopped_with_newest_data {
+            self.add_stopped_domu(fleet, domu);
+        }
+
+        self.add_other_absent_hosts(fleet, domu);
+        for survivor in survivors_to_notify(fleet, domu, &self.hosts) {
+            add_host(&mut self.survivors_to_notify, survivor);
+        }
+        self.add_shared_tiebreakers(here);
+    }
+
+    /// Lets the declaration cover the disks that the domU has on this host.
+    fn cover_disks_of(&mut self, domu: &Domu<'_>) {
+        for disk in &domu.here().disks {
+            self.disk_owners
+                .push((disk.name().clone(), domu.name.clone()));
+            self.disks.push(disk.name().clone());
+        }
+        self.domus.push(domu.name.clone());
+    }
+
+    /// Adds a domU that runs on the survivor `runner`, which takes it over if its home is dead.
+    fn add_running_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, runner: &DomuOnHost<'_>) {
+        if has_interrupted_migration(runner, &self.hosts) {
+            self.interrupted_migrations
+                .push((domu.name.clone(), runner.host.clone()));
+        }
+
+        let config = config_on(fleet, runner.host, &domu.name);
+        let has_config_in =
+            |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
+        // If its home is not known, a domU belongs to the host that runs it, unless its config
+        // there is a copy that a home has sent.
+        let is_of_dead_home = match domu.home() {
+            Some(home) => has_host(&self.hosts, home),
+            None => has_config_in(CONFIG_COPIES_FOLDER),
+        };
+        let may_be_of_dead_home =
+            has_replica_on_dead_host(runner, &self.hosts) && domu.home().is_none();
+        let starts_at_boot = domu.is_taken_over() || has_config_in(BOOT_FOLDER);
+        if is_of_dead_home {
+            self.takeovers
+                .push(takeover(domu, runner.host, &self.hosts));
+        } else if may_be_of_dead_home && !starts_at_boot {
+            self.domus_without_autostart.push(domu.name.clone());
         }
     }
+
+    /// Adds a stopped domU whose newest data is here. It is left to its home instead, if that is
+    /// another host that has answered.
+    fn add_stopped_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
+        let here = domu.here();
+        let has_other_home = domu
+            .home()
+            .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
+        if has_other_home {
+            return;
+        }
+        self.stopped_domus.push(domu.name.clone());
+        let absent = here.absent_hosts_not_declared_dead();
+        if absent.iter().any(|host| has_host(&self.hosts, host)) {
+            self.possibly_stale_domus.push(domu.name.clone());
+        }
+    }
+
+    /// Adds the hosts that a start of the domU would still wait for after this declaration.
+    fn add_other_absent_hosts(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
+        for host in &domu.here().absent_hosts_not_declared_dead() {
+            if !has_host(&self.hosts, host)
+                && fleet.may_be_dead(host)
+                && !is_declared_dead(domu, host)
+            {
+                add_host(&mut self.other_absent_hosts, host);
+            }
+        }
+    }
+
+    fn add_shared_tiebreakers(&mut self, here: &DomuOnHost<'_>) {
+        for disk in here.disks.iter().filter(|disk| disk.is_shared) {
+            let tiebreakers = disk.links.iter().filter(|link| link.is_diskless);
+            for host in tiebreakers.filter_map(DrbdLink::host) {
+                self.shared_tiebreakers
+                    .push((host.clone(), disk.name().clone()));
+            }
+        }
+    }
+}
+
+fn has_replica_on_dead_host(on_host: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
+    on_host
+        .links()
+        .any(|link| dead.iter().any(|host| link.leads_to(host)))
+}
+
+/// Whether the host that runs a domU has an unfinished migration of it that waits for a dead host,
+/// and that the declaration helps to end.
+fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
+    let Some(entry) = runner.state_entry else {
+        return false;
+    };
+    // The entry of a visitor names the host that it came from, also after a failed migration to
+    // another one. So an entry that is not in flight may wait for any dead host with a replica.
+    let waits_for_dead_host = has_host(dead, &entry.host)
+        || (has_replica_on_dead_host(runner, dead) && !entry.state.is_in_flight());
+    // The declaration does not cover a disk that is StandAlone, so it would not help to end the
+    // migration.
+    let is_standalone_to_dead_host = runner
+        .links()
+        .any(|link| link.is_standalone() && dead.iter().any(|host| link.leads_to(host)));
+    entry.is_unfinished() && waits_for_dead_host && !is_standalone_to_dead_host
 }
 
 /// The records that let `host` keep the domU in place of the `lost` hosts.
@@ -178,6 +221,7 @@ fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementCha
 /// lacks, and would wait for a dead host.
 fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
     let mut survivors = Vec::new();
+    // The first of the hosts is this one.
     for on_host in &domu.hosts[1..] {
         let has_other_disk = on_host
             .disks
@@ -229,19 +273,19 @@ fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> 
 /// its disks begin a new data generation, which would otherwise compete with that data.
 fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let here = domu.here();
-    let is_current = |disk: &DiskOnHost<'_>| {
+    let has_good_data = |disk: &DiskOnHost<'_>| {
         disk.replica.is_up_to_date()
             && !disk.replica.is_standalone()
             && disk
                 .configured
                 .is_some_and(|file| !file.lacks_quorum(disk.replica))
     };
-    let mut absent = here
+    let mut absent_replicas = here
         .links()
         .filter(|link| !link.is_connected() && !link.is_diskless);
     here.can_start()
         && here.sent_to().is_none()
         && !domu.is_in_migration()
-        && here.disks.iter().all(is_current)
-        && absent.all(|link| link.host().is_some_and(|host| has_host(dead, host)))
+        && here.disks.iter().all(has_good_data)
+        && absent_replicas.all(|link| link.host().is_some_and(|host| has_host(dead, host)))
 }

@@ -1,4 +1,11 @@
 //! What DRBD on this host says about a failover: whether it is possible, and what may be lost.
+//!
+//! [`permit`] and [`check_missed_writes`] can refuse the failover of a domU. The other functions
+//! word the warnings that the operator reads before confirming it.
+//!
+//! The rules depend on who asks. `failover DOMU` names the domU, and may start it from old data;
+//! its permit has the cause [`StartCause::Failover`]. Any other failover, such as `failover ALL`,
+//! needs the newest data, or the operator's consent to data that may be the newest.
 
 use super::FailoverRefusal;
 use crate::core::command::OwnCommand;
@@ -28,30 +35,42 @@ pub(super) fn permit<'a>(
     here: &DomuOnHost<'_>,
     local: &'a LocalFacts,
 ) -> Result<&'a Permit, FailoverRefusal> {
-    let permit = local.permit.as_ref().map_err(|decision| match decision {
-        // The evidence tells whether the domU runs, with nothing that needs a repair.
-        Decision::Exists(evidence) if !evidence.is_healthy => {
-            FailoverRefusal::DomainHere(evidence.evidence.to_message())
-        }
-        Decision::Ignored(evidence)
-            if evidence.is_healthy && !here.is_only_on_shared_resources() =>
-        {
-            let primary = here.links().find(|link| link.is_primary());
-            FailoverRefusal::PeerIsPrimary {
-                evidence: evidence.evidence.to_message(),
-                peer: primary.map_or("the peer".to_string(), DrbdLink::display_name),
-            }
-        }
-        decision => FailoverRefusal::NotPermitted(decision.evidence()),
-    })?;
-    // Only `failover DOMU` may start a domU from old data. `failover ALL` may not.
-    if permit.cause() != StartCause::Failover {
+    let permit = match &local.permit {
+        Ok(permit) => permit,
+        Err(decision) => return Err(refusal_for(decision, here)),
+    };
+    if !may_use_old_data(permit) {
         let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
         if let Some(disk) = disks.find(|disk| !is_good_enough(disk, local)) {
             return Err(FailoverRefusal::DataMayBeOld(disk.name().clone()));
         }
     }
     Ok(permit)
+}
+
+/// Only `failover DOMU` may start a domU from old data. `failover ALL` may not.
+fn may_use_old_data(permit: &Permit) -> bool {
+    permit.cause() == StartCause::Failover
+}
+
+/// Turns the gate's decision against a start into the refusal of the failover.
+fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
+    match decision {
+        // The domU has a domain here, which does not run under its own name.
+        Decision::Exists(found) if !found.is_healthy => {
+            FailoverRefusal::DomainHere(found.evidence.to_message())
+        }
+        // A disk is Primary on another host, and not here. That shows where the domU is, unless it
+        // is only on shared resources.
+        Decision::Ignored(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
+            let primary = here.links().find(|link| link.is_primary());
+            FailoverRefusal::PeerIsPrimary {
+                evidence: found.evidence.to_message(),
+                peer: primary.map_or("the peer".to_string(), DrbdLink::display_name),
+            }
+        }
+        decision => FailoverRefusal::NotPermitted(decision.evidence()),
+    }
 }
 
 /// Warns of writes that only another survivor may have. Only `failover DOMU` gives them up; any
@@ -65,7 +84,7 @@ pub(super) fn check_missed_writes(
         if !mismatch.has_missed_writes_on(domu.here().host) {
             continue;
         }
-        if permit.cause() != StartCause::Failover {
+        if !may_use_old_data(permit) {
             return Err(FailoverRefusal::DataMayBeOld(mismatch.resource().clone()));
         }
         warnings.push(msg!(
@@ -79,9 +98,10 @@ pub(super) fn check_missed_writes(
 
 /// Whether a failover that does not name the domU, such as `failover ALL`, may use this disk.
 fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
-    is_newest(disk, local) || local.accepts_old_data && may_be_newest(disk)
+    is_newest(disk, local) || (local.accepts_old_data && may_be_newest(disk))
 }
 
+/// Whether the disk here has the newest data, as far as this host can tell.
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
         disk.replica.is_up_to_date() || local.disks_ahead_of_absent_hosts.contains(disk.name());
@@ -106,9 +126,9 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
         warnings.extend(data_loss_warning(disk, local));
         warnings.extend(async_protocol_warning(disk));
     }
-    let mut forced = disks.filter(|disk| !is_connected_to_all(disk));
-    warnings.extend(quorum_warning(forced.clone()));
-    if forced.any(|disk| !is_newest(disk, local)) {
+    let mut disconnected = disks.filter(|disk| !is_connected_to_all(disk));
+    warnings.extend(quorum_warning(disconnected.clone()));
+    if disconnected.any(|disk| !is_newest(disk, local)) {
         warnings.push(mutual_failover_warning());
     }
     warnings
@@ -119,14 +139,16 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
 pub(crate) fn quorum_warning<'a>(
     mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
 ) -> Option<Message> {
-    disks.find(|disk| disk.configured.is_some_and(|file| file.quorum))?;
+    if !disks.any(|disk| disk.configured.is_some_and(|file| file.quorum)) {
+        return None;
+    }
     Some(msg!(
         "WARNING: with a quorum, DRBD overwrites the dead host's disks unasked\nwhen it is back. To keep its data, copy them there before DRBD connects."
     ))
 }
 
-/// The warning for the case that this host was the one that was away. The other host may have gone
-/// on without it, and may have declared it dead.
+/// The warning for the case that the host that is now dead has outlived this one earlier. It may
+/// then have gone on without this host, and may have declared it dead.
 pub(crate) fn mutual_failover_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
@@ -176,8 +198,9 @@ pub(crate) fn async_protocol_warning(disk: &DiskOnHost<'_>) -> Option<Message> {
 fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
     let (replica, name) = (disk.replica, disk.name());
     if is_connected_to_all(disk) {
-        // A Primary without a disk writes to the disk here. DRBD does not tell whether it had a
-        // disk of its own while it was disconnected.
+        // Nothing is lost, unless a connected peer's disk could not be compared with the one here.
+        // A Primary without a disk writes to the disk here, but DRBD does not tell whether it wrote
+        // to a disk of its own while it was disconnected.
         let (peer, volume) = replica.uncompared_peer_volume()?;
         return Some(msg!(
             "{} is {} on {}. Only what was written there while DRBD was\ndisconnected will be lost.",

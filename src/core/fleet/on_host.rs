@@ -1,4 +1,14 @@
 //! What one host has of one domU, whether that was read from an inventory or from a snapshot.
+//!
+//! [`DomuOnHost`] is that view, and has a [`DiskOnHost`] for each DRBD resource of the domU. A disk
+//! has a *link* to each other host of its resource. The methods answer questions from what this one
+//! host shows; in their comments, "here" and "this host" mean the host of the view.
+//!
+//! A disk is *exclusive* if no other domU may use it at the same time, so that its DRBD roles tell
+//! where the domU runs. The others are *shareable*: shared resources, and disks that are only read.
+//!
+//! The end of the file recognises the domains that an interrupted migration leaves, and adds some
+//! related questions to the snapshots themselves.
 
 use super::links::{DrbdLink, links};
 use crate::core::contact::Release;
@@ -99,10 +109,13 @@ pub enum Activity {
 impl<'a> DomuOnHost<'a> {
     /// The domU as a snapshot shows it.
     pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
-        let activity = match (&snapshot.locked_by, snapshot.active_lock_holder()) {
-            (Some(_), _) => Activity::Working,
-            (None, Some(_)) => Activity::Receiving,
-            (None, None) => Activity::Idle,
+        let activity = if snapshot.locked_by.is_some() {
+            Activity::Working
+        } else if snapshot.active_lock_holder().is_some() {
+            // Not the domU's own lock, so it is the lock of a receiver.
+            Activity::Receiving
+        } else {
+            Activity::Idle
         };
         let written = resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
         let mut read_only = resources_of(snapshot.disks.iter());
@@ -177,9 +190,10 @@ impl<'a> DomuOnHost<'a> {
     pub(super) fn mark_shareable(&mut self, read_only: &[&ResourceName]) {
         let is_written =
             |disk: &DiskOnHost<'_>| disk.is_shared || !read_only.contains(&disk.name());
-        let writes = self.disks.iter().any(is_written);
+        let writes_to_any = self.disks.iter().any(is_written);
         for disk in &mut self.disks {
-            disk.is_shareable = disk.is_shared || writes && read_only.contains(&disk.name());
+            disk.is_shareable =
+                disk.is_shared || (writes_to_any && read_only.contains(&disk.name()));
         }
     }
 
@@ -248,12 +262,13 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
-    /// See [`HostRecords::has_own_table_entry`].
+    /// Whether the table sends the domU to other hosts. An entry that names this host itself does
+    /// not count: it was copied from the table of the home.
     pub(crate) fn has_own_entry(&self) -> bool {
         self.records().has_own_table_entry()
     }
 
-    /// See [`HostRecords::home`].
+    /// The domU's home as far as this host knows: by the state file, else by the table.
     pub fn home(&self) -> Option<&'a HostName> {
         self.records().home()
     }
@@ -326,7 +341,7 @@ impl<'a> DomuOnHost<'a> {
         disks.peek().is_some() && disks.all(is_declared_dead)
     }
 
-    /// Whether neither the table nor drbd.conf names the host any more.
+    /// Whether `host` is retired: neither the table nor drbd.conf names it for the domU any more.
     pub(crate) fn is_retired(&self, host: &HostName) -> bool {
         let mut table_hosts = self.table_hosts.into_iter().flatten();
         !host.same_host(self.host)
@@ -381,7 +396,8 @@ impl<'a> DomuOnHost<'a> {
         self.exclusive_disks().flat_map(|disk| &disk.links)
     }
 
-    /// Whether no domain is here, and DRBD shows that no host is Primary.
+    /// Whether DRBD proves that the domU runs nowhere. For a domU that is only on shared resources,
+    /// this asks more than [`Self::seems_stopped_everywhere`]: all other hosts must be Secondary.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         let mut shared = self.disks.iter().filter(|disk| disk.is_shared);
         self.seems_stopped_everywhere()
@@ -389,8 +405,8 @@ impl<'a> DomuOnHost<'a> {
                 || shared.all(DiskOnHost::is_secondary_elsewhere))
     }
 
-    /// Whether the domU runs nowhere, as far as DRBD can tell. On a shared resource, another host
-    /// may have it.
+    /// Whether no domain is here, and the exclusive disks are Secondary on all hosts. A domU that
+    /// is only on shared resources may still run on another host.
     pub(crate) fn seems_stopped_everywhere(&self) -> bool {
         self.domains.is_empty()
             && !self.disks.is_empty()
@@ -418,7 +434,7 @@ impl<'a> DomuOnHost<'a> {
 }
 
 impl<'a> DiskOnHost<'a> {
-    pub fn new(replica: &'a Replica, file: Option<&'a ResourceConfig>) -> DiskOnHost<'a> {
+    pub fn new(replica: &'a Replica, configured: Option<&'a ResourceConfig>) -> DiskOnHost<'a> {
         DiskOnHost {
             replica,
             used_by: None,
@@ -429,8 +445,8 @@ impl<'a> DiskOnHost<'a> {
             is_shareable: false,
             is_shared: false,
             guests_while_disconnected: None,
-            configured: file,
-            links: links(replica, file),
+            configured,
+            links: links(replica, configured),
         }
     }
 
@@ -470,9 +486,9 @@ impl<'a> DiskOnHost<'a> {
     pub(crate) fn has_failed(&self) -> bool {
         let volumes = self.configured.iter().flat_map(|file| &file.volumes);
         let without_disk = volumes.filter(|volume| volume.disk == NO_DISK);
-        let clients: Vec<u32> = without_disk.map(|volume| volume.number).collect();
+        let diskless_on_purpose: Vec<u32> = without_disk.map(|volume| volume.number).collect();
         let mut volumes = self.replica.volumes.iter();
-        volumes.any(|volume| volume.disk.is_lost() && !clients.contains(&volume.number))
+        volumes.any(|volume| volume.disk.is_lost() && !diskless_on_purpose.contains(&volume.number))
     }
 
     /// Whether a volume has no disk here on purpose, and no connected host has a good one for it.
@@ -480,12 +496,13 @@ impl<'a> DiskOnHost<'a> {
         let connected = self.links.iter().filter(|link| link.is_connected());
         let peers = connected.filter_map(|link| link.peer);
         let peer_volumes = peers.flat_map(|peer| &peer.volumes);
-        let good: Vec<u32> = peer_volumes
+        let up_to_date_on_peers: Vec<u32> = peer_volumes
             .filter(|volume| volume.disk == Disk::UpToDate)
             .map(|volume| volume.number)
             .collect();
         let mut volumes = self.configured.iter().flat_map(|file| &file.volumes);
-        volumes.any(|volume| volume.disk == NO_DISK && !good.contains(&volume.number))
+        volumes
+            .any(|volume| volume.disk == NO_DISK && !up_to_date_on_peers.contains(&volume.number))
     }
 
     /// Whether this host is Primary, and its writes wait or fail because too few hosts are
@@ -497,9 +514,12 @@ impl<'a> DiskOnHost<'a> {
                 || volumes.any(|volume| volume.quorum == Some(false)))
     }
 
-    /// Why DRBD holds back what is read and written here.
+    /// Why DRBD holds back what is read and written here. `None` also if this host is not Primary.
     pub(super) fn suspension(&self) -> Option<&'a Suspension> {
-        self.replica.suspended.first().filter(|_| self.is_primary())
+        if !self.is_primary() {
+            return None;
+        }
+        self.replica.suspended.first()
     }
 
     /// The link to the second of two hosts that have every write, if there are two. The first is

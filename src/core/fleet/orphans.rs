@@ -1,5 +1,15 @@
 //! Finds the domUs that are down after a host's death, and the host on which each can start. This
 //! is the plan of `failover ALL`, and of its rehearsal.
+//!
+//! [`Orphans::of`] puts each such domU into one field of [`Orphans`], by asking in this order:
+//!
+//! 1. Should it run? It may have been removed, or stopped on purpose.
+//! 2. May it be running on another host that does not answer?
+//! 3. Does a host that answers want it to run? If its home has not answered and no other host wants
+//!    it, the *lists* decide, which the absent hosts sent to their standbys earlier.
+//! 4. Would the gate of the best host for it refuse the start?
+//!
+//! The rest of the file has the questions that this asks of a [`Domu`], its hosts and its disks.
 
 use super::hosts::{AnswerStatus, Fleet};
 use super::links::DrbdLink;
@@ -7,6 +17,7 @@ use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost, has_never_run, is_migrated_away_domain};
 use crate::core::advice::Note;
 use crate::core::drbd::{Disk, ResourceConfig};
+use crate::core::inventory::Inventory;
 use crate::core::lifecycle::notes::StopMark;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, add_host, has_host};
@@ -20,7 +31,8 @@ use std::collections::BTreeSet;
 /// The domUs that share a disk or a migration with a dead host, and run on no host that answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Orphans {
-    /// The domUs that may have run there, and then those that a host waits to start.
+    /// The domUs to start: first those that may have run on a dead host, and then those that
+    /// `xen-drbd-auto` on a survivor waits to start.
     pub to_start: Vec<Orphan>,
     /// The domUs whose home answers and does not wait to start them. They may have been stopped on
     /// purpose.
@@ -29,8 +41,8 @@ pub(crate) struct Orphans {
     pub maybe_running_elsewhere: Vec<(DomuName, Vec<HostName>)>,
     /// The domUs that `xen-migrate stop` has stopped, and that are therefore meant to be down.
     pub kept_off: Vec<(DomuName, StopMark)>,
-    /// The domUs that may have been stopped on purpose: a host cannot read their mark, for this
-    /// reason.
+    /// The domUs that may have been stopped on purpose, because a host cannot read their mark. Each
+    /// comes with the error.
     pub maybe_kept_off: Vec<(Orphan, Message)>,
     /// The domUs that are not started, because of the lists of the dead hosts or because the gate
     /// refuses.
@@ -47,8 +59,8 @@ pub struct Orphan {
     /// The best host that has its config and its disks. One with UpToDate disks is preferred, and
     /// after that its home. `None`: no host that answers has both.
     pub start_on: Option<HostName>,
-    /// The state of its disk there, if its last writes may be missing. It can be UpToDate: see
-    /// [`DiskOnHost::may_have_stale_data`].
+    /// `None` if that host has the newest data. Otherwise the state of a disk there whose last
+    /// writes may be missing. Even that can be UpToDate: see [`DiskOnHost::may_have_stale_data`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
 }
@@ -62,12 +74,13 @@ impl Orphans {
     ) -> Orphans {
         let is_dead = |host: &HostName| has_host(dead, host);
         let mut orphans = Orphans::default();
-        let mut awaited = Vec::new();
+        // These are added last, so that they start after the others.
+        let mut awaiting_autostart = Vec::new();
         for domu in domus {
             if !dead.iter().any(|host| domu.depends_on(host)) || domu.is_alive_without(dead) {
                 continue;
             }
-            // First the domUs that should not run, or may not.
+            // First the domUs that are not meant to run, or perhaps not.
             if let Some(reason) = domu.skip_reason_if_removed() {
                 orphans.skipped.push((domu.to_orphan(), reason));
                 continue;
@@ -87,7 +100,7 @@ impl Orphans {
             let mut other_possible_hosts = domu.possible_unseen_hosts();
             other_possible_hosts.retain(|host| !is_dead(host));
             let entry_names_dead_host = domu.state_entries().any(|entry| is_dead(&entry.host));
-            let home = domu.hosts.iter().find(|on_host| on_host.is_home());
+            let has_home_answered = domu.hosts.iter().any(DomuOnHost::is_home);
             // The others are sorted by where they were last, and by who wants them to run.
             if let Location::ByStateFile(host) = domu.location
                 && !is_dead(host)
@@ -98,10 +111,10 @@ impl Orphans {
                     .push((domu.name.clone(), hosts));
             } else if entry_names_dead_host {
                 orphans.add_wanted(domu);
-            } else if home.is_none() {
+            } else if !has_home_answered {
                 orphans.add_with_absent_home(domu);
             } else if domu.awaits_autostart() {
-                awaited.push(domu);
+                awaiting_autostart.push(domu);
             } else if other_possible_hosts.is_empty() && domu.was_kept_by_dead_host() {
                 orphans.add_wanted(domu);
             } else if other_possible_hosts.is_empty() {
@@ -112,7 +125,7 @@ impl Orphans {
                     .push((domu.name.clone(), other_possible_hosts));
             }
         }
-        for domu in awaited {
+        for domu in awaiting_autostart {
             orphans.add_if_permitted(domu);
         }
         orphans
@@ -123,9 +136,9 @@ impl Orphans {
     fn add_with_absent_home(&mut self, domu: &Domu<'_>) {
         let orphan = domu.to_orphan();
         let mut hosts = domu.hosts.iter();
-        let is_wanted_here = domu.placement.keeper != Keeper::Home
+        let is_wanted_by_survivor = domu.placement.keeper != Keeper::Home
             || hosts.any(|on_host| on_host.awaits_autostart || on_host.has_config_for_boot);
-        if is_wanted_here {
+        if is_wanted_by_survivor {
             return self.add_wanted(domu);
         }
         match domu.failover_selection(orphan.start_on.as_ref()) {
@@ -207,7 +220,7 @@ impl Fleet {
         {
             let running = list
                 .current_records()
-                .filter(|(_, list_item)| list_item.should_run);
+                .filter(|(_, listed)| listed.should_run);
             wanted.extend(running.map(|(domu, _)| domu));
         }
         let mut domus = self.domus_named(wanted);
@@ -251,19 +264,7 @@ impl Domu<'_> {
         let Some(config) = inventory.config(&self.name) else {
             return Selection::DecideByLocalConfig;
         };
-        let mut absent = Vec::new();
-        for link in on_host.links().filter(|link| !link.is_diskless) {
-            // A `floating` peer can be any host.
-            let unnamed = inventory
-                .received_lists
-                .keys()
-                .filter(|_| link.hosts.is_empty());
-            for host in link.hosts.iter().chain(unnamed) {
-                if self.reach(host) != AnswerStatus::Answered {
-                    add_host(&mut absent, host);
-                }
-            }
-        }
+        let absent = self.absent_replica_hosts(on_host, inventory);
         let resources: Vec<_> = config.all_resources().cloned().collect();
         let mut own_resources = config.resources.clone();
         own_resources.retain(|name| !config.read_only.contains(name));
@@ -274,6 +275,29 @@ impl Domu<'_> {
             lists: &inventory.received_lists,
             absent_hosts: &absent,
         })
+    }
+
+    /// The hosts that have not answered, among those with which `on_host` mirrors the domU's disks.
+    /// `inventory` is that of the same host.
+    fn absent_replica_hosts(
+        &self,
+        on_host: &DomuOnHost<'_>,
+        inventory: &Inventory,
+    ) -> Vec<HostName> {
+        let mut absent = Vec::new();
+        for link in on_host.links().filter(|link| !link.is_diskless) {
+            let mut candidates: Vec<&HostName> = link.hosts.iter().collect();
+            // drbd.conf does not name a `floating` peer, so it can be any sender of a list.
+            if candidates.is_empty() {
+                candidates.extend(inventory.received_lists.keys());
+            }
+            for host in candidates {
+                if self.reach(host) != AnswerStatus::Answered {
+                    add_host(&mut absent, host);
+                }
+            }
+        }
+        absent
     }
 
     /// The reason to skip the domU if its config on a host lacks disks that, according to the
@@ -305,7 +329,7 @@ impl Domu<'_> {
         if !self.is_kept_off() || is_claimed {
             return None;
         }
-        match self.failover_selection(None) {
+        match self.failover_selection(Some(self.here().host)) {
             Selection::Skip(reason @ (SkipReason::Removed(_) | SkipReason::DisksOf(_))) => {
                 Some(reason)
             }
@@ -321,7 +345,7 @@ impl Domu<'_> {
         lists.any(|(host, list)| {
             let is_kept = list
                 .current_record(&self.name)
-                .is_some_and(|list_item| list_item.should_run);
+                .is_some_and(|listed| listed.should_run);
             is_kept && list.is_kept_current && self.reach(host) != AnswerStatus::Answered
         })
     }
@@ -349,14 +373,14 @@ impl Domu<'_> {
     /// Whether the domU would be among the [`Orphans`] if the lost peer of a `floating` resource
     /// were a dead host.
     pub(crate) fn may_be_orphan_of(&self, dead: &[HostName]) -> bool {
-        let has_lost_unnamed = |disk: &DiskOnHost<'_>| {
+        let has_lost_floating_peer = |disk: &DiskOnHost<'_>| {
             disk.configured.is_some_and(ResourceConfig::is_floating)
                 && !disk.links.iter().all(DrbdLink::is_connected)
         };
         let with_config = self.hosts.iter().filter(|on_host| on_host.has_config);
         with_config
             .flat_map(|on_host| &on_host.disks)
-            .any(has_lost_unnamed)
+            .any(has_lost_floating_peer)
             && !dead.iter().any(|host| self.depends_on(host))
             && !self.is_alive_without(dead)
             && !self.is_kept_off()
@@ -371,12 +395,15 @@ impl Domu<'_> {
             return host.as_ref().is_none_or(|host| !has_host(dead, host));
         }
         self.hosts.iter().any(|on_host| {
-            let entry = on_host
+            let entry_with_dead_host = on_host
                 .state_entry
                 .filter(|entry| has_host(dead, &entry.host));
+            // A migration can leave two kinds of domain that cannot go on: one that has not fully
+            // arrived, and one that was already sent to a dead host.
             on_host.domains.iter().any(|named| {
-                !has_never_run(&self.name, named.domain)
-                    && !entry.is_some_and(|entry| is_migrated_away_domain(named.domain, entry))
+                let is_migrated_away = entry_with_dead_host
+                    .is_some_and(|entry| is_migrated_away_domain(named.domain, entry));
+                !has_never_run(&self.name, named.domain) && !is_migrated_away
             })
         })
     }
@@ -415,7 +442,7 @@ impl DomuOnHost<'_> {
             let volumes = &disk.replica.volumes;
             // A start does not promote a shared resource, and is refused during its split brain.
             let is_ready = disk.replica.is_up()
-                && (!disk.is_shared || disk.is_primary() && !disk.replica.is_standalone());
+                && (!disk.is_shared || (disk.is_primary() && !disk.replica.is_standalone()));
             is_ready && !volumes.iter().any(|volume| volume.disk.is_unusable())
         };
         self.has_config

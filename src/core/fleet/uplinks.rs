@@ -1,4 +1,6 @@
 //! Finds the bridges of a domU that have lost their uplink, by comparing what its hosts show.
+//!
+//! An *uplink* is the port that connects a bridge to the network outside its host.
 
 use super::location::Domu;
 use super::on_host::DomuOnHost;
@@ -6,7 +8,7 @@ use super::problem::Problem;
 use crate::core::network::{self, Bridges, LostUplink};
 
 impl<'a> Domu<'a> {
-    /// The bridges among `used` on which the domU has no uplink on that host.
+    /// The bridges among `used` that have lost their uplink on the host of `on_host`.
     pub(crate) fn lost_uplinks(
         &self,
         on_host: &DomuOnHost<'a>,
@@ -17,22 +19,22 @@ impl<'a> Domu<'a> {
         };
         // Compare only with the hosts that have a part of the domU. On any other, a bridge of the
         // same name may be unrelated.
-        let standbys = self
+        let hosts_of_domu = self
             .hosts
             .iter()
             .filter(|other| other.has_more_than_table_entry());
-        let others: Vec<&Bridges> = standbys.filter_map(|other| other.bridges).collect();
+        let others: Vec<&Bridges> = hosts_of_domu.filter_map(|other| other.bridges).collect();
         network::lost_uplinks(used, bridges, &others)
     }
 
     /// The problems of a running domU whose bridges have lost their uplink.
     pub(super) fn uplink_problems(&self, on_host: &DomuOnHost<'a>) -> Vec<Problem> {
-        let Some(snapshot) = on_host
-            .snapshot
-            .filter(|_| on_host.running_domain().is_some())
-        else {
+        let Some(snapshot) = on_host.snapshot else {
             return Vec::new();
         };
+        if on_host.running_domain().is_none() {
+            return Vec::new();
+        }
         let used = snapshot.bridges_used.iter().as_slice();
         let lost = self.lost_uplinks(on_host, used);
         let is_cut_off = lost.len() == used.len();

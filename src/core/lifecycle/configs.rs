@@ -1,4 +1,9 @@
 //! Compares the configs of a domU on two hosts, and decides what brings a peer up to date.
+//!
+//! A peer has either a *copy*, which the home has sent and may replace, or a file that the operator
+//! has put there, which only `check --replace-config` replaces. [`needed_update`] decides what
+//! `check --sync` does about either. The functions before it find what a config lacks or how two
+//! differ, and those after it word the advice. Each [`DomuSnapshot`] stands for one host.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -13,7 +18,7 @@ use crate::msg;
 
 /// By how many MiB a domain may differ from its config. `xl list` shows a few MiB more than the
 /// config has, for the video memory and the like.
-const MEMORY_TOLERANCE: u64 = 32;
+const MEMORY_TOLERANCE_MIB: u64 = 32;
 
 /// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
 /// can be read. An older version tells only whether the bytes are the same.
@@ -23,8 +28,15 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
         return None;
     }
     match (&first.settings, &second.settings) {
-        (Some(first), Some(second)) if one.toolstack == other.toolstack => (first != second)
-            .then(|| describe_differences((&one.host, first), (&other.host, second))),
+        (Some(first), Some(second)) if one.toolstack == other.toolstack => {
+            if first == second {
+                return None;
+            }
+            Some(describe_differences(
+                (&one.host, first),
+                (&other.host, second),
+            ))
+        }
         _ => Some(msg!(
             "compare {} on {} with {} on {}",
             first.path,
@@ -44,25 +56,22 @@ fn readable_config(host: &DomuSnapshot) -> Option<&ConfigSnapshot> {
 /// The disks in a host's config. An older version shows them only while it has no domain.
 pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
     match host.config_requirements() {
-        Some(boot) => Some(&boot.disks),
-        None => host
-            .disks
-            .known()
-            .filter(|_| host.domains.is_empty())
-            .map(Vec::as_slice),
+        Some(requirements) => Some(&requirements.disks),
+        None if host.domains.is_empty() => host.disks.known().map(Vec::as_slice),
+        None => None,
     }
 }
 
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
-/// that config it would run without them, or on their predecessors.
+/// that config it would run without them, or on the older disks that they have replaced.
 pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<String> {
-    let has = |name: &ResourceName| {
+    let is_on_target = |name: &ResourceName| {
         let mut disks = target.disks.iter();
         disks.any(|disk| disk.resource.as_ref() == Some(name))
     };
     let used = source.disks.iter().filter_map(|d| d.resource.as_ref());
     let mut missing: Vec<String> = used
-        .filter(|name| !has(name))
+        .filter(|name| !is_on_target(name))
         .map(ToString::to_string)
         .collect();
     for disk in missing_shared_disks(source, target) {
@@ -71,6 +80,8 @@ pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec
     missing
 }
 
+/// The disks on shared resources that the domU writes to on `source`, and that the config on
+/// `target` lacks.
 fn missing_shared_disks<'a>(
     source: &'a DomuSnapshot,
     target: &DomuSnapshot,
@@ -124,8 +135,10 @@ pub(crate) fn lost_at_next_start(
         lost.push(msg!("a network card on {}", join(bridges, ", ")));
     }
     let memory = running_domain.domain.memory;
-    if let Some(less) = settings.memory().filter(|m| m + MEMORY_TOLERANCE < memory) {
-        lost.push(msg!("{} MiB instead of {}", memory, less));
+    if let Some(configured) = settings.memory()
+        && configured + MEMORY_TOLERANCE_MIB < memory
+    {
+        lost.push(msg!("{} MiB instead of {}", memory, configured));
     }
     (!lost.is_empty()).then(|| Message::join(lost, ", "))
 }
@@ -146,7 +159,7 @@ pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot)
 /// What `check --sync` does about the config on a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConfigUpdate {
-    /// The peer has no config, or a copy that is not the file here.
+    /// The peer has no config, or a copy that differs from the file here. The config is sent.
     Copy,
     /// The peer has a file of the operator that differs. The config is sent, and waits there for
     /// `check --replace-config`.
@@ -163,6 +176,7 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
     if has_other_disks_in_copy(here, there) {
         return None;
     }
+    // Only the home offers or hides a config, and only on a peer whose release can do that.
     if !here.is_at_home() || !there.capabilities().supports(Ability::Lifecycle) {
         return None;
     }
@@ -173,10 +187,10 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
         return is_unused.then_some(ConfigUpdate::Hide);
     }
     let config_here = readable_config(here).filter(|config_here| !config_here.is_copy())?;
-    // `xm` would run the file as a program.
-    let is_xl = [here.toolstack, there.toolstack] == [Toolstack::Xl; 2];
+    // A config is offered only between `xl` hosts, because `xm` would run the file as a program.
+    let both_use_xl = [here.toolstack, there.toolstack] == [Toolstack::Xl; 2];
     let is_wrong = config_there.read_error.is_some() || difference(here, there).is_some();
-    if is_xl && is_wrong && !has_received(there, config_here) {
+    if both_use_xl && is_wrong && !has_received(there, config_here) {
         return Some(ConfigUpdate::Offer);
     }
     None
@@ -195,7 +209,7 @@ pub(crate) fn advice_to_compare_configs() -> Advice {
     ))
 }
 
-/// The next step to make two files of the operator the same.
+/// The next step to make the configs on two hosts the same, when neither is a copy.
 pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice {
     let (home, peer) = if one.is_at_home() {
         (one, other)

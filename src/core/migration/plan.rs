@@ -1,5 +1,9 @@
-//! The steps of a migration, up to the migration itself.
-//! [`outcome`](crate::core::migration::outcome) decides the steps after it.
+//! Plans the steps of a live migration, up to and including the one that sends the domU.
+//! [`outcome`](crate::core::migration::outcome) decides the steps after that.
+//!
+//! `here` is the source and `there` the target. The steps write both state files, let DRBD have two
+//! Primaries, and see to it that the target is promoted. Who promotes a disk depends on its
+//! [`Promoter`], and on whether `migrate2`, this program's end on the target, receives the domU.
 
 use crate::core::action::{Action, ReceiveChecks, Step};
 use crate::core::contact::Ability;
@@ -13,8 +17,9 @@ use crate::core::xen::Toolstack;
 /// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
 ///
 /// The order matters: the state files on both hosts come first, so that after a crash at any later
-/// point `recover` knows of the migration. Then the target gets its options, because with fencing
-/// it cannot be promoted after the link was cut, and then the source.
+/// point `recover` knows of the migration. Then come DRBD's options (two Primaries, and fencing).
+/// The target gets them before the source: once it has fencing, it cannot be promoted if the link
+/// is cut.
 ///
 /// migrate2 promotes `phy:` disks on the target as late as possible ([`ReceiveChecks`]). A
 /// migration that does not use migrate2 promotes them now.
@@ -31,54 +36,26 @@ pub(crate) fn plan(
     let mut steps = vec![Step::here(Action::WriteStateEntry(leaving))];
     let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.own_transport;
     // The resources that a step promotes before the transfer: none if migrate2 does it later.
-    let mut promoted_now = resources_with(here, |disk| disk.promoter == Promoter::Nobody);
-    promoted_now.retain(|_| !uses_migrate2);
+    let promoted_now = if uses_migrate2 {
+        Vec::new()
+    } else {
+        resources_with(here, |disk| disk.promoter == Promoter::Nobody)
+    };
     if let Some(there) = there {
-        // The target allows two Primaries for the resources that need it here, and for those
-        // that need it only there. Resources that only its config names, and the running domU does
-        // not have, are left alone.
-        let needs_dual_primary = |r: &ResourceSnapshot| {
-            let name = &r.replica.resource;
-            dual_primary_here.contains(name)
-                || here.replica(name).is_some() && needs_migration_options(r, there.major_version)
-        };
-        let dual_primary_there = there.resources_where(needs_dual_primary);
-        // The target promotes only what its config or its state file names. So its entry also gets
-        // the resources to promote that its config lacks.
-        let configured = resources_of(&there.disks);
-        let expected = there.resources_where(|r| {
-            let name = &r.replica.resource;
-            needs_dual_primary(r) || promoted_now.contains(name) && !configured.contains(&name)
-        });
-        steps.push(Step::there(Action::ExpectIncoming {
-            dual_primary_resources: expected,
-            home: migration.home.clone().or_else(|| Some(here.host.clone())),
-        }));
-        let allow = dual_primary_there
-            .into_iter()
-            .map(Action::AllowTwoPrimaries);
-        steps.extend(allow.map(Step::there));
+        steps.extend(steps_to_prepare_target(
+            here,
+            there,
+            migration,
+            &dual_primary_here,
+            &promoted_now,
+        ));
     }
     let allow = dual_primary_here.into_iter().map(Action::AllowTwoPrimaries);
     steps.extend(allow.map(Step::here));
     let mut checks = ReceiveChecks::default();
     if let Some(there) = there {
         if uses_migrate2 {
-            // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5),
-            // `auto-promote`). It would promote the others by itself, but then also demote them at
-            // each reboot.
-            let is_promoted =
-                |disk: &DiskSnapshot| disk.promoter != Promoter::AutoPromote || disk.writable;
-            let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::HotplugScript;
-            checks = ReceiveChecks {
-                to_promote: resources_with(here, |disk| is_promoted(disk) && is_phy(disk)),
-                must_be_primary: resources_with(here, is_promoted),
-                shared_resources: here.shared_resources().into_iter().cloned().collect(),
-            };
-            // An older target does not know `shared`, so it checks those resources like the others.
-            if !there.capabilities().supports(Ability::SharedDisks) {
-                checks.must_be_primary.append(&mut checks.shared_resources);
-            }
+            checks = receive_checks(here, there);
         } else {
             let promote = promoted_now.into_iter().map(Action::Promote);
             steps.extend(promote.map(Step::there));
@@ -86,6 +63,60 @@ pub(crate) fn plan(
     }
     steps.push(Step::here(Action::SendDomu(checks)));
     steps
+}
+
+/// The steps that write the target's state file, and then allow two Primaries there.
+fn steps_to_prepare_target(
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    migration: &Migration,
+    dual_primary_here: &[ResourceName],
+    promoted_now: &[ResourceName],
+) -> Vec<Step> {
+    // The target allows two Primaries for the resources that need it here, and for those that need
+    // it only there. Resources that only its config names, and the running domU does not have, are
+    // left alone.
+    let needs_dual_primary = |resource: &ResourceSnapshot| {
+        let name = &resource.replica.resource;
+        let is_used_by_domu = here.replica(name).is_some();
+        dual_primary_here.contains(name)
+            || (is_used_by_domu && needs_migration_options(resource, there.major_version))
+    };
+    let dual_primary_there = there.resources_where(needs_dual_primary);
+    // The target promotes only what its config or its state file names. So its entry also gets the
+    // resources to promote that its config lacks.
+    let configured = resources_of(&there.disks);
+    let in_state_entry = there.resources_where(|resource| {
+        let name = &resource.replica.resource;
+        needs_dual_primary(resource) || (promoted_now.contains(name) && !configured.contains(&name))
+    });
+    let mut steps = vec![Step::there(Action::ExpectIncoming {
+        dual_primary_resources: in_state_entry,
+        home: migration.home.clone().or_else(|| Some(here.host.clone())),
+    })];
+    for resource in dual_primary_there {
+        steps.push(Step::there(Action::AllowTwoPrimaries(resource)));
+    }
+    steps
+}
+
+/// What migrate2 has to promote and to check on the target while it receives the domU.
+fn receive_checks(here: &DomuSnapshot, there: &DomuSnapshot) -> ReceiveChecks {
+    // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`). It
+    // would promote the others by itself, but then also demote them at each reboot.
+    let needs_promotion =
+        |disk: &DiskSnapshot| disk.promoter != Promoter::AutoPromote || disk.writable;
+    let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::HotplugScript;
+    let mut checks = ReceiveChecks {
+        to_promote: resources_with(here, |disk| needs_promotion(disk) && is_phy(disk)),
+        must_be_primary: resources_with(here, needs_promotion),
+        shared_resources: here.shared_resources().into_iter().cloned().collect(),
+    };
+    // An older target does not know shared resources, so it checks them like the others.
+    if !there.capabilities().supports(Ability::SharedDisks) {
+        checks.must_be_primary.append(&mut checks.shared_resources);
+    }
+    checks
 }
 
 /// The steps that disconnect the absent third hosts before the shutdown of a cold move, for the
@@ -115,6 +146,8 @@ pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<Resourc
 fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
     let has_migration_options =
         |options: &Options| options.two_primaries && options.fencing.prevents_lone_promotion();
+    // `options` are those of the whole resource. `connections` has those of each connection, if
+    // DRBD 9 has the resource on more than two hosts.
     let is_ready = resource.options.as_ref().is_some_and(has_migration_options)
         && resource.connections.values().all(has_migration_options)
         && (resource.connections.is_empty() || resource.replica.is_connected());

@@ -1,5 +1,8 @@
 //! What the target checks while it receives a domU, each as late as possible. The errors say what
 //! was seen.
+//!
+//! There are two moments: before the target promotes a resource, and before the receiving `xl` may
+//! tell the source that it is ready. If a check fails, the source can still resume the domU.
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};
 use crate::core::message::Message;
@@ -15,14 +18,15 @@ pub(crate) fn may_promote(
     let name = &resource.replica.resource;
     let source = resource.replica.peers.iter().find(|peer| is_source(peer));
     let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
-    // Two cases pass without fencing. If no connection leads to a source, the next check reports
-    // that instead. And DRBD 8.3 cannot be given fencing at run time.
-    let is_fenced = towards_source
-        .or(resource.options.as_ref())
-        .is_some_and(|o| o.fencing.prevents_lone_promotion())
-        || source.is_none() && !resource.connections.is_empty()
-        || version == Some(DrbdVersion::V83);
-    if !is_fenced {
+    // On more than two hosts, DRBD 9 has options for each connection. Otherwise those of the whole
+    // resource count.
+    let options = towards_source.or(resource.options.as_ref());
+    let has_fencing = options.is_some_and(|options| options.fencing.prevents_lone_promotion());
+    // If no connection leads to a source, the next check reports that instead.
+    let lacks_connection_to_source = source.is_none() && !resource.connections.is_empty();
+    // DRBD 8.3 cannot be given fencing at run time.
+    let needs_fencing = !lacks_connection_to_source && version != Some(DrbdVersion::V83);
+    if needs_fencing && !has_fencing {
         return Err(msg!(
             "fencing is not set for {} here: after a cut link it could become Primary alone",
             name
@@ -56,6 +60,7 @@ pub(crate) fn may_say_ready(replica: &Replica) -> Result<(), Message> {
     }
 }
 
+/// Whether a peer is the source of the migration, which is the connected Primary.
 fn is_source(peer: &Peer) -> bool {
     peer.connection == Connection::Connected && peer.role == Role::Primary
 }

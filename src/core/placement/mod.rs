@@ -1,7 +1,10 @@
-//! Where a domU belongs, and whether it should run. A placement never replaces DRBD's proof.
+//! Where a domU belongs, and whether it should run. This is only what the files say: before a
+//! start, DRBD must still prove that no other host runs the domU.
 //!
-//! [`Placement::resolve`] derives it from the files of the hosts, and [`events::changes`] says what
-//! an event changes in them. `host/placement` writes these changes.
+//! The files of one host are its [`HostRecords`]: the table, the state file, the config, the mark,
+//! the takeover, and the lists that hosts send to their standbys. [`Placement::resolve`] derives
+//! the placement from the records of one or more hosts. [`events::changes`] says what an event
+//! changes in the files, and `host/placement` writes these changes.
 
 pub(crate) mod events;
 mod records;
@@ -31,8 +34,8 @@ pub struct Placement {
     /// The domU's entry has `--ignore disks`: its hosts see the same data on its disks outside
     /// DRBD.
     pub ignores_disks: bool,
-    /// By its list, another host keeps the domU or has kept it, other than for a visit that is
-    /// over.
+    /// The list of another host shows that it keeps the domU, or once did. A visit that is over
+    /// does not count.
     pub is_known_elsewhere: bool,
     /// The name of its config file at its home.
     pub config_file_name: Option<String>,
@@ -43,8 +46,10 @@ pub struct Placement {
 pub enum Home {
     Here,
     On(HostName),
-    /// Another host, which nothing names. The config or the entry here was copied from it.
+    /// The home is another host, from which the config or the entry here was copied, but no file
+    /// gives its name.
     Unnamed,
+    /// No host claims the domU, or several do.
     Unknown,
 }
 
@@ -122,12 +127,13 @@ impl Placement {
             return Placement::UNKNOWN;
         };
         let mark = notes::newest(hosts.iter().filter_map(|records| records.stop_mark));
-        let stay = whereabouts_of(here);
-        let listed = match stay {
+        let whereabouts = whereabouts_of(here);
+        // The list of the domU's home, or of its former home, tells how the domU boots there.
+        let listed = match whereabouts {
             Whereabouts::Visitor => listed_by_home(here),
             _ => listed_by_former_home(here),
         };
-        let file = match listed {
+        let config_file_name = match listed {
             Some(listed) => Some(listed.config_file_name.as_str()),
             None => here.config_path.and_then(|path| path.rsplit('/').next()),
         };
@@ -137,12 +143,12 @@ impl Placement {
             keeper: keeper_of(hosts),
             desired_state: desired_state_of(mark, hosts),
             mark: mark.cloned(),
-            whereabouts: stay,
-            at_boot: at_boot(here, stay, listed),
+            whereabouts,
+            at_boot: at_boot(here, whereabouts, listed),
             has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
             ignores_disks: here.ignores_disks,
             is_known_elsewhere: !here.in_received_lists.iter().all(is_past_visit),
-            config_file_name: file.map(str::to_string),
+            config_file_name: config_file_name.map(str::to_string),
         }
     }
 
@@ -179,17 +185,14 @@ impl Placement {
 
 fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     // The first host with an entry in its state file decides. Without one, the tables do.
-    let mut sources: Vec<_> = hosts
-        .iter()
-        .filter(|host| host.has_own_table_entry())
-        .collect();
-    if let Some(with_entry) = hosts.iter().find(|records| records.state_entry.is_some()) {
-        sources = vec![with_entry];
-    }
-    let homes: Vec<&HostName> = sources
-        .iter()
-        .filter_map(|records| records.home())
-        .collect();
+    let homes: Vec<&HostName> = match hosts.iter().find(|records| records.state_entry.is_some()) {
+        Some(with_state_entry) => with_state_entry.home().into_iter().collect(),
+        None => hosts
+            .iter()
+            .filter(|records| records.has_own_table_entry())
+            .filter_map(|records| records.home())
+            .collect(),
+    };
     match homes[..] {
         [home] if home.same_host(here.host) => Home::Here,
         [home] => Home::On(home.clone()),
@@ -198,6 +201,7 @@ fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     }
 }
 
+/// A takeover decides which host keeps the domU. Without one, the state files do.
 fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
     if let Some(records) = hosts.iter().find(|records| records.takeover.is_some()) {
         return Keeper::TakeoverHost(records.host.clone());
@@ -208,11 +212,13 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
             continue;
         };
         match entry.state {
-            // The domU may have been forwarded since, which a later host shows.
+            // This entry names the host that got the domU. That host may have forwarded it since,
+            // so the search goes on.
             MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
                 keeper = Keeper::VisitedHost(entry.host.clone());
             }
             _ if records.is_home() => {}
+            // A host that is not the home has the domU itself.
             _ => return Keeper::VisitedHost(records.host.clone()),
         }
     }
@@ -243,14 +249,18 @@ fn whereabouts_of(here: &HostRecords<'_>) -> Whereabouts {
     }
 }
 
-/// Whether this host starts the domU at boot. `listed` is what the host whose config this is has
-/// said of it.
-fn at_boot(here: &HostRecords<'_>, stay: Whereabouts, listed: Option<&ListedDomu>) -> AtBoot {
+/// Whether this host starts the domU at boot. `listed` is the domU in the list of its home, or of
+/// its former home.
+fn at_boot(
+    here: &HostRecords<'_>,
+    whereabouts: Whereabouts,
+    listed: Option<&ListedDomu>,
+) -> AtBoot {
     if here.takeover.is_some() || here.has_config_in_boot_folder() {
         AtBoot::Yes
     } else if !listed.is_some_and(|listed| listed.starts_at_boot) {
         AtBoot::No
-    } else if stay == Whereabouts::Visitor {
+    } else if whereabouts == Whereabouts::Visitor {
         AtBoot::IfStillVisiting
     } else {
         AtBoot::Yes
@@ -263,9 +273,9 @@ fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     listed.find(|listed| !listed.is_removed && listed.entry.is_some())
 }
 
-/// The record of a host that has handed the domU over to this one. An entry here is not enough,
-/// because it may only forward a visitor: the domU must have run here, and no other host may have
-/// an entry.
+/// The domU in the list of its former home, if the operator has made this host its new home. A
+/// table entry here does not prove that, because it may only serve to forward a visitor. So the
+/// domU must also have run here, and no other host may list an entry for it.
 fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     if !here.has_own_table_entry()
         || here.has_config_in_boot_folder()
@@ -278,11 +288,11 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     if !has_run_here {
         return None;
     }
-    let listed = here.in_received_lists.iter().copied();
-    // Without a config of the operator's here, any list will do, and one with a config is
+    let in_lists = here.in_received_lists.iter().copied();
+    // If the config here is a copy, or there is none, any list will do. One with a config is
     // preferred.
     if here.config_path.is_none() || here.has_received_config() {
-        return listed.max_by_key(|listed| listed.config.is_some());
+        return in_lists.max_by_key(|listed| listed.config.is_some());
     }
     // The operator's own config was here before the domU came. The former home decides whether it
     // starts at boot only as long as that file has never been in the boot folder.
@@ -291,7 +301,7 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     };
     // It is unknown which of several former homes was the last. So the domU starts at boot only if
     // all of them say so.
-    let most_cautious = listed
+    let most_cautious = in_lists
         .filter(is_former_home)
         .min_by_key(|listed| listed.starts_at_boot);
     most_cautious.filter(|listed| listed.starts_at_boot && !own.was_in_boot_folder)

@@ -1,5 +1,10 @@
 //! The contents of the list of domUs that a host sends to its standbys. The serialised names of the
 //! fields are part of the protocol and of the stored files.
+//!
+//! With the list, a standby knows which domUs to start if the host dies. A [`DomuList`] has one
+//! record, a [`ListedDomu`], for each domU. It travels with the texts of the configs in a
+//! [`ListTransfer`], and the standby answers with a [`ListReceipt`]. Below, "the host" is the one
+//! that the list describes, and the *boot folder* has the configs that `xen-drbd-auto` starts.
 
 use super::volumes::SharedVolume;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
@@ -33,10 +38,10 @@ pub struct ListedDomu {
     pub starts_at_boot: bool,
     /// The host keeps the domU in place of its home, and starts it at boot only for that reason.
     pub is_taken_over: bool,
-    /// The config has been in the boot folder since the host has kept the domU. Outside it, it is
-    /// no longer meant to start at boot.
+    /// The config has been in the boot folder at some time while the host has kept the domU. If it
+    /// is elsewhere now, the operator has moved it so that the domU no longer starts at boot.
     pub was_in_boot_folder: bool,
-    /// The domU runs, is away, or starts at boot. A `stop` is in `mark`.
+    /// The domU runs, is away, or starts at boot. A `stop` is recorded separately, in `mark`.
     pub should_run: bool,
     /// The version of the domU's config. `None`: the host has no config to pass on.
     pub config: Option<ConfigVersion>,
@@ -48,6 +53,7 @@ pub struct ListedDomu {
     /// The domU's volumes on the shared resources among `resources_in_use`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes_in_use: Vec<SharedVolume>,
+    /// The last `stop` or `start` that the host knows of.
     pub mark: Option<StopMark>,
     /// The domU only visits the host, which lists it for the disks in use.
     pub is_visitor: bool,
@@ -75,8 +81,9 @@ pub struct ListedEntry {
 pub struct ConfigVersion {
     /// SHA-256 in hex.
     pub digest: String,
-    /// The beginnings of earlier digests, the newest last. A host that was restored from a backup
-    /// does not know the later ones, and so cannot replace them.
+    /// The first digits of the digests of earlier texts, the newest last. A version replaces only
+    /// those that it names here. So a host that was restored from a backup cannot replace the later
+    /// texts, which it does not know.
     #[serde(default)]
     pub replaces: Vec<String>,
 }
@@ -98,21 +105,21 @@ pub struct ListTransfer {
     pub confirmed_domus: Vec<DomuName>,
 }
 
-/// What a standby has not taken from a list.
+/// A standby's answer to a list: what it has not taken, and what it misses in the list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ListReceipt {
-    /// The domUs of which it has a config that the sender does not know.
+    /// The domUs of which the standby has a config that the sender does not know.
     #[serde(rename = "newer")]
     pub domus_with_newer_config: Vec<DomuName>,
     /// The domUs of earlier lists that this one does not mention.
     #[serde(rename = "unmentioned")]
     pub unmentioned_domus: Vec<DomuName>,
-    /// The domUs that started at boot by earlier lists, which the sender no longer knows.
+    /// The domUs that started at boot according to earlier lists, if the sender has forgotten that.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "started_at_boot")]
     pub lost_starts_at_boot: Vec<DomuName>,
-    /// The domUs that it has refused, each with the reason.
+    /// The domUs that the standby has refused, each with the reason.
     pub refused: Vec<(DomuName, String)>,
 }
 
@@ -160,8 +167,8 @@ impl DomuList {
         self.domus.iter().filter(|(_, listed)| !listed.is_removed)
     }
 
-    /// The only domU that has the disks of a removed one, as after a rename. On a resource that
-    /// `is_shared`, only their volumes tell that.
+    /// The new name of a removed domU, as after a rename: the only listed domU that has the same
+    /// disks. A resource that `is_shared` has many domUs, so there the volumes must be known too.
     pub(crate) fn successor_of(
         &self,
         domu: &DomuName,
@@ -193,8 +200,9 @@ impl ListedDomu {
         self.starts_at_boot && self.was_in_boot_folder
     }
 
-    /// Whether the home has forgotten that the domU started at boot, by an `earlier` record. A host
-    /// whose operator has moved the config remembers where it was.
+    /// Whether the home has forgotten that the domU starts at boot, as an `earlier` record shows.
+    /// If the operator had moved the config out of the boot folder, `was_in_boot_folder` would
+    /// still be set.
     pub(crate) fn has_lost_start_at_boot(&self, earlier: &ListedDomu) -> bool {
         earlier.starts_from_boot_folder()
             && self.entry.is_some()
@@ -203,8 +211,8 @@ impl ListedDomu {
             && !self.was_in_boot_folder
     }
 
-    /// Where its config belongs at its home. The file's name comes from a peer, so it is used only
-    /// in the boot folder. In `/etc/xen` it could be that of another file.
+    /// The path at which the domU's config belongs at its home. The listed file name comes from a
+    /// peer, so it is used only in the boot folder. In `/etc/xen` it could name an unrelated file.
     pub(crate) fn config_path_at_home(&self, domu: &DomuName) -> String {
         if !self.starts_at_boot {
             format!("/etc/xen/{domu}.cfg")

@@ -3,6 +3,9 @@
 //!
 //! DRBD can be missing or broken: that is noted in [`DrbdState::read_errors`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
+//!
+//! A command that inspects the host again and again keeps a [`HostStateCache`] in between, with the
+//! parts that hardly ever change.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::drbd::DrbdVersion;
@@ -129,15 +132,21 @@ pub(crate) struct HostState {
     pub table: Table,
     pub status_file: StateFile,
     pub config_reader: ConfigReader,
-    // The cells are filled when a value is needed for the first time.
+    // The cells are filled when a value is needed for the first time. Those in an `Rc` are shared
+    // with the clones of this state.
+    /// The fully qualified name of this host.
     pub(super) fqdn: Rc<OnceCell<String>>,
     pub(super) all_configs: Rc<OnceCell<Vec<ConfigSummary>>>,
     /// The names in `/etc/xen/drbd-auto`.
     pub(super) boot_files: Rc<OnceCell<Vec<String>>>,
     pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
+    /// The list of domUs that this host sends to its standbys.
     pub(super) own_list: Rc<OnceCell<DomuList>>,
+    /// The lists that other hosts have sent.
     pub(super) received_lists: Rc<OnceCell<ReceivedLists>>,
+    /// The output of `xl info`.
     pub(super) info: Rc<OnceCell<xen::XenInfo>>,
+    /// What this host offers to a domU that comes to it, such as its CPU.
     pub(super) offers: OnceCell<Offers>,
     bridges: Rc<OnceCell<Bridges>>,
     /// What Domain-0 can give up, in MiB.
@@ -148,6 +157,7 @@ pub(crate) struct HostState {
     pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
     /// The resources on which some domU has a volume or an image.
     pub(super) with_guests_on_top: Rc<OnceCell<BTreeSet<ResourceName>>>,
+    /// The domUs that write to a disk, or are about to.
     pub(super) disk_users: Rc<OnceCell<Vec<DiskUser>>>,
     /// The DRBD options in force, of all resources.
     pub(super) drbd_options: OnceCell<drbd::ShowOutput>,
@@ -171,10 +181,11 @@ pub(crate) struct HostStateCache {
     /// drbd.conf as it was read before. `None`: the next inspection reads it.
     pub drbd: Option<DrbdState>,
     info: Rc<OnceCell<xen::XenInfo>>,
-    configs: ConfigReader,
+    config_reader: ConfigReader,
 }
 
-/// Inspects this host. `wanted` is the toolstack of `--toolstack`.
+/// Inspects this host. `wanted` is the toolstack of `--toolstack`. Without it, the first toolstack
+/// that answers is used.
 pub(crate) fn host_state(
     system: &dyn System,
     wanted: Option<Toolstack>,
@@ -205,12 +216,12 @@ impl HostStateCache {
             toolstack,
             drbd: None,
             info: Rc::default(),
-            configs: ConfigReader::default(),
+            config_reader: ConfigReader::default(),
         }
     }
 
     /// Inspects the parts of this host that do change. Fails if the toolstack has been replaced
-    /// meanwhile: it lists no domains then.
+    /// meanwhile, because the cached one can then no longer list the domains.
     pub(crate) fn inspect(self, system: &dyn System) -> Result<HostState, InspectError> {
         let toolstack = self.toolstack;
         let Some(drbd) = self.drbd.clone() else {
@@ -221,8 +232,9 @@ impl HostStateCache {
         // side.
         let calls = [xen::argv::list(toolstack), drbd::argv::show_all()];
         let mut answers = system.run_all(&calls, calls.len());
-        let options = drbd::parse_show_all(answers.remove(1));
-        let domains = xen::parse_domains(toolstack, answers.remove(0))?;
+        let (shown_options, domain_list) = (answers.remove(1), answers.remove(0));
+        let options = drbd::parse_show_all(shown_options);
+        let domains = xen::parse_domains(toolstack, domain_list)?;
         Ok(HostState {
             drbd_options: options.into(),
             ..self.into_host_state(system, domains, drbd)?
@@ -242,15 +254,16 @@ impl HostStateCache {
     /// Lists the domains and reads drbd.conf, with both programs running at the same time.
     fn domains_and_drbd(&self, system: &dyn System) -> Result<(Vec<Domain>, DrbdState), XenError> {
         let toolstack = self.toolstack;
-        // `xm` is usually only tried and not there, so drbd.conf is read once it has answered.
+        // `xm` is usually just being tried, and turns out to be missing. So drbd.conf is read only
+        // after it has answered.
         if toolstack == Toolstack::Xm {
             let domains = xen::domains(system, toolstack)?;
             return Ok((domains, read_drbd_conf(system, &self.host)));
         }
         let calls = [xen::argv::list(toolstack), drbd::argv::dump_xml()];
         let mut answers = system.run_all(&calls, calls.len());
-        let dump = answers.remove(1);
-        let domains = xen::parse_domains(toolstack, answers.remove(0))?;
+        let (dump, domain_list) = (answers.remove(1), answers.remove(0));
+        let domains = xen::parse_domains(toolstack, domain_list)?;
         Ok((domains, parse_drbd_conf(system, &self.host, dump)))
     }
 
@@ -270,7 +283,7 @@ impl HostStateCache {
             host: self.host,
             toolstack: self.toolstack,
             info: self.info,
-            config_reader: self.configs,
+            config_reader: self.config_reader,
             all_configs: Rc::default(),
             boot_files: Rc::default(),
             taken_over: Rc::default(),
@@ -303,7 +316,7 @@ impl HostState {
             toolstack: self.toolstack,
             drbd: None,
             info: self.info.clone(),
-            configs: self.config_reader.clone(),
+            config_reader: self.config_reader.clone(),
         }
     }
 
@@ -361,6 +374,7 @@ impl HostState {
     /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has
     /// just ended needs.
     pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
+        // This call is only made to fill the cell.
         self.all_configs(system);
         self.drbd_options
             .get_or_init(|| match self.drbd.major_version {
@@ -383,10 +397,14 @@ impl HostState {
     /// Whether the table, the state file, a domain or a config file has this name.
     pub(crate) fn knows_domu(&self, system: &dyn System, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
+        let has_config = || {
+            let (config, _disks) = self.find_config(system, domu);
+            config.is_some()
+        };
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
             || self.status_file.state_entry(domu).is_some()
             || domains.any(|domain| domain_name_kind(domu, &domain.name).is_some())
-            || self.find_config(system, domu).0.is_some()
+            || has_config()
     }
 }

@@ -1,6 +1,11 @@
 //! The target's end of the wire: turns frames back into the stream that `xl` wrote.
 //!
-//! One thread unpacks, and goes on while xl maps a batch and reads nothing. The other writes.
+//! The source sends the memory stream of a migration in *frames*, each a header and a payload that
+//! may be compressed. Here one thread unpacks them into a queue, and another writes from that queue
+//! to a pipe, which the caller relays to the receiving `xl`.
+//!
+//! `xl` alternates between reading a *batch* of the guest's memory and mapping it. With the queue,
+//! the unpacking goes on while `xl` maps and reads nothing.
 
 use crate::core::wire::frames::{BadFrame, FrameDecoder};
 use crate::core::wire::pace::MAX_QUEUED_BYTES;
@@ -14,34 +19,36 @@ use std::thread;
 
 /// The size of the read buffer. Only headers go through the buffer. A payload is read straight to
 /// its place.
-const BUFFER: usize = 64;
+const READ_BUFFER_BYTES: usize = 64;
 
 /// How many unpacked bytes may wait in the queue. Together with the 1 MiB in the relay's pipe to
 /// xl, a whole batch is ready when xl reads again.
 const UNPACKED_AHEAD: usize = MAX_QUEUED_BYTES - 1024 * 1024;
 
-/// Returns the plain stream, which ends before the first bad frame, and the channel on which that
-/// frame is reported.
+/// Starts both threads. Returns the plain stream, which ends before the first bad frame, and the
+/// channel on which that frame is reported.
 ///
 /// The threads are not waited for: they may wait for a source that never sends again.
 pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
-    let (plain, mut to) = io::pipe()?;
+    let (plain_reader, mut plain_writer) = io::pipe()?;
     resize_pipe(&frames, MORE_FRAMES);
-    resize_pipe(&to, MORE_FRAMES);
+    resize_pipe(&plain_writer, MORE_FRAMES);
     let (mut inlet, outlet) = queue();
-    let (report, reported) = channel();
+    let (bad_frame_sender, bad_frame_receiver) = channel();
     thread::Builder::new()
-        .spawn(move || outlet.drain(|piece, ()| to.write_all(piece.content())))?;
+        .spawn(move || outlet.drain(|piece, ()| plain_writer.write_all(piece.content())))?;
     thread::Builder::new().spawn(move || {
         if let Err(bad) = unpack(frames, &mut inlet) {
-            let _ = report.send(bad);
+            let _ = bad_frame_sender.send(bad);
         }
     })?;
-    Ok((File::from(OwnedFd::from(plain)), reported))
+    Ok((File::from(OwnedFd::from(plain_reader)), bad_frame_receiver))
 }
 
+/// Unpacks frames into the queue, until they end or the writing thread has ended. The queue can
+/// carry a note with each piece of the stream. None is needed here, hence the `()`.
 fn unpack(frames: File, queue: &mut QueueInlet<()>) -> Result<(), BadFrame> {
-    let mut decoder = FrameDecoder::new(BufReader::with_capacity(BUFFER, frames));
+    let mut decoder = FrameDecoder::new(BufReader::with_capacity(READ_BUFFER_BYTES, frames));
     while let Some(piece) = decoder.decode(queue.spare_piece())? {
         if queue.push(piece, (), UNPACKED_AHEAD).is_none() {
             break;

@@ -1,5 +1,9 @@
 //! The [`Settings`] of a config: from what `xl create -n` prints, or from the text of a file for
 //! `xm`.
+//!
+//! Settings are flat pairs of a key and a value, such as `memory` = `1024` or `vif 0 bridge` =
+//! `xenbr0`. They are used to compare the configs of a domU on two hosts by their meaning, whatever
+//! the layout of the files.
 
 use crate::core::domu_config::settings::Settings;
 use crate::core::xen::DomainDisk;
@@ -46,14 +50,14 @@ pub(crate) fn of_xl(config: &Value, disks: &[DomainDisk]) -> Settings {
     // that one change does not show as two differences.
     let build = &config["b_info"];
     let memory = build["target_memkb"].as_u64().map(|kib| kib / 1024);
-    let most_memory = build["max_memkb"].as_u64().map(|kib| kib / 1024);
+    let max_memory = build["max_memkb"].as_u64().map(|kib| kib / 1024);
     let vcpus = build["avail_vcpus"].as_array().map_or(1, Vec::len) as u64;
-    let most_vcpus = build["max_vcpus"].as_u64();
+    let max_vcpus = build["max_vcpus"].as_u64();
     for (key, value) in [
         ("memory", memory),
-        ("maxmem", most_memory.filter(|_| most_memory != memory)),
+        ("maxmem", max_memory.filter(|_| max_memory != memory)),
         ("vcpus", Some(vcpus)),
-        ("maxvcpus", most_vcpus.filter(|most| *most > vcpus)),
+        ("maxvcpus", max_vcpus.filter(|max| *max > vcpus)),
     ] {
         if let Some(value) = value {
             settings.set(key, &value.to_string());
@@ -62,7 +66,8 @@ pub(crate) fn of_xl(config: &Value, disks: &[DomainDisk]) -> Settings {
     settings
 }
 
-/// Adds every value below `value`, under the names on the way to it.
+/// Flattens JSON into settings. The key of each value is `path`, followed by the member names and
+/// array indexes that lead to it, separated by spaces.
 fn add_all(settings: &mut Settings, path: &str, value: &Value) {
     match value {
         Value::Object(members) => {
@@ -70,6 +75,7 @@ fn add_all(settings: &mut Settings, path: &str, value: &Value) {
                 if IGNORED_KEYS.contains(&name.as_str()) {
                     continue;
                 }
+                // These members only group others in libxl. Their names stay out of the keys.
                 let is_group = ["c_info", "b_info", "u"].contains(&name.as_str());
                 if is_group || name.starts_with("type.") {
                     add_all(settings, path, member);
@@ -95,6 +101,7 @@ fn add_all(settings: &mut Settings, path: &str, value: &Value) {
     }
 }
 
+/// Appends `name` to `path`. A key that libxl names differently gets its name in the config file.
 fn key(path: &str, name: &str) -> String {
     let key = format!("{path} {name}").trim_start().to_string();
     let renamed = RENAMED.iter().find(|(libxl, _)| *libxl == key);
@@ -102,6 +109,7 @@ fn key(path: &str, name: &str) -> String {
 }
 
 /// Adds the disks under their names in the guest. The order in the file means nothing.
+/// `printed` is xl's JSON array of the same disks, which also has their formats.
 fn add_disks(settings: &mut Settings, disks: &[DomainDisk], printed: &Value) {
     for (index, disk) in disks.iter().enumerate() {
         let mut words = vec![disk.target.as_str(), if disk.writable { "w" } else { "r" }];
@@ -119,11 +127,13 @@ fn add_disks(settings: &mut Settings, disks: &[DomainDisk], printed: &Value) {
 /// the assignment before it.
 pub(crate) fn of_xm(text: &str) -> Settings {
     let mut values: BTreeMap<&str, String> = BTreeMap::new();
+    // The lines before the first assignment are kept under this key.
     let mut key = "code";
     for line in text.lines() {
         let mut rest = line;
         if let Some((name, value)) = assignment(line) {
             (key, rest) = (name, value);
+            // A later assignment replaces an earlier one.
             values.remove(key);
         }
         values
@@ -133,6 +143,7 @@ pub(crate) fn of_xm(text: &str) -> Settings {
     }
     let mut settings = Settings::default();
     for (key, value) in values.iter().filter(|(_, value)| !value.is_empty()) {
+        // A comma at the end of a list makes no difference.
         settings.set(key, &value.replace(",]", "]"));
     }
     settings
