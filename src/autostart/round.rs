@@ -1,5 +1,12 @@
 //! One round of `xen-drbd-auto`: checks the domUs, starts those that are safe, and saves the
 //! results in the boot state. `start` runs one round, and the daemon one in each turn.
+//!
+//! The boot state is the file with all decisions since the boot. [`run`] takes these steps:
+//!
+//! 1. Inspect this host and read the configs. If that is not possible, no domU is started.
+//! 2. Decide about each domU. For one that may start, claim (promote) its disks and create it.
+//! 3. Undo what a claim has left behind if its process crashed.
+//! 4. Save the boot state, and tell the daemon which DRBD resources to watch.
 
 use crate::autostart::pause::StartPause;
 use crate::cli::xen_drbd_auto::StartOptions;
@@ -49,8 +56,8 @@ pub(crate) struct Round {
     pub boot_state: BootState,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched_resources: Vec<ResourceName>,
-    /// A domU on a shared resource waits. DRBD sends no event for its volume, or for another host's
-    /// sshd.
+    /// A domU on a shared resource waits. It may be waiting for its volume or for another host's
+    /// sshd, and DRBD sends no event for either.
     pub waits_without_event: bool,
     /// `None` if the state of this host could not be read.
     pub host_state: Option<HostState>,
@@ -60,21 +67,23 @@ pub(crate) struct Round {
     pub save_error: Option<Message>,
 }
 
-/// Runs a round. The caller holds the lock. With `checks_all` it checks all domUs in the config
-/// folder, not only those without a final result. `known` has the name and the toolstack of this
-/// host, if an earlier round has detected them.
+/// Runs a round. The caller holds the lock for rounds. With `checks_all` it checks all domUs in the
+/// config folder, not only those without a final result. `cache` has the name and the toolstack of
+/// this host, if an earlier round has detected them.
 pub(crate) fn run(
     context: Context<'_>,
     trigger: RoundTrigger,
     checks_all: bool,
-    known: Option<HostStateCache>,
+    cache: Option<HostStateCache>,
 ) -> Result<Round, Failure> {
     let system = context.system;
     let is_start = matches!(trigger, RoundTrigger::Start(_));
     let mut boot_state = begin_boot_state(context, trigger, checks_all);
-    let refreshed = known.and_then(|known| known.inspect(system).ok());
-    let host_state = refreshed.map_or_else(|| inspect::host_state(system, context.toolstack), Ok);
-    let host_state = match host_state {
+    let inspected = match cache.and_then(|cache| cache.inspect(system).ok()) {
+        Some(host_state) => Ok(host_state),
+        None => inspect::host_state(system, context.toolstack),
+    };
+    let host_state = match inspected {
         Ok(host_state) => host_state,
         Err(error) => {
             let is_file_error = matches!(error, InspectError::FaultyFile(_));
@@ -100,18 +109,20 @@ pub(crate) fn run(
         placement::relocate_takeovers(context, &host_state, &taken_over_elsewhere);
     }
     // A round over all domUs is finished now, unless a signal has cut it short.
-    round.boot_state.has_unfinished_round &= !checks_all || system.is_stop_requested();
+    if checks_all && !system.is_stop_requested() {
+        round.boot_state.has_unfinished_round = false;
+    }
     undo_interrupted_claims(context, &mut round.boot_state);
-    let guarded = round.boot_state.options_to_restore.keys().cloned();
-    round.watched_resources.extend(guarded);
+    let unrestored = round.boot_state.options_to_restore.keys().cloned();
+    round.watched_resources.extend(unrestored);
     if round.waits_without_event {
         // Watch every resource that allows two Primaries: a volume that is not active may be on any
         // of them.
-        let files = host_state.drbd.conf.resources.iter();
-        let shared = files.filter(|file| file.options.two_primaries);
+        let configured = host_state.drbd.conf.resources.iter();
+        let shared = configured.filter(|config| config.options.two_primaries);
         round
             .watched_resources
-            .extend(shared.map(|file| file.resource.clone()));
+            .extend(shared.map(|config| config.resource.clone()));
     }
     round.save(system);
     round.host_state = Some(host_state);
@@ -136,6 +147,7 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, checks_all: boo
         }
         RoundTrigger::Recheck => {}
     }
+    // The version of the file format. It is 0 until the first round after a boot.
     boot_state.version = 1;
     boot_state.daemon_stopped_at = None;
     if checks_all {
@@ -154,7 +166,8 @@ fn forget_missing_files(
     is_start: bool,
 ) {
     boot_state.forget_returned_takeovers(files);
-    for file in boot_state.retain_configs(files, !is_start) {
+    let keeps_waiting = !is_start;
+    for file in boot_state.retain_configs(files, keeps_waiting) {
         let what = msg!("{}/{} is gone", autostart_files::FOLDER, file);
         let start = OwnCommand::Autostart("start").as_fix_if(msg!("it was removed on purpose"));
         let why = Note::new(what, [start]);
@@ -185,17 +198,18 @@ fn let_all_wait(
     let files = match autostart_files::config_file_names(system) {
         // Every domU has a decision now, and the next checks include them all.
         Ok(files) => {
-            boot_state.has_unfinished_round &= !checks_all;
+            if checks_all {
+                boot_state.has_unfinished_round = false;
+            }
             files
         }
         Err(_) => boot_state.domus.keys().cloned().collect(),
     };
     for file in files {
-        if checks_all
-            || !boot_state
-                .last_entry(&file)
-                .is_some_and(DecisionEntry::is_final)
-        {
+        let is_final = boot_state
+            .last_entry(&file)
+            .is_some_and(DecisionEntry::is_final);
+        if checks_all || !is_final {
             note_wait(system, &mut boot_state, &file, why.clone());
         }
     }
@@ -274,14 +288,7 @@ impl Round {
             // the claim, its disks would be Primary for nothing during the pause.
             if let Ok(planned) = planned
                 && pause.is_set()
-                && let Decision::Claim(_) =
-                    WantedStart::with_saved_trust_quorum(planned, cause, &self.boot_state)
-                        .preview_decision(
-                            system,
-                            host_state,
-                            &self.boot_state,
-                            &PeerAnswers::default(),
-                        )
+                && self.is_likely_to_start(system, host_state, planned, cause)
             {
                 pause.wait(context);
                 if system.is_stop_requested() {
@@ -299,9 +306,10 @@ impl Round {
             ) {
                 Err(result) => self.add_result(context, file, planned.as_ref().ok(), result),
                 Ok(claim) => {
-                    let mut answers = inquiry.last_snapshots.iter();
-                    let keeper = answers.find(|there| there.takeover().is_some());
-                    taken_over_elsewhere.extend(keeper.map(|there| there.domu.clone()));
+                    // These are the snapshots of this domU that the other hosts have sent.
+                    let mut snapshots = inquiry.last_snapshots.iter();
+                    let with_takeover = snapshots.find(|there| there.takeover().is_some());
+                    taken_over_elsewhere.extend(with_takeover.map(|there| there.domu.clone()));
                     claims.push(claim);
                 }
             }
@@ -318,6 +326,20 @@ impl Round {
             inquiry.learn_missed_marks(system, host_state, &planned);
         }
         taken_over_elsewhere
+    }
+
+    /// Whether the domU would be started, judging without any answer of another host.
+    fn is_likely_to_start(
+        &self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        cause: StartCause,
+    ) -> bool {
+        let wanted = WantedStart::with_saved_trust_quorum(planned, cause, &self.boot_state);
+        let no_answers = PeerAnswers::default();
+        let decision = wanted.preview_decision(system, host_state, &self.boot_state, &no_answers);
+        matches!(decision, Decision::Claim(_))
     }
 
     /// Creates the domUs of these claims in parallel, and records the results.
@@ -339,7 +361,8 @@ impl Round {
         }
     }
 
-    /// Prints a result, logs it if it is new, and adds it to the boot state.
+    /// Prints a result, logs it if it is new, and adds it to the boot state. If the domU may yet
+    /// have to be started, its resources are watched.
     fn add_result(
         &mut self,
         context: Context<'_>,
@@ -365,7 +388,7 @@ impl Round {
                 result,
                 StartOutcome::Started(_) | StartOutcome::Decided(Decision::Exists(_))
             );
-        if let Some(planned) = planned.filter(|_| !is_settled) {
+        if !is_settled && let Some(planned) = planned {
             let resources = all_resources_of(&planned.disks);
             self.watched_resources
                 .extend(resources.into_iter().cloned());
@@ -417,7 +440,7 @@ fn check_config<'a>(
 }
 
 /// Restores the DRBD roles and options that an interrupted claim has left, if no claim of this
-/// round has done so. During a migration of the domU they belong to the migration.
+/// round has done so. A domU that is migrating is skipped, because the migration controls them.
 fn undo_interrupted_claims(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
     for (name, domu) in boot_state.options_to_restore.clone() {
@@ -429,18 +452,20 @@ fn undo_interrupted_claims(context: Context<'_>, boot_state: &mut BootState) {
         let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
             return;
         };
-        let is_received = system
+        let is_being_received = system
             .lock_holder(&domu_lock::receive_lock_name(&domu))
             .is_some();
         let mut entries = host_state.status_file.state_entries.iter();
-        let is_migrating = entries.any(|r| {
-            r.resources_to_restore.contains(&name) || (r.state.is_in_flight() && r.domu == domu)
+        let is_migrating = entries.any(|entry| {
+            entry.resources_to_restore.contains(&name)
+                || (entry.state.is_in_flight() && entry.domu == domu)
         });
-        if is_received || is_migrating {
+        if is_being_received || is_migrating {
             continue;
         }
         let resource = host_state.drbd.replica_without_options(&name);
         let is_up = resource.is_some_and(|resource| resource.replica.is_up());
+        let may_be_up = is_up || !host_state.drbd.read_errors.is_empty();
         let restore = || {
             if domains_of_domu(&host_state, &domu).is_empty() {
                 actions::demote(system, &name)?;
@@ -448,11 +473,7 @@ fn undo_interrupted_claims(context: Context<'_>, boot_state: &mut BootState) {
             actions::restore_configured_options(system, &name)
         };
         // A resource that is down has no role, and gets the options of drbd.conf when it comes up.
-        let restored = if is_up || !host_state.drbd.read_errors.is_empty() {
-            restore()
-        } else {
-            Ok(())
-        };
+        let restored = if may_be_up { restore() } else { Ok(()) };
         match restored {
             Ok(()) => {
                 boot_state.record_options_restored(&name);

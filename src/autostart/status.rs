@@ -1,5 +1,9 @@
 //! `xen-drbd-auto status` and `explain`: show what was decided about each domU since the boot, and
 //! why.
+//!
+//! Both read the boot state, in which each round saves its decisions. A saved decision can be out
+//! of date, because the daemon stops checking a domU once its result is final. So [`changes`]
+//! decides again, without acting, and the present state is shown where it differs.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
@@ -38,18 +42,27 @@ use std::path::Path;
 /// some seconds on a busy host.
 const LATE_AFTER_SECONDS: u64 = 60;
 
+// The exit codes of `status`, after those of the LSB for init scripts.
+const EXIT_OK: i32 = 0;
+const EXIT_DEAD: i32 = 1;
+const EXIT_NOT_RUNNING: i32 = 3;
+const EXIT_UNKNOWN: i32 = 4;
+
 /// Shows one line for each domU, and the daemon. The exit codes are those of the LSB for `status`.
 pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
     let (system, console) = (context.system, context.console);
     let mut input = StatusInput::inspect(system);
     drop_returned_takeovers(context, &mut input.boot_state);
-    let foreign = ConflictingServices::inspect(system);
+    let other_starters = ConflictingServices::inspect(system);
     if !as_json {
         input.changed = changes(context, &input, |_| true).unwrap_or_default();
     }
     let (code, text, fix) = input.daemon_state(context);
     if as_json {
-        console.say(To::Machine, &input.json(system, &foreign).to_string());
+        console.say(
+            To::Machine,
+            &input.json(system, &other_starters).to_string(),
+        );
         return Ok(code);
     }
     let mut advice = input.print_domus(context, colors);
@@ -65,7 +78,7 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     for advice in &advice {
         console.say(To::Err, &console.language().text(&advice.to_message()));
     }
-    warn_of_other_starters(context, &input.boot_state, &foreign);
+    warn_of_other_starters(context, &input.boot_state, &other_starters);
     Ok(code)
 }
 
@@ -86,12 +99,12 @@ fn drop_returned_takeovers(context: Context<'_>, boot_state: &mut BootState) {
 pub(crate) fn warn_of_other_starters(
     context: Context<'_>,
     boot_state: &BootState,
-    foreign: &ConflictingServices,
+    other_starters: &ConflictingServices,
 ) {
     for (file, decisions) in &boot_state.domus {
-        warn_of_other_starters_of(context, file, decisions, foreign);
+        warn_of_other_starters_of(context, file, decisions, other_starters);
     }
-    for note in foreign.notes_for_all_domus() {
+    for note in other_starters.notes_for_all_domus() {
         print_warning(context, "WARNING", note);
     }
 }
@@ -100,9 +113,9 @@ fn warn_of_other_starters_of(
     context: Context<'_>,
     file: &str,
     decisions: &DomuDecisions,
-    foreign: &ConflictingServices,
+    other_starters: &ConflictingServices,
 ) {
-    for note in foreign.notes_for_domu(context.system, file, decisions.domu.as_deref()) {
+    for note in other_starters.notes_for_domu(context.system, file, decisions.domu.as_deref()) {
         print_warning(context, decisions.name(file), &note);
     }
 }
@@ -124,7 +137,8 @@ struct ChangedDomu {
 }
 
 /// The domUs whose state has changed since their last check, by config file. Those that wait are
-/// left out while the daemon checks them.
+/// left out while the daemon checks them. `is_wanted` selects among the files. `None`: nothing has
+/// changed, or this host could not be inspected.
 fn changes(
     context: Context<'_>,
     input: &StatusInput,
@@ -142,11 +156,12 @@ fn changes(
         let (Some(last), Ok(planned)) = (boot_state.last_entry(&file), planned) else {
             continue;
         };
-        if !is_wanted(&file) || is_watched && !last.is_final() {
+        let is_still_checked = is_watched && !last.is_final();
+        if !is_wanted(&file) || is_still_checked {
             continue;
         }
         let wanted = WantedStart::with_saved_trust_quorum(&planned, StartCause::Boot, boot_state);
-        let mut now =
+        let mut decision =
             wanted.preview_decision(system, &host_state, boot_state, &PeerAnswers::default());
         // Ask the other hosts where this one cannot decide alone: whether the config still names
         // the wrong disks, which host has the right data of a disk outside DRBD, and where a domU
@@ -154,14 +169,16 @@ fn changes(
         let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
         let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
         let may_run_elsewhere =
-            is_shared_only(&planned.disks) && !matches!(now, Decision::Exists(_));
-        if may_run_elsewhere || (was_fault || has_local_disk) && matches!(now, Decision::Claim(_)) {
+            is_shared_only(&planned.disks) && !matches!(decision, Decision::Exists(_));
+        let is_doubtful_start =
+            (was_fault || has_local_disk) && matches!(decision, Decision::Claim(_));
+        if may_run_elsewhere || is_doubtful_start {
             let answers = inquiry.ask(system, &host_state, &planned);
-            now = wanted.preview_decision(system, &host_state, boot_state, &answers);
+            decision = wanted.preview_decision(system, &host_state, boot_state, &answers);
         }
-        if !still_holds(last, &now) {
+        if !still_holds(last, &decision) {
             names.push(planned.domu);
-            decisions.push((file, now));
+            decisions.push((file, decision));
         }
     }
     if names.is_empty() {
@@ -219,7 +236,7 @@ impl CurrentStatus {
     /// The status of a domU that has changed since its last check.
     fn of_changed(change: &ChangedDomu) -> CurrentStatus {
         let result = StartOutcome::Decided(change.decision.clone());
-        let mut standing = CurrentStatus::of(change.domu.as_str(), &result);
+        let mut status = CurrentStatus::of(change.domu.as_str(), &result);
         // Nobody waits for it any more, so the state is that of `xen-migrate status`.
         match (&change.decision, &change.state) {
             (Decision::Claim(_), state) => {
@@ -227,17 +244,17 @@ impl CurrentStatus {
                     &change.domu,
                     WhyDown::MaybeOnPurpose,
                 ));
-                standing.diagnostic.note = Note::new(Message::default(), [start]);
-                standing.state = state.cell();
+                status.diagnostic.note = Note::new(Message::default(), [start]);
+                status.state = state.cell();
             }
-            (Decision::Wait(_), DomuState::Unknown) => standing.state.text = msg!("not here"),
+            (Decision::Wait(_), DomuState::Unknown) => status.state.text = msg!("not here"),
             (Decision::Wait(_), DomuState::Running) if !change.runs_here => {
-                standing.state.text = msg!("running on peer");
+                status.state.text = msg!("running on peer");
             }
-            (Decision::Wait(_), state) => standing.state = state.cell(),
+            (Decision::Wait(_), state) => status.state = state.cell(),
             _ => {}
         }
-        standing
+        status
     }
 }
 
@@ -251,7 +268,9 @@ fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
 /// Everything that `status` shows.
 struct StatusInput {
     boot_state: BootState,
+    /// The result of [`changes`]. It stays empty for `--json`.
     changed: BTreeMap<String, ChangedDomu>,
+    /// The process that holds the daemon's lock.
     daemon: Option<LockHolder>,
     /// The process that holds the lock for a round.
     round_holder: Option<LockHolder>,
@@ -276,23 +295,23 @@ impl StatusInput {
             holder
         };
         let daemon = holder(autostart_files::DAEMON);
-        let round = holder(autostart_files::ROUND_LOCK);
+        let round_holder = holder(autostart_files::ROUND_LOCK);
         let now = Moment::from(system.now());
-        let round_state = round.as_ref().map(|who| who.state);
-        let late = boot_state
+        let round_state = round_holder.as_ref().map(|who| who.state);
+        let missed_check = boot_state
             .next_check
             .filter(|due| daemon.is_some() && is_late(*due, now, round_state));
         StatusInput {
             boot_state,
             changed: BTreeMap::new(),
             daemon,
-            round_holder: round,
-            missed_check: late,
+            round_holder,
+            missed_check,
             read_errors,
         }
     }
 
-    fn json(&self, system: &dyn System, foreign: &ConflictingServices) -> serde_json::Value {
+    fn json(&self, system: &dyn System, other_starters: &ConflictingServices) -> serde_json::Value {
         let (boot_state, daemon) = (&self.boot_state, &self.daemon);
         let domu = |(file, domu): (&String, &DomuDecisions)| {
             let last = domu.entries.last();
@@ -305,7 +324,7 @@ impl StatusInput {
                 "looked": last.map(|e| e.until.to_string()),
                 "times": last.map(|e| e.times),
                 "well": last.is_some_and(|e| e.outcome.is_healthy()),
-                "notes": foreign.notes_for_domu(system, file, domu.domu.as_deref()),
+                "notes": other_starters.notes_for_domu(system, file, domu.domu.as_deref()),
             })
         };
         json!({
@@ -316,7 +335,7 @@ impl StatusInput {
             "stopped": boot_state.daemon_stopped_at.filter(|_| daemon.is_none()).map(|m| m.to_string()),
             "guarded": boot_state.options_to_restore.keys().map(|r| r.as_str()).collect::<Vec<_>>(),
             "domus": boot_state.domus.iter().map(domu).collect::<Vec<_>>(),
-            "notes": foreign.notes_for_all_domus(),
+            "notes": other_starters.notes_for_all_domus(),
             "unseen": self.read_errors,
         })
     }
@@ -331,24 +350,25 @@ impl StatusInput {
                 continue;
             };
             let name = domu.name(file);
-            let (standing, since) = match self.changed.get(file) {
+            let (status, since) = match self.changed.get(file) {
                 Some(change) => (CurrentStatus::of_changed(change), "-".to_string()),
                 None => (
                     CurrentStatus::of(name, &last.outcome),
                     context.console.format_time(result_began_at(last)),
                 ),
             };
-            let Diagnostic { subject, note, .. } = standing.diagnostic;
+            let Diagnostic { subject, note, .. } = status.diagnostic;
             rows.push(vec![
                 TableCell::plain(subject),
-                standing.state,
+                status.state,
                 TableCell::plain(since),
                 first_line(context, &note.what),
             ]);
             advice.extend(note.advice);
         }
         if rows.len() > 1 {
-            context.console.print_table(&rows, colors, true);
+            let ends_in_text = true;
+            context.console.print_table(&rows, colors, ends_in_text);
             context.console.say(To::Out, "");
         }
         advice
@@ -361,23 +381,31 @@ impl StatusInput {
             |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.format_time(at));
         let start = Some(OwnCommand::Autostart("start").to_string());
         let is_known = |who: &&LockHolder| who.state != LockHolderState::Unknown;
-        let late = i32::from(self.missed_check.is_some());
         let (code, text, fix) = match (self.daemon.as_ref().filter(is_known), &self.round_holder) {
             (Some(daemon), _) => {
                 let pid = daemon.pid.unwrap_or_default();
                 if daemon.state == LockHolderState::Suspended {
                     let text = msg!("daemon: suspended (pid {})", pid);
-                    (late, text, Some(format!("kill -CONT {pid}")))
+                    let code = if self.missed_check.is_some() {
+                        EXIT_DEAD
+                    } else {
+                        EXIT_OK
+                    };
+                    (code, text, Some(format!("kill -CONT {pid}")))
                 } else if self.missed_check.is_some() {
                     let text = msg!("daemon: not responding since {}", time(self.missed_check));
-                    (1, text, Some(OwnCommand::Autostart("restart").to_string()))
+                    (
+                        EXIT_DEAD,
+                        text,
+                        Some(OwnCommand::Autostart("restart").to_string()),
+                    )
                 } else if boot_state.next_check.is_none() {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), checking now",
                         boot_state.describe_pending_work(),
                         pid
                     );
-                    (0, text, None)
+                    (EXIT_OK, text, None)
                 } else {
                     let text = msg!(
                         "daemon: waiting for {} (pid {}), next check {}",
@@ -385,21 +413,22 @@ impl StatusInput {
                         pid,
                         time(boot_state.next_check)
                     );
-                    (0, text, None)
+                    (EXIT_OK, text, None)
                 }
             }
             // Without the boot state it is not known whether a daemon should be running.
-            _ if !self.read_errors.is_empty() => (4, msg!("daemon: unknown"), start),
+            _ if !self.read_errors.is_empty() => (EXIT_UNKNOWN, msg!("daemon: unknown"), start),
             // A `start` is running its round. It may take minutes, and starts a daemon at its end
             // if that is needed.
-            (None, Some(who)) => (0, msg!("starting domUs now: {}", who), None),
+            (None, Some(who)) => (EXIT_OK, msg!("starting domUs now: {}", who), None),
+            // No round has written the boot state yet.
             _ if boot_state.version == 0 => {
                 match autostart_files::config_file_names(context.system) {
                     Ok(files) if files.is_empty() => {
                         let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
-                        (3, text, None)
+                        (EXIT_NOT_RUNNING, text, None)
                     }
-                    _ => (3, msg!("Not run since boot."), start),
+                    _ => (EXIT_NOT_RUNNING, msg!("Not run since boot."), start),
                 }
             }
             _ if boot_state.wants_a_daemon() => {
@@ -407,15 +436,19 @@ impl StatusInput {
                     "daemon: CRASHED, still waiting for {}",
                     boot_state.describe_pending_work()
                 );
-                (1, text, start)
+                (EXIT_DEAD, text, start)
             }
             _ if boot_state.has_pending_work() => {
                 let text = msg!("daemon: stopped at {}", time(boot_state.daemon_stopped_at));
-                (3, text, start)
+                (EXIT_NOT_RUNNING, text, start)
             }
-            _ => (0, self.finished_message(), None),
+            _ => (EXIT_OK, self.finished_message(), None),
         };
-        let code = if self.read_errors.is_empty() { code } else { 4 };
+        let code = if self.read_errors.is_empty() {
+            code
+        } else {
+            EXIT_UNKNOWN
+        };
         (code, text, fix)
     }
 
@@ -465,49 +498,30 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     let system = context.system;
     let boot_state = autostart_files::boot_state(system, context.console);
     let domus = &boot_state.domus;
-    let is_named = |known: &DomuDecisions| known.domu.as_deref() == Some(domu.as_str());
-    let by_name = domus.iter().find(|(_, known)| is_named(known));
+    let is_named = |decisions: &DomuDecisions| decisions.domu.as_deref() == Some(domu.as_str());
+    let by_name = domus.iter().find(|(_, decisions)| is_named(decisions));
     let is_its_file = |file: &str| {
         let stem = file.rsplit_once('.').map_or(file, |(stem, _)| stem);
         [file, stem].contains(&domu.as_str())
     };
     let found = by_name.or_else(|| domus.iter().find(|(file, _)| is_its_file(file)));
-    let Some((file, known)) = found else {
-        let files = system.list(Path::new(FOLDER)).unwrap_or_default();
-        if boot_state.version > 0 && files.iter().any(|file| *file == format!("{domu}.cfg")) {
-            let text = msg!("{} has not been looked at since boot", domu);
-            let start = OwnCommand::Autostart("start").as_fix();
-            return Err(Failure::new(Exit::Usage, text).with_advice(start));
-        }
-        if let Some(note) = fleet::redirect_to_right_host(context, domu) {
-            return Err(Failure::of_note(Exit::Usage, note));
-        }
-        let note = match boot_state.version {
-            0 => Note::new(
-                msg!("not run since boot"),
-                [OwnCommand::Autostart("start").as_fix()],
-            ),
-            _ => msg!("no config for {} in {}", domu, FOLDER).into(),
-        };
-        let names: Vec<&str> = domus.iter().map(|(file, known)| known.name(file)).collect();
-        let find = OwnCommand::Where(domu).as_see();
-        let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
-        return Err(Failure::of_note(Exit::Usage, note).with_advice(advice));
+    let Some((file, decisions)) = found else {
+        return Err(no_decisions_failure(context, &boot_state, domu));
     };
     // For a domU that was taken over, `file` is an absolute path, which `join` leaves as it is.
     let path = Path::new(FOLDER).join(file).display().to_string();
     context
         .console
         .print_message(To::Out, &msg!("{} ({})", domu, path));
-    for entry in &known.entries {
-        context.console.say(To::Out, &line(context, entry));
+    for entry in &decisions.entries {
+        context.console.say(To::Out, &decision_line(context, entry));
     }
     // Print only the advice for the present state, and not that of earlier decisions.
     let input = StatusInput::inspect(system);
     let changed = changes(context, &input, |other| other == file).unwrap_or_default();
     let now = match changed.get(file) {
         Some(change) => Some(CurrentStatus::of_changed(change)),
-        None => known
+        None => decisions
             .entries
             .last()
             .map(|last| CurrentStatus::of(domu.as_str(), &last.outcome)),
@@ -516,20 +530,56 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         let advice = context.console.language().text(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }
-    if let Some(at) = boot_state.next_check.filter(|_| known.is_waiting())
+    if let Some(at) = boot_state.next_check
+        && decisions.is_waiting()
         && system.lock_holder(autostart_files::DAEMON).is_some()
     {
         let at = context.console.format_time(at);
         let text = msg!("Next check: {}, or when DRBD changes", at);
         context.console.print_message(To::Out, &text);
     }
-    warn_of_other_starters_of(context, file, known, &ConflictingServices::inspect(system));
+    warn_of_other_starters_of(
+        context,
+        file,
+        decisions,
+        &ConflictingServices::inspect(system),
+    );
     Ok(0)
+}
+
+/// The error of `explain` for a domU that the boot state does not have.
+fn no_decisions_failure(context: Context<'_>, boot_state: &BootState, domu: &DomuName) -> Failure {
+    let has_run_since_boot = boot_state.version > 0;
+    let files = context.system.list(Path::new(FOLDER)).unwrap_or_default();
+    if has_run_since_boot && files.iter().any(|file| *file == format!("{domu}.cfg")) {
+        let text = msg!("{} has not been looked at since boot", domu);
+        let start = OwnCommand::Autostart("start").as_fix();
+        return Failure::new(Exit::Usage, text).with_advice(start);
+    }
+    if let Some(note) = fleet::redirect_to_right_host(context, domu) {
+        return Failure::of_note(Exit::Usage, note);
+    }
+    let note: Note = if has_run_since_boot {
+        msg!("no config for {} in {}", domu, FOLDER).into()
+    } else {
+        Note::new(
+            msg!("not run since boot"),
+            [OwnCommand::Autostart("start").as_fix()],
+        )
+    };
+    let names: Vec<&str> = boot_state
+        .domus
+        .iter()
+        .map(|(file, decisions)| decisions.name(file))
+        .collect();
+    let find = OwnCommand::Where(domu).as_see();
+    let advice = did_you_mean(domu.as_str(), &names).unwrap_or(find);
+    Failure::of_note(Exit::Usage, note).with_advice(advice)
 }
 
 /// Formats one decision for `explain`. The further lines of a config error show the place in the
 /// file, so they are not shortened.
-fn line(context: Context<'_>, entry: &DecisionEntry) -> String {
+fn decision_line(context: Context<'_>, entry: &DecisionEntry) -> String {
     let language = context.console.language();
     let evidence = language.text(&entry.outcome.evidence().what);
     let (first, rest) = evidence.split_at(evidence.find('\n').unwrap_or(evidence.len()));

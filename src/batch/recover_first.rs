@@ -1,10 +1,15 @@
 //! Recovers interrupted migrations before new ones begin.
+//!
+//! A command for several domUs may find that the state file shows an unfinished migration of one of
+//! them. If another process is still working on that migration, the command waits for it.
+//! Otherwise it finishes the migration or rolls it back. A domU for which that fails does not
+//! migrate in this run.
 
 use crate::batch::candidates::blocked_by;
 use crate::batch::run::BatchRun;
 use crate::core::advice::Advice;
 use crate::core::batch::BlockedDomu;
-use crate::core::exit::Exit;
+use crate::core::exit::{Exit, Failure};
 use crate::core::message::Message;
 use crate::core::migration::precheck::{Check, Objection};
 use crate::core::names::{DomuName, HostName};
@@ -35,6 +40,14 @@ pub(super) struct Recovery {
     pub blocked_domus: Vec<BlockedDomu>,
     /// What `--dry-run` prints of them.
     pub notes: Vec<String>,
+}
+
+/// Why one attempt has not recovered a migration.
+enum RecoverySetback {
+    /// Another process is working on the migration. The message describes that process.
+    Busy(Message),
+    /// The recovery was tried, and has not worked.
+    Failed(Failure),
 }
 
 impl BatchRun<'_> {
@@ -74,16 +87,17 @@ impl BatchRun<'_> {
         recovery
     }
 
+    /// The entries in the state file of those selected domUs that need a recovery.
     fn interrupted_entries(&self) -> Vec<&StateEntry> {
         let domus = self.domus_to_migrate();
         let mut entries: Vec<&StateEntry> = self.here.status_file.state_entries.iter().collect();
         entries.retain(|entry| domus.contains(&entry.domu));
-        let unnotified = if self.request.is_dry_run() {
+        let still_expected = if self.request.is_dry_run() {
             vec![]
         } else {
-            with_unnotified_target(self.context, &self.here.host, &entries)
+            still_expected_by_target(self.context, &self.here.host, &entries)
         };
-        entries.retain(|entry| entry.is_unfinished() || unnotified.contains(&entry.domu));
+        entries.retain(|entry| entry.is_unfinished() || still_expected.contains(&entry.domu));
         entries
     }
 
@@ -100,30 +114,34 @@ impl BatchRun<'_> {
         };
         let deadline = self.request.selection().deadline.unwrap_or(longest_wait);
         let until = context.system.clock() + deadline.min(longest_wait);
-        let mut reported = false;
+        let mut has_reported_wait = false;
         loop {
-            // `Err`: another process is at work. `Ok`: the recovery was tried, and has not worked.
             let setback = match describe_lock_holder(context, entry) {
-                Some(holder) => Err(holder),
+                Some(holder) => RecoverySetback::Busy(holder),
                 None => match recover::end_interrupted_migration(context, &entry.domu) {
                     Ok(exit) => return Ok(exit),
-                    Err(failure) => Ok(failure),
+                    Err(failure) => RecoverySetback::Failed(failure),
                 },
             };
             // Waiting helps only if another process is at work, or the recovery was refused.
-            let may_pass = match &setback {
-                Err(_holder) => true,
-                Ok(failure) => failure.exit == Exit::Refused,
+            let is_worth_waiting = match &setback {
+                RecoverySetback::Busy(_) => true,
+                RecoverySetback::Failed(failure) => failure.exit == Exit::Refused,
             };
-            if !may_pass
+            if !is_worth_waiting
                 || context.system.clock() >= until
                 || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
             {
-                let failure = setback?;
-                context.err(failure.text());
-                return Ok(failure.exit);
+                return match setback {
+                    RecoverySetback::Busy(holder) => Err(holder),
+                    RecoverySetback::Failed(failure) => {
+                        context.err(failure.text());
+                        Ok(failure.exit)
+                    }
+                };
             }
-            if !std::mem::replace(&mut reported, true) {
+            if !has_reported_wait {
+                has_reported_wait = true;
                 context.warn(msg!("Waiting for the migration of {} ...", entry.domu));
             }
         }
@@ -141,7 +159,7 @@ fn describe_lock_holder(context: Context<'_>, entry: &StateEntry) -> Option<Mess
 
 /// The domUs that are away, and whose target still waits for them by its state file: the process
 /// that migrated them was killed before it could tell the target that they have arrived.
-fn with_unnotified_target(
+fn still_expected_by_target(
     context: Context<'_>,
     us: &HostName,
     entries: &[&StateEntry],
@@ -150,16 +168,18 @@ fn with_unnotified_target(
     away.retain(|entry| {
         entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()
     });
-    let wanted = away.iter();
-    let wanted = wanted.map(|entry| (entry.host.clone(), (entry.domu.clone(), vec![])));
+    let wanted = away.iter().map(|entry| {
+        let no_resources = vec![];
+        (entry.host.clone(), (entry.domu.clone(), no_resources))
+    });
     let mut peers = Peers::new(context.system, us);
     peers.ask_each(context.system, wanted);
     away.retain(|entry| {
         let there = peers.snapshot(&entry.host, &entry.domu);
         there
             .and_then(|there| there.state_entry.as_ref())
-            .is_some_and(|entry| {
-                entry.state == MigrationState::Arriving && entry.host.same_host(us)
+            .is_some_and(|on_target| {
+                on_target.state == MigrationState::Arriving && on_target.host.same_host(us)
             })
     });
     away.iter().map(|entry| entry.domu.clone()).collect()

@@ -104,7 +104,8 @@ impl LostUplink {
 }
 
 /// The bridges among `used` that should have an uplink on a host and have none. A bridge without a
-/// network card counts as private, unless it has an uplink on one of the `others`.
+/// network card counts as private, unless it has an uplink on another host. `bridges` are those of
+/// the host itself, and `others` those of each other host.
 pub(crate) fn lost_uplinks(
     used: &[String],
     bridges: &Bridges,
@@ -170,22 +171,21 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
             notes.push(Note::new(what, [Advice::Do(advice)]));
         }
         let source_bridge = source.bridges().and_then(|bridges| bridges.get(name));
-        if let (Some(larger), Some(smaller)) = (
-            source_bridge.and_then(|bridge| bridge.mtu),
-            target_bridge.mtu,
-        ) && smaller < larger
+        if let Some(source_mtu) = source_bridge.and_then(|bridge| bridge.mtu)
+            && let Some(target_mtu) = target_bridge.mtu
+            && target_mtu < source_mtu
         {
             let what = msg!(
                 "bridge {} of {} drops large frames: its MTU is {}, and {} on {}",
                 name,
                 to,
-                smaller,
-                larger,
+                target_mtu,
+                source_mtu,
                 from
             );
             let advice = msg!(
                 "Set \"mtu {}\" for {} and its network card on {}.",
-                larger,
+                source_mtu,
                 name,
                 to
             );
@@ -196,17 +196,22 @@ pub(crate) fn warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note
 }
 
 /// A warning for each card of a running domU whose config has no `mac=`. `xl` picks a random
-/// address at each start, and a router goes on sending to the old one.
+/// address at each start, and a router goes on sending to the old one. The present addresses come
+/// from the snapshot `running`, and the config from `with_config`, which may be the same snapshot.
 pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
-    let (Some(config), Some(boot)) = (
+    let (Some(config), Some(at_next_start)) = (
         with_config.config.found(),
         with_config.config_requirements(),
     ) else {
         return Vec::new();
     };
     let mut notes = Vec::new();
-    for (number, (present, configured)) in
-        running.needs.macs.iter().zip(&boot.needs.macs).enumerate()
+    for (number, (present, configured)) in running
+        .needs
+        .macs
+        .iter()
+        .zip(&at_next_start.needs.macs)
+        .enumerate()
     {
         if let (Some(mac), None) = (present, configured) {
             let what = msg!(

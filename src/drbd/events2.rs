@@ -1,11 +1,16 @@
-//! Reads `drbdsetup events2` of 8.4 and 9, line by line.
+//! Reads `drbdsetup events2` of 8.4 and 9, line by line. A line has a verb, an object and keys:
+//!
+//! ```text
+//! exists resource name:r0 role:Secondary
+//! change peer-device name:r0 peer-node-id:1 volume:0 peer-disk:UpToDate
+//! ```
 //!
 //! First come `exists` lines with the present state, and `change` lines where the tool corrects a
 //! value (a promotion score). The state is complete with the line `exists -`. After that, `change`
 //! lines have only the keys that have changed.
 //!
 //! Unknown keys are ignored, because newer tools add them (`open`, `force-io-failures`). So are
-//! `path` and `helper`, which say nothing about roles. A line with any other object or action is
+//! `path` and `helper`, which say nothing about roles. A line with any other object or verb is
 //! kept with its resource ([`Replica::unrecognized_line`]): a newer DRBD may report another host
 //! with it. When a line about a known object lacks its volume or its peer, something about a disk
 //! or a peer was not understood, and the state never becomes complete.
@@ -25,11 +30,16 @@ const NOT_REPORTED: &str = "(not said)";
 const UNRECOGNIZED_LINE: &str = "strange line";
 
 /// What the lines have said about the objects of one resource, as `key:value` pairs.
-///
-/// An object is identified by its peer and its volume. The resource itself has neither, and a
-/// peer's volume has both. A peer is given by its node id, because a connection may have no name
-/// yet. On 8.4 that id is always 0.
-type Objects = BTreeMap<(Option<String>, Option<u32>), BTreeMap<String, String>>;
+type Objects = BTreeMap<DrbdObjectId, BTreeMap<String, String>>;
+
+/// Identifies an object within its resource. The resource itself has neither a peer nor a volume,
+/// and a peer's volume has both.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct DrbdObjectId {
+    /// The peer's node id, because a connection may have no name yet. On 8.4 it is always 0.
+    peer: Option<String>,
+    volume: Option<u32>,
+}
 
 /// All resources that are up on this host, by the lines read so far. Those whose name
 /// [`ResourceName`] does not allow are left out: no command can name them.
@@ -58,25 +68,30 @@ impl Events2State {
         let (verb, object) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
         // A value can have colons (`local:ipv4:10.0.0.1:7789`).
         let keys: BTreeMap<&str, &str> = words.filter_map(|word| word.split_once(':')).collect();
-        let is_known = matches!(verb, "exists" | "create" | "change" | "destroy" | "rename");
+        let is_known_verb = matches!(verb, "exists" | "create" | "change" | "destroy" | "rename");
         match object {
             // A handler that DRBD runs, and its exit.
             _ if matches!(verb, "call" | "response") => {}
             "-" if verb == "exists" => self.end_seen = true,
-            "resource" | "device" | "connection" | "peer-device" if is_known => {
-                if self.change(verb, object, &keys).is_none() {
+            "resource" | "device" | "connection" | "peer-device" if is_known_verb => {
+                if self.apply_to_object(verb, object, &keys).is_none() {
                     self.not_understood
                         .get_or_insert_with(|| shortened(line.trim(), 200));
                 }
             }
-            "path" | "helper" if is_known => {}
+            "path" | "helper" if is_known_verb => {}
+            // An unknown object that is gone does not matter.
             _ if verb == "destroy" => {}
             _ => {
                 // A line of an unknown kind. The first one is kept with its resource.
                 if let Some(Ok(name)) = keys.get("name").map(|name| name.parse()) {
                     let objects = self.resources.entry(name).or_default();
-                    let words = objects.entry((None, None)).or_default();
-                    let first_line = words.entry(UNRECOGNIZED_LINE.to_string());
+                    let resource_itself = DrbdObjectId {
+                        peer: None,
+                        volume: None,
+                    };
+                    let values = objects.entry(resource_itself).or_default();
+                    let first_line = values.entry(UNRECOGNIZED_LINE.to_string());
                     first_line.or_insert_with(|| shortened(line.trim(), 200));
                 }
             }
@@ -102,7 +117,12 @@ impl Events2State {
     }
 
     /// Applies the keys of one line to its object. `None`: the line was not understood.
-    fn change(&mut self, verb: &str, object: &str, keys: &BTreeMap<&str, &str>) -> Option<()> {
+    fn apply_to_object(
+        &mut self,
+        verb: &str,
+        object: &str,
+        keys: &BTreeMap<&str, &str>,
+    ) -> Option<()> {
         let name = keys.get("name").filter(|name| !name.is_empty())?;
         let (mut peer, mut volume) = (None, None);
         if matches!(object, "connection" | "peer-device") {
@@ -129,7 +149,10 @@ impl Events2State {
                 self.resources.remove(&name);
             } else if let Some(objects) = self.resources.get_mut(&name) {
                 // Removing a peer also removes its volumes.
-                objects.retain(|(p, v), _| *p != peer || (volume.is_some() && *v != volume));
+                let is_removed = |id: &DrbdObjectId| {
+                    id.peer == peer && (volume.is_none() || id.volume == volume)
+                };
+                objects.retain(|id, _| !is_removed(id));
             }
         }
         // A late `destroy` must not bring a resource back.
@@ -138,7 +161,10 @@ impl Events2State {
             let words = keys
                 .iter()
                 .map(|(key, word)| (key.to_string(), word.to_string()));
-            objects.entry((peer, volume)).or_default().extend(words);
+            objects
+                .entry(DrbdObjectId { peer, volume })
+                .or_default()
+                .extend(words);
         }
         Some(())
     }
@@ -148,7 +174,14 @@ impl Events2State {
 fn replica(name: &ResourceName, objects: &Objects) -> Replica {
     let mut replica = Replica::unknown(name);
     let mut peers: BTreeMap<&str, Peer> = BTreeMap::new();
-    for ((peer, volume), words) in objects {
+    for (
+        DrbdObjectId {
+            peer: node_id,
+            volume,
+        },
+        words,
+    ) in objects
+    {
         let get = |key: &str| words.get(key).map(String::as_str);
         let word = |key: &str| get(key).unwrap_or(NOT_REPORTED);
         // A word that is neither yes nor no counts as unknown.
@@ -158,7 +191,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
             _ => None,
         };
         let role = get("role").map_or(Role::Unknown, Role::from);
-        let peer = peer.as_ref().map(|id| {
+        let peer = node_id.as_ref().map(|id| {
             let peer = peers.entry(id).or_insert_with(|| Peer {
                 // 8.4 leaves the name out while StandAlone (seen on 8.4.11).
                 name: UNNAMED_PEER.to_string(),
@@ -171,6 +204,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
             }
             peer
         });
+        // The arms are the objects `resource`, `device`, `connection` and `peer-device`.
         match (peer, *volume) {
             (None, None) => {
                 replica.role = role;
@@ -195,7 +229,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 client: flag("peer-client") == Some(true),
                 out_of_sync_kib: match get("out-of-sync") {
                     Some(kib) => kib.parse().ok(),
-                    // Among the statistics, a zero is left out.
+                    // DRBD leaves out a zero here. `sent` shows that the line had statistics.
                     None => get("sent").map(|_| 0),
                 },
                 sync_progress: get("done").and_then(parse_percent_in_hundredths),

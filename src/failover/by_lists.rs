@@ -10,20 +10,21 @@ use crate::host::context::Context;
 use crate::msg;
 use std::collections::HashMap;
 
-/// Sorts domUs as the boot of their home would, or else by their config files on this host.
+/// Sorts domUs into the order in which their home starts them at boot. Where no list tells that,
+/// the name of the domU's config file on this host decides.
 pub(super) fn sort_as_at_boot(domus: &mut [DomuName], fleet: &Fleet) {
-    let mut files = HashMap::new();
+    let mut file_names = HashMap::new();
     for config in &fleet.here.configs {
-        files.insert(&config.domu, config.path.rsplit('/').next());
+        file_names.insert(&config.domu, config.path.rsplit('/').next());
     }
     domus.sort_by_key(|domu| {
-        let file = files.get(domu).copied().flatten().unwrap_or_default();
-        start_order(&fleet.here.received_lists, domu, file)
+        let file_name = file_names.get(domu).copied().flatten().unwrap_or_default();
+        start_order(&fleet.here.received_lists, domu, file_name)
     });
 }
 
-/// The warning for those of the `ready` domUs that are in no current list, so that it is only a
-/// guess that they were running.
+/// The warning for domUs that are `ready` to be started but are in no current list. It is only a
+/// guess that they were running on the `dead` hosts.
 pub(super) fn guessed_domus_warning(
     orphans: &Orphans,
     ready: &[DomuName],
@@ -41,8 +42,8 @@ pub(super) fn guessed_domus_warning(
     ))
 }
 
-/// The warning for a domU whose config has other disks than the lists show it last used. A failover
-/// by name starts it all the same.
+/// The warning for a domU whose config lacks disks that it was last using, according to the lists.
+/// A failover that names the domU starts it all the same.
 pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
     let reason = domu.skip_reason_for_other_disks(None)?;
     Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))

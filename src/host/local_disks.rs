@@ -1,5 +1,6 @@
-//! Warns of disks outside DRBD at a start that goes ahead all the same, because `xl create` or
-//! Pacemaker has chosen this host.
+//! Warns when a domU starts with disks outside DRBD. Such disks are not mirrored, so this host may
+//! not have their current data. The start is not refused, because `xl create` or Pacemaker has
+//! chosen this host.
 
 use crate::core::names::DomuName;
 use crate::core::start::local_disks;

@@ -1,5 +1,8 @@
-//! Handles the hosts that have missed a `stop` or a `start`, and so lack its mark. The command
-//! warns of them, and the mark is sent again later.
+//! Handles the hosts that have missed a `stop` or a `start`.
+//!
+//! Both commands leave a mark on each host of the domU, which says whether it is to be kept off. A
+//! host without the newest mark may start a stopped domU, or keep a started one off. So the command
+//! warns of such hosts, and the mark is sent again later.
 
 use crate::cli::common::Verbosity;
 use crate::core::advice::{Advice, Note};
@@ -45,7 +48,9 @@ pub(super) fn warn_of_unnotified(
             retry_later(host),
         ));
     }
-    for on_host in &domu.hosts[1..] {
+    // The first of the hosts is this one.
+    let other_hosts = &domu.hosts[1..];
+    for on_host in other_hosts {
         if verb == MarkingCommand::Stop && !on_host.release.supports(Ability::Lifecycle) {
             warnings.extend(older_version_warning(on_host));
         }
@@ -93,8 +98,9 @@ fn older_version_warning(on_host: &DomuOnHost<'_>) -> Option<Note> {
 /// Sends the marks of this host to the hosts that have missed a `stop` or a `start`, because they
 /// were down. With `only`, it does so for that domU alone.
 pub(crate) fn resend_missed(context: Context<'_>, only: Option<&DomuName>, verbosity: Verbosity) {
-    let mut marks = placement::marks(context.system).into_keys();
-    if marks.any(|domu| only.is_none_or(|only| *only == domu))
+    let mut marked_domus = placement::marks(context.system).into_keys();
+    let has_mark_to_send = marked_domus.any(|domu| only.is_none_or(|only| *only == domu));
+    if has_mark_to_send
         && !context.should_stop()
         && let Ok(fleet) = fleet::ask_all(context, &Vec::from_iter(only.cloned()))
     {
@@ -116,7 +122,8 @@ pub(crate) fn resend_missed(context: Context<'_>, only: Option<&DomuName>, verbo
 pub(crate) fn resend_missed_in_fleet(context: Context<'_>, fleet: &Fleet) {
     for domu in fleet.domus_named(fleet.here.marks.keys()) {
         let change = changes(&domu, PlacementEvent::MarksCompared);
-        let unsaved = placement::save(context.system, &change).unwrap_or_else(|first| vec![*first]);
+        let unsaved =
+            placement::save(context.system, &change).unwrap_or_else(|required| vec![*required]);
         for host in change.writes.iter().map(|write| &write.host) {
             if let Some(failed) = unsaved.iter().find(|failed| failed.host == *host) {
                 context.warn(msg!("Warning: {}", failed.error.message()));

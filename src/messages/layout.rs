@@ -1,36 +1,43 @@
 //! Wraps text at 80 columns.
 //!
 //! Commands, names and texts of other programs within a sentence stay on one line if they fit, so
-//! that a command can be pasted, and an error message can be searched for.
+//! that a command can be pasted, and an error message can be searched for. For that, such
+//! parts are first marked with [`as_command`] or [`kept_together`]. [`wrap_text`] obeys the marks
+//! and removes them.
 
 const WIDTH: usize = 80;
 
-/// An invisible mark before a command, whose line is never broken. Like `BLANK`, it is a character
-/// for private use, which `wrap_text` takes out again.
-const COMMAND: char = '\u{e000}';
+/// An invisible mark before a command, whose line is never broken. Like `NO_BREAK_SPACE`, it is one
+/// of Unicode's characters for private use.
+const COMMAND_MARK: char = '\u{e000}';
 
 /// Stands for a space in a name or in another program's output, which is kept on one line.
-const BLANK: char = '\u{e001}';
+const NO_BREAK_SPACE: char = '\u{e001}';
+
+const SPACES: [char; 2] = [' ', NO_BREAK_SPACE];
+
+/// Parentheses that take more columns than this count as another program's error message.
+const LONGEST_REMARK: usize = 30;
 
 /// Marks a command for [`wrap_text`], which does not break its line.
 pub(super) fn as_command(text: &str) -> String {
-    format!("{COMMAND}{text}")
+    format!("{COMMAND_MARK}{text}")
 }
 
 /// Marks a text for [`wrap_text`], which breaks it only if it is longer than a line.
 pub(super) fn kept_together(text: &str) -> String {
-    text.replace(' ', BLANK.encode_utf8(&mut [0; 4]))
+    text.replace(' ', NO_BREAK_SPACE.encode_utf8(&mut [0; 4]))
 }
 
 /// Wraps each line of a text. The continuation lines are indented by `hanging_indent` more spaces.
 pub(crate) fn wrap_text(text: &str, hanging_indent: usize) -> String {
     let lines = text.split('\n').map(|line| {
-        let plain = line.replace(COMMAND, "").replace(BLANK, " ");
-        if columns(&plain) <= WIDTH || line.contains(COMMAND) {
+        let plain = line.replace(COMMAND_MARK, "").replace(NO_BREAK_SPACE, " ");
+        if columns(&plain) <= WIDTH || line.contains(COMMAND_MARK) {
             return plain;
         }
         let indent = plain.len() - plain.trim_start().len() + hanging_indent;
-        match start_of_quote(line) {
+        match start_of_quoted_error(line) {
             Some(at) => {
                 let (sentence, printed) = line.split_at(at);
                 let printed = format!("{:indent$}{printed}", "");
@@ -46,7 +53,7 @@ pub(crate) fn wrap_text(text: &str, hanging_indent: usize) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Wraps the last cell of a row, which begins in this column.
+/// Wraps the last cell of a row, which begins in the column `begin`.
 pub(crate) fn wrap_last_cell(text: &str, begin: usize) -> String {
     let lines = wrap_line(&format!("{:begin$}{text}", ""), begin);
     lines.get(begin..).unwrap_or_default().to_string()
@@ -54,8 +61,9 @@ pub(crate) fn wrap_last_cell(text: &str, begin: usize) -> String {
 
 /// Where the parentheses at the end of a line begin, if they are long. Those hold the error message
 /// of another program, which is put on a new line.
-fn start_of_quote(line: &str) -> Option<usize> {
+fn start_of_quoted_error(line: &str) -> Option<usize> {
     let inner = line.trim_end_matches('.').strip_suffix(')')?;
+    // Go back to the parenthesis that the last one closes.
     let mut depth = 1;
     let (at, _) = inner.char_indices().rev().find(|(_, c)| {
         depth += match c {
@@ -65,17 +73,16 @@ fn start_of_quote(line: &str) -> Option<usize> {
         };
         depth == 0
     })?;
-    (line[..at].ends_with(BLANKS) && columns(&line[at..]) > 30).then_some(at)
+    (line[..at].ends_with(SPACES) && columns(&line[at..]) > LONGEST_REMARK).then_some(at)
 }
-
-const BLANKS: [char; 2] = [' ', BLANK];
 
 /// Wraps one line. It keeps its own indentation, and the following lines get `indent` spaces.
 fn wrap_line(line: &str, indent: usize) -> String {
-    let line = line.trim_end_matches(BLANKS);
-    let words = line.trim_start_matches(BLANKS);
+    let line = line.trim_end_matches(SPACES);
+    let words = line.trim_start_matches(SPACES);
     let mut column = columns(line) - columns(words);
     let mut text = " ".repeat(column);
+    // Appends a word, on a new line if it does not fit. The line's first word always stays on it.
     let mut add = |word: &str, is_first: bool| {
         let width = columns(word);
         if is_first {
@@ -89,14 +96,16 @@ fn wrap_line(line: &str, indent: usize) -> String {
         }
         text += word;
     };
-    for (n, word) in words.split(' ').enumerate() {
+    for (index, word) in words.split(' ').enumerate() {
+        let is_first_word = index == 0;
         // A text that is kept together and does not fit on any line is broken at its spaces after
         // all.
         if columns(word) + indent > WIDTH {
-            let parts = word.split(BLANK).enumerate();
-            parts.for_each(|(m, part)| add(part, n + m == 0));
+            for (part_index, part) in word.split(NO_BREAK_SPACE).enumerate() {
+                add(part, is_first_word && part_index == 0);
+            }
         } else {
-            add(&word.replace(BLANK, " "), n == 0)
+            add(&word.replace(NO_BREAK_SPACE, " "), is_first_word);
         }
     }
     text

@@ -1,4 +1,5 @@
-//! The usual errors in a command line, as messages. clap has them only in English.
+//! Turns clap's usual errors about a command line into messages that can be translated. clap has
+//! them only in English.
 
 use crate::cli::common::BadValue;
 use crate::core::message::Message;
@@ -6,8 +7,10 @@ use crate::msg;
 use clap::error::{ContextKind, ErrorKind};
 use std::error::Error as _;
 
-/// The message for an error of clap. `None`: it is no error, or a rare one. `command` is the name
-/// of the applet.
+/// The message for an error of clap. `command` is the name of the applet.
+///
+/// Returns `None` for `--help` and `--version`, which clap also reports as errors, for a rare kind
+/// of error, and if the error lacks a part that the message needs.
 pub(crate) fn describe(error: &clap::Error, command: &str) -> Option<Message> {
     let part = |kind| error.get(kind).map(ToString::to_string);
     let argument = part(ContextKind::InvalidArg);

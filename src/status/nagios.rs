@@ -32,6 +32,7 @@ pub(crate) struct PluginOutput {
     performance_data: Vec<(&'static str, usize)>,
 }
 
+/// Runs `status`, and returns its problems as alerts.
 pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     if args.watch || args.notify.is_some() {
         return PluginOutput::of_usage_error("-o nagios cannot be used with --watch or --notify");
@@ -46,15 +47,15 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     let result = super::inspect(context, args, &mut report);
     let mut alerts = status_alerts(&report);
     alerts.extend(failure_alert(args, result));
-    let counts = status_counts(&report);
     PluginOutput {
         ok_summary: format!("{}, no problems", count_of_domus(report.domus.len())),
         alerts,
-        performance_data: counts,
+        performance_data: status_counts(&report),
     }
 }
 
-/// The alerts of a report. The domUs of hosts that do not answer are one alert.
+/// The alerts of a report: its problems (`entries`), and the domUs that are or may be down without
+/// such a problem (`outages`). The domUs of hosts that do not answer are joined into one alert.
 fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     let is_unreachable = |outage: &&Diagnostic| {
         let domu = outage.subject.domu();
@@ -74,6 +75,7 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     alerts
 }
 
+/// The alert if `status` itself has failed, or has not found a domU that was named.
 fn failure_alert(args: &StatusArgs, result: CommandResult) -> Option<Diagnostic> {
     match result {
         Err(failure) => Some(alert_of(failure)),
@@ -115,24 +117,27 @@ fn is_degraded(domu: &DomuSummary) -> bool {
     )
 }
 
+/// Runs `check`, and returns its warnings and errors as alerts.
 pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
-    let (_, found, checked) = match super::check::run_checks(context, args) {
+    let (_host, findings, domu_count) = match super::check::run_checks(context, args) {
         Ok(inspected) => inspected,
         Err(failure) => return PluginOutput::of_failure(failure),
     };
     let count = |level| {
-        found
+        findings
             .iter()
             .filter(|finding| finding.level() == level)
             .count()
     };
-    let problems = found.iter().filter(|finding| finding.level() != Level::Ok);
-    let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
+    let problems = findings
+        .iter()
+        .filter(|finding| finding.level() != Level::Ok);
+    let ready: BTreeSet<_> = findings.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
-        ok_summary: format!("{} checked, no problems", count_of_domus(checked)),
-        alerts: problems.map(|found| found.diagnostic.clone()).collect(),
+        ok_summary: format!("{} checked, no problems", count_of_domus(domu_count)),
+        alerts: problems.map(|finding| finding.diagnostic.clone()).collect(),
         performance_data: vec![
-            ("domus", checked),
+            ("domus", domu_count),
             ("ready", ready.len()),
             ("errors", count(Level::Fault)),
             ("warnings", count(Level::Warning)),
@@ -147,7 +152,9 @@ fn count_of_domus(count: usize) -> String {
     }
 }
 
-/// Whether a command line asks for this output, even if it is wrong otherwise.
+/// Whether a command line asks for this output, even if it is wrong otherwise, so that clap
+/// cannot parse it. The value may be a word of its own (`-o nagios`) or be attached (`-onagios`,
+/// `--output=nagios`), and `-o` may be combined with `-H` or `-v`.
 pub(crate) fn is_nagios_output_requested(words: &[String]) -> bool {
     let mut previous = "";
     for word in words {
@@ -209,6 +216,7 @@ impl PluginOutput {
         // Zeros for a host that could not be inspected would be false.
         if !self.performance_data.is_empty() && worst != Severity::Unknown {
             text += " |";
+            // The format is `label=value;warning;critical;minimum`, here without thresholds.
             for (label, count) in &self.performance_data {
                 text += &format!(" {label}={count};;;0");
             }

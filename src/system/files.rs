@@ -75,6 +75,7 @@ fn read_in_blocks(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>
     let skipped = offset % BLOCK as u64;
     let wanted = skipped as usize..skipped as usize + length;
     let size = wanted.end.next_multiple_of(BLOCK);
+    // One spare block leaves room to begin at an aligned address.
     let mut memory = vec![0; size + BLOCK];
     let start = memory.as_ptr().align_offset(BLOCK);
     let blocks = &mut memory[start..start + size];
@@ -96,6 +97,7 @@ pub(crate) fn resolve(path: &Path, root: Option<&Path>) -> io::Result<String> {
     Ok(path.to_string_lossy().into_owned())
 }
 
+/// A file's permissions, and whether its owner is somebody other than root and this user.
 pub(crate) fn access(path: &Path) -> io::Result<FileAccess> {
     let file = fs::metadata(path)?;
     let own_uid = rustix::process::geteuid().as_raw();
@@ -126,8 +128,8 @@ impl FileInFolder {
     /// Opens the folder of a path. Below `/run` and `/var` the folder must not be a symbolic link.
     /// Elsewhere the operator may have made it one.
     pub(crate) fn new(real: &RealSystem, path: &Path) -> io::Result<FileInFolder> {
-        let at = real.below_root(path);
-        let (Some(parent), Some(name)) = (at.parent(), at.file_name()) else {
+        let real_path = real.below_root(path);
+        let (Some(parent), Some(name)) = (real_path.parent(), real_path.file_name()) else {
             return Err(refused("not the path of a file"));
         };
         let is_program_folder = is_program_folder(path);
@@ -148,7 +150,9 @@ impl FileInFolder {
 
     /// Like `new`, but creates a missing folder (mode 0700) below `/run` and `/var`.
     pub(crate) fn creating_folder(real: &RealSystem, path: &Path) -> io::Result<FileInFolder> {
-        if let (true, Some(parent)) = (is_program_folder(path), real.below_root(path).parent()) {
+        if is_program_folder(path)
+            && let Some(parent) = real.below_root(path).parent()
+        {
             DirBuilder::new()
                 .recursive(true)
                 .mode(0o700)
@@ -157,8 +161,8 @@ impl FileInFolder {
         FileInFolder::new(real, path)
     }
 
-    /// The file, if it exists. It is an error if it is not a regular file: this program has not
-    /// created it.
+    /// The file's metadata, if it exists. Anything but a regular file is an error, because this
+    /// program cannot have created it.
     fn stat(&self) -> io::Result<Option<Stat>> {
         let stat = match rustix::fs::statat(&self.folder, &self.name, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(stat) => stat,

@@ -1,5 +1,7 @@
-//! Signals. SIGINT and SIGTERM set a flag, and SIGHUP another. Each also writes a byte to a socket,
-//! which ends the wait of the thread that polls it.
+//! Catches signals, and lets a thread wait so that a signal wakes it.
+//!
+//! SIGINT and SIGTERM set the flag `stop`, and SIGHUP the flag `reload`. Each also writes a byte to
+//! a socket, which ends the wait of the thread that polls it.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -21,8 +23,8 @@ pub(crate) struct Signals {
     stop: Arc<AtomicBool>,
     /// SIGHUP was received.
     reload: Arc<AtomicBool>,
-    /// The socket that a signal writes to. `None`: this process had no file descriptors left, and
-    /// each wait then consists of short ones.
+    /// The socket that a signal makes readable. `None`: this process had no file descriptors left,
+    /// and no wait then lasts longer than [`LONGEST_PAUSE`].
     wakeup: Option<UnixStream>,
     registered: Vec<SigId>,
     /// The caller had SIGHUP ignored, as `nohup` does.
@@ -78,8 +80,8 @@ impl Signals {
         self.is_stop_requested() || self.reload.load(Ordering::SeqCst)
     }
 
-    /// Waits until one of these can be read or is closed, a signal arrives, or the time is over.
-    /// Look at the flags first: an earlier signal does not always end the wait.
+    /// Waits until one of `fds` can be read or is closed, a signal arrives, or the time is over.
+    /// Callers must check the flags first: an earlier signal does not always end the wait.
     pub(crate) fn wait_for<'a>(
         &'a self,
         fds: impl Iterator<Item = BorrowedFd<'a>>,
@@ -94,6 +96,7 @@ impl Signals {
             // Out of memory, perhaps. Callers wait in loops, which must not become busy.
             Err(_) => thread::park_timeout(at_most.min(LONGEST_PAUSE)),
         }
+        // Discard the bytes that signals have written, so that they do not end the next wait.
         if let Some(mut wakeup) = self.wakeup.as_ref() {
             let _ = wakeup.read(&mut [0; 64]);
         }
@@ -129,7 +132,7 @@ fn is_ignored(signal: i32) -> bool {
         .is_some_and(|mask| mask & (1 << (signal - 1)) != 0)
 }
 
-/// Whether one of these can be read or is closed, now or within this time.
+/// Whether one of `fds` can be read or is closed, now or within this time.
 pub(crate) fn is_readable<'a>(
     fds: impl Iterator<Item = BorrowedFd<'a>>,
     at_most: Duration,

@@ -12,30 +12,34 @@ use rustix::process::Signal;
 use std::io;
 use std::time::Duration;
 
+/// Is told of each event. At `SlotFree` it returns the arguments of the next worker, or `None` if
+/// none is to start now. Its answer to other events is ignored.
 type Handler<'a> = dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>> + 'a;
 
 /// One running worker.
 struct WorkerProcess {
-    who: usize,
+    /// The workers are numbered from 0, in the order of their starts.
+    number: usize,
     program: ChildProgram,
     /// The worker was sent SIGTERM.
     is_stopping: bool,
 }
 
-/// See [`System::run_workers`].
+/// Starts the workers that `handler` asks for, and tells it what they print and how they end.
+/// Returns when none runs and `handler` asks for no more. This is [`System::run_workers`].
 pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
     let mut workers: Vec<WorkerProcess> = Vec::new();
     let mut started = 0;
     loop {
         while let Some(argv) = handler(WorkerEvent::SlotFree) {
-            let who = started;
+            let number = started;
             started += 1;
             let program = service::own_command(real, &argv).and_then(|(call, command)| {
                 ChildProgram::start(real, &call, command).map_err(io::Error::other)
             });
             match program {
                 Ok(program) => workers.push(WorkerProcess {
-                    who,
+                    number,
                     program,
                     is_stopping: false,
                 }),
@@ -43,12 +47,12 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
                     let line = &format!("{} could not be started: {why}", argv.join(" "));
                     let to = To::Err;
                     handler(WorkerEvent::Line {
-                        worker: who,
+                        worker: number,
                         to,
                         line,
                     });
                     handler(WorkerEvent::Ended {
-                        worker: who,
+                        worker: number,
                         code: Some(1),
                     });
                 }
@@ -57,9 +61,10 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
         if workers.is_empty() {
             return;
         }
-        let before = workers.len();
+        let count_before = workers.len();
         workers.retain_mut(|worker| worker.follow(real, handler));
-        if workers.len() == before {
+        // If a worker has ended, its slot is offered at once. Otherwise wait for news.
+        if workers.len() == count_before {
             let programs = workers.iter().map(|worker| &worker.program);
             running::wait_for(real, programs, Duration::from_secs(1));
         }
@@ -70,7 +75,7 @@ impl WorkerProcess {
     /// Passes on what the worker has printed and, when it has ended, its exit code. Sends it
     /// SIGTERM once if this process is stopping. Returns whether it still runs.
     fn follow(&mut self, real: &RealSystem, handler: &mut Handler<'_>) -> bool {
-        let (who, program) = (self.who, &mut self.program);
+        let (number, program) = (self.number, &mut self.program);
         if real.is_stop_requested() && !self.is_stopping {
             self.is_stopping = true;
             program.send_signal(Signal::TERM);
@@ -83,10 +88,11 @@ impl WorkerProcess {
             program.read();
         }
         for (printed, to) in [(&mut program.out, To::Out), (&mut program.err, To::Err)] {
-            for line in printed.take_new_lines(has_ended, 0) {
+            let bytes_to_keep = 0;
+            for line in printed.take_new_lines(has_ended, bytes_to_keep) {
                 let line = &line;
                 handler(WorkerEvent::Line {
-                    worker: who,
+                    worker: number,
                     to,
                     line,
                 });
@@ -94,7 +100,10 @@ impl WorkerProcess {
         }
         if has_ended {
             let code = status.ok().flatten().and_then(|status| status.code());
-            handler(WorkerEvent::Ended { worker: who, code });
+            handler(WorkerEvent::Ended {
+                worker: number,
+                code,
+            });
         }
         !has_ended
     }

@@ -18,7 +18,12 @@ const ALREADY_THERE: i32 = 42;
 /// script has printed.
 const OTHER_OPTIONS: i32 = 43;
 
-/// Adds the line on the peer with root's own ssh, unless it exists. Other lines are not changed.
+/// Exit code of ssh for an error of its own.
+const SSH_FAILED: i32 = 255;
+
+/// Adds `line` to root's authorized_keys on the peer, unless it is there already. The line holds
+/// this host's `public_key` with its options. Other lines are not changed. The login is root's own
+/// ssh, since the migration key does not work yet.
 ///
 /// ssh inherits our standard streams and our process group, so that it can ask for a password, a
 /// passphrase, or about a host key: in a group of its own it would be stopped by SIGTTOU
@@ -28,20 +33,27 @@ pub(super) fn install(
     args: &SetupArgs,
     root: &RootLogin<'_>,
     line: &str,
-    public: &str,
+    public_key: &str,
 ) -> Result<(), Failure> {
     let system = context.system;
     let peer = &args.host;
     let again = command_to_repeat(args);
+    // The script below has the line in single quotes.
     if line.contains('\'') {
         return Err(failed(msg!(
             "the key's comment has a quote in it\n  Add the line by hand: {}",
             again
         )));
     }
-    // sshd uses the first line with a key, so a second one with other options would have no effect.
-    let key: Vec<&str> = public.split(' ').take(2).collect();
-    let key = key.join(" ");
+    // A public key reads `TYPE BASE64 COMMENT`, and the comment does not identify it.
+    let type_and_base64: Vec<&str> = public_key.split(' ').take(2).collect();
+    let key = type_and_base64.join(" ");
+    // The four lines of the script:
+    // 1. Create authorized_keys if it is missing.
+    // 2. Stop if it has exactly this line.
+    // 3. Stop if it has the key in another line. sshd uses the first line with a key, so a second
+    //    one with other options would have no effect.
+    // 4. Append the line, after a newline if the file lacks its last one.
     let script = format!(
         "umask 077; line='{line}'; mkdir -p \"$HOME/.ssh\" && cd \"$HOME/.ssh\" && touch authorized_keys || exit 1; \
          if grep -qxF -e \"$line\" authorized_keys; then exit {ALREADY_THERE}; fi; \
@@ -65,7 +77,7 @@ pub(super) fn install(
         ),
         code => {
             let (exit, what) = match code {
-                Some(255) | None => (Exit::Unreachable, format!("root's own ssh to {peer} did not work")),
+                Some(SSH_FAILED) | None => (Exit::Unreachable, format!("root's own ssh to {peer} did not work")),
                 Some(_) => (Exit::Failed, format!("on {peer} the line could not be written to /root/.ssh/authorized_keys")),
             };
             let text =

@@ -1,5 +1,10 @@
 //! Makes a [`BatchPlan`] from the snapshots of domUs and of the hosts that they may migrate to.
 //! Every command that chooses a target, or foresees a choice, does it here.
+//!
+//! For each domU, the caller gets one [`TargetOption`] for each possible host, from
+//! [`Planner::check_target`] or [`Planner::ruled_out_target`]. It adds the domU with those options,
+//! and in the end calls [`Planner::plan`]. An option may have *objections*, which forbid the
+//! migration, and *drawbacks*, which only make the host a worse choice.
 
 use super::deadline::MigrationSpeeds;
 use super::{BatchPlan, BlockedDomu, Drawbacks, PlacementRequest, Target, TargetOption};
@@ -15,7 +20,7 @@ use std::time::Duration;
 pub(crate) struct PlanRules {
     /// The checks of `--ignore`.
     pub ignored_checks: Vec<Check>,
-    /// A domU that stays is stopped with its host.
+    /// The source is shutting down, so a domU that does not migrate will be stopped.
     pub is_shutdown: bool,
     /// The time until the deadline, if there is one.
     pub time_left: Option<Duration>,
@@ -27,6 +32,7 @@ pub(crate) struct PlanRules {
 pub(crate) struct Planner {
     rules: PlanRules,
     pub requests: Vec<PlacementRequest>,
+    /// Each host that an option names, with its free memory. Options refer to it by its index.
     targets: Vec<Target>,
 }
 
@@ -70,14 +76,16 @@ impl Planner {
         if objections.is_empty() && migration.transfer == Transfer::Live {
             steps = plan::plan(source, Some(target), migration);
         }
-        let mut memory = 0;
-        if !precheck::ignored_checks(source, Some(target), &[]).contains(&Check::Memory) {
-            memory = precheck::memory_needed(source, target, migration);
-        }
+        let ignored_by_table = precheck::ignored_checks(source, Some(target), &[]);
+        let needed_mib = if ignored_by_table.contains(&Check::Memory) {
+            0
+        } else {
+            precheck::memory_needed(source, target, migration)
+        };
         TargetOption {
             host: migration.to.clone(),
             target_index: self.note_free_memory(target),
-            needed_mib: memory,
+            needed_mib,
             objections,
             drawbacks,
             steps,
@@ -104,21 +112,25 @@ impl Planner {
         }
     }
 
-    /// Adds a domU. `hosts`: in the order of its entry.
-    pub(crate) fn add(&mut self, source: &DomuSnapshot, hosts: Vec<TargetOption>) {
-        self.requests.push(request(source, hosts));
+    /// Adds a domU. Its `target_options` are in the order of the hosts in its table entry.
+    pub(crate) fn add(&mut self, source: &DomuSnapshot, target_options: Vec<TargetOption>) {
+        self.requests.push(request(source, target_options));
     }
 
     /// Adds a domU, unless it could not migrate even if it were the only one.
     pub(crate) fn add_if_possible_alone(
         &mut self,
         source: &DomuSnapshot,
-        hosts: Vec<TargetOption>,
+        target_options: Vec<TargetOption>,
     ) -> Result<(), BlockedDomu> {
-        if let Some(blocked) = self.plan_for_one(source, &hosts).blocked_domus.pop() {
+        if let Some(blocked) = self
+            .plan_for_one(source, &target_options)
+            .blocked_domus
+            .pop()
+        {
             return Err(blocked);
         }
-        self.add(source, hosts);
+        self.add(source, target_options);
         Ok(())
     }
 
@@ -126,11 +138,11 @@ impl Planner {
     pub(crate) fn add_if_it_fits(
         &mut self,
         source: &DomuSnapshot,
-        hosts: Vec<TargetOption>,
+        target_options: Vec<TargetOption>,
     ) -> Result<(), BlockedDomu> {
         self.requests.push(PlacementRequest {
             has_low_priority: true,
-            ..request(source, hosts)
+            ..request(source, target_options)
         });
         let mut blocked = self.plan().blocked_domus.into_iter();
         if let Some(blocked) = blocked.find(|blocked| blocked.domu == source.domu) {
@@ -149,28 +161,33 @@ impl Planner {
     }
 
     /// The plan in which one domU has these options, and no other migrates.
-    pub(crate) fn plan_for_one(&self, source: &DomuSnapshot, hosts: &[TargetOption]) -> BatchPlan {
-        BatchPlan::make(&[request(source, hosts.to_vec())], &self.targets)
+    pub(crate) fn plan_for_one(
+        &self,
+        source: &DomuSnapshot,
+        target_options: &[TargetOption],
+    ) -> BatchPlan {
+        BatchPlan::make(&[request(source, target_options.to_vec())], &self.targets)
     }
 
     pub(crate) fn plan(&self) -> BatchPlan {
         BatchPlan::make(&self.requests, &self.targets)
     }
 
-    /// The plan without these migrations.
+    /// The plan in which no domU goes to a host that `excluded` pairs it with.
     pub(crate) fn plan_without(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
         let mut requests = self.requests.clone();
         for PlacementRequest {
             domu,
-            target_options: hosts,
+            target_options,
             ..
         } in &mut requests
         {
-            hosts.retain(|to| !excluded.contains(&(domu.clone(), to.host.clone())));
+            target_options.retain(|to| !excluded.contains(&(domu.clone(), to.host.clone())));
         }
         BatchPlan::make(&requests, &self.targets)
     }
 
+    /// Whether the migration is expected to last beyond the deadline.
     fn is_too_slow(&self, source: &DomuSnapshot, to: &HostName) -> bool {
         let time = self.rules.speeds.estimated_duration(to, source.memory());
         self.rules
@@ -178,8 +195,8 @@ impl Planner {
             .is_some_and(|time_left| time > time_left)
     }
 
-    /// Returns the index of the host. Of several snapshots of it, the one with the least memory
-    /// counts.
+    /// Notes the free memory of a target, and returns its index in `targets`. Of several snapshots
+    /// of one host, the one with the least free memory counts.
     fn note_free_memory(&mut self, target: &DomuSnapshot) -> usize {
         let index = self.index_of(&target.host);
         if !self.rules.ignored_checks.contains(&Check::Memory) {
@@ -206,12 +223,12 @@ impl Planner {
     }
 }
 
-fn request(source: &DomuSnapshot, hosts: Vec<TargetOption>) -> PlacementRequest {
+fn request(source: &DomuSnapshot, target_options: Vec<TargetOption>) -> PlacementRequest {
     PlacementRequest {
         domu: source.domu.clone(),
         from: source.host.clone(),
         copied_mib: source.memory(),
         has_low_priority: false,
-        target_options: hosts,
+        target_options,
     }
 }

@@ -6,6 +6,10 @@
 //! discard its data (`drbd_receiver.c`, `drbd_sync_handshake`). Only that handshake tells whether
 //! there is a split brain, so the decision assumes one. It also assumes that the other end is
 //! already waiting.
+//!
+//! Callers describe each side as a [`LinkEnd`], and get a [`ConnectPermit`] or a
+//! [`ConnectRefusal`]. In the checks, the *loser* is the end that DRBD would overwrite, and the
+//! *winner* the end whose data would stay.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
@@ -21,7 +25,8 @@ use crate::msg;
 pub(crate) enum ConnectIntent {
     /// Both ends keep their changes.
     KeepBothSides,
-    /// This end tries to reach an absent host again, as it did until a migration stopped that.
+    /// This end was trying to reach an absent host until a migration stopped that, and now goes
+    /// back to trying.
     ResumeConnecting,
     /// This end discards its data without a person being asked, so it must have no changes.
     DiscardUnchanged,
@@ -75,9 +80,11 @@ pub(crate) struct ConnectRefusal {
 /// What could make DRBD overwrite one side of a split brain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Danger {
-    /// The option with its value.
+    /// An `after-sb` option with its value, such as `after-sb-1pri discard-secondary`.
     Policy(String),
+    /// The side has no quorum, and the other one may have it.
     NoQuorum,
+    /// The side would connect with `--discard-my-data`.
     Discard,
 }
 
@@ -123,6 +130,8 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
                 // The number of Primaries selects the option: `after-sb-0pri`, `-1pri` or `-2pri`.
                 let option = AFTER_SB[roles.filter(|role| **role == Role::Primary).count()];
                 let policy = policies.get(option);
+                // Some policies never choose this loser: the first two keep a Primary's data, and
+                // the third discards the winner's if that has no changes.
                 let is_spared = match policy {
                     "discard-secondary" | "consensus" => *loser_role == Role::Primary,
                     "discard-least-changes" => !winner.may_have_changes(),
@@ -160,17 +169,18 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
 /// resource is not yet trying to reach, with the policies of drbd.conf. `replica`: `None` if the
 /// resource is down.
 pub(crate) fn may_adjust(
-    file: &ResourceConfig,
+    config: &ResourceConfig,
     replica: Option<&Replica>,
 ) -> Result<(), ConnectRefusal> {
-    let down = Replica::unknown(&file.resource);
+    let down = Replica::unknown(&config.resource);
     let replica = replica.unwrap_or(&down);
-    for link in links(replica, Some(file)) {
-        if link.is_standalone() || link.peer.is_none() && link.is_configured {
-            let this_end = LinkEnd::from_replica(msg!("this host"), file, replica, link.peer);
+    for link in links(replica, Some(config)) {
+        let is_only_in_drbd_conf = link.peer.is_none() && link.is_configured;
+        if link.is_standalone() || is_only_in_drbd_conf {
+            let this_end = LinkEnd::from_replica(msg!("this host"), config, replica, link.peer);
             may_connect(
                 &this_end,
-                &LinkEnd::far_end_of(&file.resource, &link),
+                &LinkEnd::far_end_of(&config.resource, &link),
                 ConnectIntent::KeepBothSides,
             )?;
         }
@@ -182,10 +192,10 @@ pub(crate) fn may_adjust(
 /// safer advice is returned in its place.
 pub(crate) fn guard_adjust_advice(
     advice: Advice,
-    file: Option<&ResourceConfig>,
+    config: Option<&ResourceConfig>,
     replica: Option<&Replica>,
 ) -> Advice {
-    match file.map(|file| may_adjust(file, replica)) {
+    match config.map(|config| may_adjust(config, replica)) {
         Some(Err(refusal)) => refusal.advice_instead_of(advice),
         _ => advice,
     }
@@ -207,20 +217,20 @@ pub(crate) fn guard_connect_advice(
 }
 
 /// The command that connects one peer.
-pub(crate) fn command(file: &ResourceConfig, peer: &Peer) -> String {
-    format!("drbdadm connect {}", file.connect_operand(peer))
+pub(crate) fn command(config: &ResourceConfig, peer: &Peer) -> String {
+    format!("drbdadm connect {}", config.connect_operand(peer))
 }
 
 /// The commands that connect these links, as one line.
 pub(crate) fn commands<'a>(
     name: &ResourceName,
-    file: Option<&ResourceConfig>,
+    config: Option<&ResourceConfig>,
     links: impl IntoIterator<Item = &'a DrbdLink<'a>>,
 ) -> String {
     let mut commands = Vec::new();
     for peer in links.into_iter().filter_map(|link| link.peer) {
-        commands.push(match file {
-            Some(file) => command(file, peer),
+        commands.push(match config {
+            Some(config) => command(config, peer),
             None if peer.is_named() => format!("drbdadm connect {name}:{}", peer.name),
             None => format!("drbdadm connect {name}"),
         });
@@ -230,10 +240,10 @@ pub(crate) fn commands<'a>(
 }
 
 impl QuorumState {
-    fn of(file: &ResourceConfig, replica: &Replica) -> QuorumState {
+    fn of(config: &ResourceConfig, replica: &Replica) -> QuorumState {
         if !replica.is_up() {
             QuorumState::Down
-        } else if file.lacks_quorum(replica) {
+        } else if config.lacks_quorum(replica) {
             QuorumState::Lost
         } else {
             QuorumState::Held
@@ -300,24 +310,27 @@ impl LinkEnd {
 
     fn from_replica(
         host: Message,
-        file: &ResourceConfig,
+        config: &ResourceConfig,
         replica: &Replica,
         peer: Option<&Peer>,
     ) -> LinkEnd {
+        // The count is not trusted if DRBD has reported something that was not understood.
+        let written_kib = match peer {
+            Some(peer) if replica.unrecognized_line.is_none() => replica.kib_written_without(peer),
+            _ => None,
+        };
         LinkEnd {
             resource: replica.resource.clone(),
             host,
             role: replica.role.clone(),
-            written_kib: peer
-                .filter(|_| replica.unrecognized_line.is_none())
-                .and_then(|peer| replica.kib_written_without(peer)),
-            is_diskless: file.has_no_disk_at_all(),
-            quorum: file.quorum.then(|| QuorumState::of(file, replica)),
+            written_kib,
+            is_diskless: config.has_no_disk_at_all(),
+            quorum: config.quorum.then(|| QuorumState::of(config, replica)),
             has_no_own_generation: replica
                 .data_generation
                 .as_ref()
                 .is_some_and(|generation| generation.bitmap_uuids.is_empty()),
-            policies: file.policies().cloned().collect(),
+            policies: config.policies().cloned().collect(),
         }
     }
 
@@ -380,7 +393,8 @@ impl ConnectRefusal {
 
     /// The advice to remove the `after-sb` policies, so that DRBD leaves a split brain to a person.
     pub(crate) fn advice_to_remove_policies(&self) -> Advice {
-        // `adjust` also connects.
+        // `adjust` also connects, and with a quorum that can overwrite a side even without the
+        // policies. `net-options` only changes the options.
         let verb = if self.needs_quorum {
             "net-options"
         } else {
@@ -393,7 +407,8 @@ impl ConnectRefusal {
         ))
     }
 
-    /// What to advise in place of the refused command.
+    /// What to advise in place of the refused command: to remove the policies if they are the
+    /// danger, or else the same command on the condition that the loser's changes are not needed.
     pub(crate) fn advice_instead_of(&self, refused: Advice) -> Advice {
         if self.is_by_policy() {
             return self.advice_to_remove_policies();

@@ -1,5 +1,13 @@
 //! Measures the rounds of a live migration and the speed of the link, for the controller of
-//! `--max-pause`.
+//! `--max-pause`, which slows the guest with a CPU cap so that its last round is short.
+//!
+//! Xen writes the pages of a round in *batches*. A *position* is a count of bytes in the memory
+//! stream, and the target sends a *receipt* for the position that it has reached. Rounds are
+//! numbered from 1.
+//!
+//! A guest changes less memory while it has a cap, so a round is also measured in *work*: the
+//! seconds that the guest would have needed at full speed. Two seconds at a quarter of its speed
+//! are half a second of work. Names in capitals, such as `MAX_BATCH_SIZE`, are from Xen's source.
 
 use crate::core::wire::receipts::BYTES_PER_RECEIPT;
 use std::time::Duration;
@@ -10,7 +18,7 @@ pub(super) const LIVE_ROUNDS: usize = 5;
 /// The bytes of a full batch (`MAX_BATCH_SIZE` pages).
 pub(super) const FULL_BATCH: u64 = 1024 * 4096;
 
-/// `SPP_TARGET_DIRTY_COUNT`: after a round of fewer pages, the guest is suspended.
+/// The bytes of `SPP_TARGET_DIRTY_COUNT` pages. After a smaller round, Xen suspends the guest.
 const FEW_PAGES: u64 = 50 * 4096;
 
 /// The shortest time over which the speed is measured. Receipts come in bursts.
@@ -48,7 +56,8 @@ impl MeasuredRound {
         self.work_with(1.0)
     }
 
-    /// Like `work`, for a guest that keeps so many processors busy, since a cap counts only one.
+    /// Like `work`, for a guest that keeps this many processors busy. Only the time without a cap
+    /// is multiplied, because a cap is a share of a single processor.
     pub(super) fn work_with(&self, processors: f64) -> f64 {
         self.capped_work + self.uncapped_seconds * processors
     }
@@ -57,6 +66,7 @@ impl MeasuredRound {
     /// memory at least so fast. It may be much faster, because a page counts once however often it
     /// was written.
     pub(super) fn rate_during(&self, before: &MeasuredRound) -> f64 {
+        // The lower bound prevents a division by zero.
         self.bytes as f64 / before.work().max(0.001)
     }
 }
@@ -68,7 +78,7 @@ pub(super) struct Receipt {
     pub position: u64,
 }
 
-/// All rounds of one copy so far.
+/// All rounds of one migration so far.
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
     /// The rounds in order. The last one is under way.
@@ -81,19 +91,21 @@ pub(super) struct Rounds {
     pub speed_share: Option<f64>,
     /// The time up to which [`Rounds::count_time_until`] has counted.
     counted_until: Duration,
-    /// The first round whose speed is like that of the last copy.
-    measured_round: usize,
+    /// The number of the round from which the link's speed is measured. It is the first whose speed
+    /// is like that of the last round, for which the guest is paused.
+    first_measured_round: usize,
     /// The position in the stream at which that round begins.
     measured_from: Option<u64>,
+    /// The first receipt at or after `measured_from`. The measurement begins with it.
     first_receipt: Option<Receipt>,
 }
 
 impl Rounds {
-    /// Begins a copy. The speed is measured from the second round, because the first is full of
-    /// empty pages, and from the third with a bandwidth limit, which also holds for the second.
+    /// Begins a migration. The speed is measured from the second round, because the first is full
+    /// of empty pages. A bandwidth limit also slows the second, so then it is from the third.
     pub(super) fn new(has_bwlimit: bool) -> Rounds {
         Rounds {
-            measured_round: if has_bwlimit { 3 } else { 2 },
+            first_measured_round: if has_bwlimit { 3 } else { 2 },
             ..Rounds::default()
         }
     }
@@ -111,8 +123,10 @@ impl Rounds {
         }
     }
 
+    /// Notes a batch of round `number`. With it the round has `bytes` in all, and the stream
+    /// reaches the position `end`. `is_last`: it is the last batch of its round.
     pub(super) fn add_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
-        if number >= self.measured_round {
+        if number >= self.first_measured_round {
             self.measured_from.get_or_insert(self.newest_batch_end);
         }
         // Rounds of a few pages can pass unseen.
@@ -123,6 +137,7 @@ impl Rounds {
         self.newest_batch_end = end;
     }
 
+    /// Notes a receipt of the target.
     pub(super) fn confirm(&mut self, time: Duration, position: u64) {
         self.receipt = Receipt { time, position };
         if self.measured_from.is_some_and(|from| position >= from) {
@@ -130,7 +145,7 @@ impl Rounds {
         }
     }
 
-    /// The speed of the link, in bytes of memory a second.
+    /// The speed of the link, in bytes of memory a second. `None`: too little was measured.
     pub(super) fn link_speed(&self) -> Option<f64> {
         let first = self.first_receipt?;
         let bytes = self.receipt.position.saturating_sub(first.position);
@@ -139,14 +154,14 @@ impl Rounds {
             .then(|| bytes as f64 / time.as_secs_f64())
     }
 
-    /// Whether no more receipts are due for the stream up to there.
+    /// Whether no more receipts are due for the stream up to `position`.
     pub(super) fn is_confirmed(&self, position: u64) -> bool {
         position < self.receipt.position + BYTES_PER_RECEIPT
     }
 
-    /// Whether the guest is suspended after this round, which must have ended.
+    /// Whether the guest is suspended after round `number`, which must have ended.
     pub(super) fn is_last_live(&self, number: usize) -> bool {
         let is_small = |round: &MeasuredRound| round.bytes < FEW_PAGES;
-        number >= LIVE_ROUNDS || number >= 2 && self.all.get(number - 1).is_some_and(is_small)
+        number >= LIVE_ROUNDS || (number >= 2 && self.all.get(number - 1).is_some_and(is_small))
     }
 }

@@ -18,6 +18,7 @@ pub(crate) struct HostRecords<'a> {
     /// The config that would boot on the host.
     pub config_path: Option<&'a str>,
     pub takeover: Option<&'a Takeover>,
+    /// The host has noted that the domU, which it took over, has run on its disks outside DRBD.
     pub has_accepted_local_disks: bool,
     /// An entry in the table, or in a list that another host has sent, has `--ignore disks`.
     pub ignores_disks: bool,

@@ -1,7 +1,15 @@
 //! The requests that a peer may send through the forced command `migrate2`, and their syntax.
 //!
 //! sshd puts the request into `SSH_ORIGINAL_COMMAND`: a version, a verb and names. It never reaches
-//! a shell, and is refused if it does not parse.
+//! a shell, and is refused if it does not parse. For example:
+//!
+//! ```text
+//! xen-migrate/1 from=alpha lines=tagged look web r0 r1
+//! ```
+//!
+//! Here the host alpha asks for a snapshot of the domU web, whose resources are r0 and r1. `from=`
+//! and `lines=` are optional. `Display` writes a [`Request`], and [`parse`] reads it. The verbs are
+//! fixed by released versions, so some differ from the names in [`RequestKind`].
 
 use crate::core::absence::PeerAbsence;
 use crate::core::action::{Action, ReceiveChecks};
@@ -63,7 +71,7 @@ pub enum RequestKind {
     NotDead {
         host: HostName,
     },
-    /// Compare since when other hosts have been away from these resources.
+    /// Compare with the peer since when absent hosts have been disconnected from these resources.
     Absences(Vec<PeerAbsence>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
     Outdate {
@@ -138,13 +146,14 @@ pub struct IncomingDomu {
     pub checks: ReceiveChecks,
 }
 
+/// The option of `receive` for [`IncomingDomu::has_frames`].
 const FRAMED_STREAM_OPTION: &str = "stream=frames";
 
 /// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. Released
 /// versions look for it.
 pub(crate) const REFUSAL_PREFIX: &str = "xen-migrate migrate2: refused: ";
 
-/// The reason of a receiver that was told to end, as by a cancelled `reverse`.
+/// The reason that the receiving side gives when it was told to end, as by a cancelled `reverse`.
 pub(crate) const STOPPED_AS_ASKED: &str = "stopped as asked";
 
 /// A message of ssh without the place in its source code, which `LogVerbose` puts in front.
@@ -233,24 +242,27 @@ impl fmt::Display for Request {
             RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
             RequestKind::TakeList => "take-list".to_string(),
             RequestKind::ReturnList => "return-list".to_string(),
+            // A plain `xl migrate` sends no version and no `from=`.
             RequestKind::Receive {
-                incoming: what,
-                xl_arguments: words,
-            } => match what {
-                None => return write!(f, "xl{}", with_spaces(words)),
-                Some(IncomingDomu {
+                incoming: None,
+                xl_arguments,
+            } => return write!(f, "xl{}", with_spaces(xl_arguments)),
+            RequestKind::Receive {
+                incoming: Some(incoming),
+                xl_arguments,
+            } => {
+                let IncomingDomu {
                     domu,
                     host,
                     has_frames,
                     checks,
-                }) => {
-                    format!(
-                        "receive {domu}{} {host} xl{}",
-                        receive_options(*has_frames, checks),
-                        with_spaces(words)
-                    )
-                }
-            },
+                } = incoming;
+                format!(
+                    "receive {domu}{} {host} xl{}",
+                    receive_options(*has_frames, checks),
+                    with_spaces(xl_arguments)
+                )
+            }
         };
         let request = if self.wants_tags {
             format!("{TAGGED_LINES_OPTION} {request}")
@@ -315,6 +327,7 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
             without_config(text).chars().take(120).collect::<String>()
         ))
     };
+    // Only the verb `keep` has a config among its words.
     let longest = if text.contains(" keep ") {
         MAX_REQUEST_BYTES_WITH_CONFIG
     } else {
@@ -330,13 +343,13 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
 
     // A plain `xl migrate` sends only its command line, without a version.
     if words[0] == "xl" {
-        let words = checked_xl_arguments(&words[1..]).ok_or_else(not_understood)?;
+        let xl_arguments = checked_xl_arguments(&words[1..]).ok_or_else(not_understood)?;
         return Ok(Request {
             from: None,
             wants_tags: false,
             kind: RequestKind::Receive {
                 incoming: None,
-                xl_arguments: words,
+                xl_arguments,
             },
         });
     }
@@ -383,7 +396,7 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("survey", ["@health", words @ ..]) => scope(words, true),
         ("survey", _) => scope(words, false),
         ("details", [_, ..]) => parse_inquiry(words).map(RequestKind::Details),
-        ("hear", [_, ..]) if words.len() <= 16 => {
+        ("hear", [_, ..]) if words.len() <= MAX_PROBED_HOSTS => {
             parse_each(words).map(|hosts| RequestKind::Probe { hosts })
         }
         ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
@@ -412,7 +425,7 @@ fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<Requ
                 _ => RequestKind::FinishMigration { domu, resources },
             }
         }
-        ("do", _) if (1..=100).contains(&words.len()) => {
+        ("do", _) if (1..=MAX_ACTIONS_PER_REQUEST).contains(&words.len()) => {
             let actions = words.iter().map(|word| Action::from_request_word(word));
             let actions = actions.collect::<Option<_>>()?;
             RequestKind::RunActions { domu, actions }
@@ -498,6 +511,7 @@ fn parse_receive(domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     })
 }
 
+/// The arguments of `details`. Paths are in hexadecimal, since they may have any character.
 fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
     let flags = [
         ("cpuid", inquiry.cpuid),
@@ -549,8 +563,9 @@ pub(crate) fn split_inquiry(whole: &Inquiry) -> Vec<Inquiry> {
     const ROOM: usize = MAX_REQUEST_BYTES - 512;
     let words = inquiry_words(whole);
     let mut parts: Vec<Vec<&str>> = Vec::new();
-    // The length of the last part. A word that is too long for any request is left out.
+    // The length of the last part, with a space for each word.
     let mut length = ROOM;
+    // A word that is too long for any request is left out.
     for word in words.iter().filter(|word| word.len() < ROOM) {
         length += word.len() + 1;
         match parts.last_mut() {
@@ -598,6 +613,12 @@ const MAX_REQUEST_BYTES_WITH_CONFIG: usize = 100_000;
 
 /// The longest request without a config.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;
+
+/// The most hosts in one [`RequestKind::Probe`].
+const MAX_PROBED_HOSTS: usize = 16;
+
+/// The most actions in one [`RequestKind::RunActions`].
+const MAX_ACTIONS_PER_REQUEST: usize = 100;
 
 /// Accepts the arguments `[-t] [-T] [-v…] migrate-receive [-e] [-d] [-p]`, as `xl_migrate.c`
 /// composes them, and nothing else.

@@ -34,6 +34,7 @@ pub(crate) enum WhyDown<'a> {
 pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
     let should_run = msg!("{} should run", domu.name);
     if let WhyDown::UnconfirmedEndOn(host) = domu.why {
+        // The operator has to vouch that it no longer runs there, which `failover` lets them do.
         let reason = format!("'stopped on {host}'");
         let failover = OwnCommand::Failover {
             domu: domu.name,
@@ -117,7 +118,7 @@ impl DomuOnHost<'_> {
         let is_unused_there =
             |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);
         self.is_stopped_everywhere()
-            || !self.disks.is_empty() && self.exclusive_disks().all(is_unused_there)
+            || (!self.disks.is_empty() && self.exclusive_disks().all(is_unused_there))
     }
 }
 

@@ -32,11 +32,12 @@ pub struct WireTotals {
     pub wire: u64,
 }
 
+/// The beginning of the line with which the totals are written to the log of `xl migrate`.
 const TOTALS: &str = "xen-migrate: bytes of the stream and on the wire: ";
 
 impl WireTotals {
-    /// Reads them from a line of the log of `xl migrate`, which may begin with a part of another
-    /// program's line.
+    /// Reads the totals from a line of the log of `xl migrate`. The line may begin with unfinished
+    /// output of another program.
     pub fn parse_log_line(line: &str) -> Option<WireTotals> {
         let (_, numbers) = line.split_once(TOTALS)?;
         let (memory, wire) = numbers.split_once(' ')?;

@@ -2,7 +2,11 @@
 //!
 //! A file need not be named after the domU that it defines, so the folders have to be searched.
 //! `find_config` does that for one domU. `all_configs` reads every file once, for commands that
-//! deal with many domUs.
+//! deal with many domUs, and `find_config` then uses its result as a cache.
+//!
+//! The folders are searched in the order of [`FOLDERS`], and the first file that defines a domU
+//! counts. The first folder is [`BOOT_FOLDER`], whose domUs are started at boot. The last holds
+//! the copies that peers have sent.
 
 use crate::core::domu_config::{self, BOOT_FOLDER, DomuConfig};
 use crate::core::inventory::ConfigSummary;
@@ -32,8 +36,8 @@ pub(crate) fn is_named_after(path: &str, domu: &DomuName) -> bool {
 }
 
 impl HostState {
-    /// The config file of a domU, and the disks in it. A file that the toolstack does not accept
-    /// counts only if it is named like the domU.
+    /// The config file of a domU, and the disks in it. If no valid file is found, a faulty one that
+    /// is named after the domU is returned, with its `read_error` and without disks.
     pub(crate) fn find_config(
         &self,
         system: &dyn System,
@@ -67,11 +71,13 @@ impl HostState {
     }
 
     /// The files in which to search for a domU's config. If all configs were read and none defines
-    /// the domU, only a file with its name is left to try. Otherwise every entry without a config
-    /// would open all the files again.
+    /// the domU, the search is skipped unless a file has the domU's name. Otherwise every table
+    /// entry without a config would open all the files again.
     fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let configs = self.all_configs.get();
-        if configs.is_none_or(|configs| configs.iter().any(|config| config.domu == *domu)) {
+        let may_be_defined =
+            configs.is_none_or(|configs| configs.iter().any(|config| config.domu == *domu));
+        if may_be_defined {
             return config_paths(system, &[domu]);
         }
         let is_missing = |path: &String| {
@@ -124,6 +130,7 @@ impl HostState {
         self.read_as_config_of(system, path, domu).ok()?
     }
 
+    /// Whether the boot folder has a file other than `path` that is named after the domU.
     fn has_other_file_for_boot(&self, system: &dyn System, domu: &DomuName, path: &str) -> bool {
         let names = self
             .boot_files
@@ -198,6 +205,7 @@ impl HostState {
     /// Reads all configs, and returns one for each domU.
     fn read_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
         let mut found: Vec<ConfigSummary> = Vec::new();
+        // The disks that are absent on this host, each with the index of its config in `found`.
         let mut absent_disks = Vec::new();
         for (file, config) in self.parsed_configs(system) {
             let Ok(domu) = config.name.parse() else {
@@ -235,7 +243,8 @@ impl HostState {
                 other_paths: Vec::new(),
             });
         }
-        // Where an absent disk may appear depends on all configs, so that is filled in last.
+        // On which shared resources an absent disk may appear depends on all configs, so that is
+        // filled in last.
         for (config_index, mut disk) in absent_disks {
             disk.may_be_on = self.resources_for_absent_disk(system, &disk, &found);
             let config = &mut found[config_index];
@@ -253,7 +262,8 @@ impl HostState {
         found
     }
 
-    /// The files of the operator that define the domU, or should and cannot be read.
+    /// The files that define the domU, and the unreadable ones that are named after it. Copies
+    /// from peers are left out.
     pub(crate) fn config_files(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
         let mut paths = config_paths(system, &[domu]);
         paths.retain(|path| {

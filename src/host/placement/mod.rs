@@ -1,5 +1,8 @@
-//! Saves what [`crate::core::placement::events`] decides, on this host and on others. Nothing else
-//! writes a stop mark or a takeover.
+//! Saves where a domU belongs and whether it should run, on this host and on others.
+//!
+//! For an event such as a stop, a start or a failover, [`crate::core::placement::events`] decides
+//! on a [`PlacementChange`]: a list of writes, each for one host. This module carries them out, in
+//! its own files or by a request to the peer. Nothing else writes a stop mark or a takeover.
 
 mod catch_up;
 
@@ -55,7 +58,8 @@ impl From<Box<FailedPlacementWrite>> for Failure {
     }
 }
 
-/// Who orders a `stop` or a `start` on the host `us`, when and why, for the domU's mark.
+/// Describes the `stop` or `start` that runs on the host `us`, for the domU's mark: who has ordered
+/// it, when and why.
 pub(crate) fn stop_or_start_order(context: Context<'_>, us: &HostName) -> OperatorCommand {
     OperatorCommand {
         operator: history::requester(context).unwrap_or_else(|| us.to_string()),
@@ -96,8 +100,10 @@ pub(crate) fn record(context: Context<'_>, domu: &Domu<'_>, event: PlacementEven
     save_or_warn(context, &changes(domu, event));
 }
 
+/// Like [`save`], but prints a warning for each failed write instead of returning it.
 pub(crate) fn save_or_warn(context: Context<'_>, change: &PlacementChange) {
-    for unsaved in save(context.system, change).unwrap_or_else(|first| vec![*first]) {
+    let failed_writes = save(context.system, change).unwrap_or_else(|required| vec![*required]);
+    for unsaved in failed_writes {
         let why = unsaved.error.message();
         match unsaved.write {
             PlacementWrite::TakeOver(_) => {

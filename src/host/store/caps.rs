@@ -1,6 +1,6 @@
-//! Stores the record of a CPU cap with which a migration slows a domU. It is written before the cap
-//! is set, so that the domU's own cap can be restored whatever happens. Like the domain, it does
-//! not outlive a boot of the host.
+//! Stores the record of a CPU cap with which a migration slows a domU. The record is written before
+//! the cap is set, so that the domU's own cap can be restored whatever happens. It is in `/run`,
+//! because a reboot of the host ends the domain and its cap too.
 
 use crate::core::damage::OwnFile;
 use crate::core::names::DomuName;
@@ -25,7 +25,7 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> io::Result<Option<Ca
     }
 }
 
-/// Whether the domain still has a cap that a migration has set. If there is a record and the
+/// Whether the domain `id` still has a cap that a migration has set. If there is a record and the
 /// scheduler cannot be asked, it counts as having one.
 pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
     let Ok(Some(record)) = read(system, domu) else {

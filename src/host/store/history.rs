@@ -1,5 +1,6 @@
-//! Writes and reads the history of this host. It only serves people and estimates, so an error in
-//! writing is only logged.
+//! Writes and reads the history of this host: one line of JSON for each operation on a domU, such
+//! as a migration or a start. It is only shown to people and used to estimate how long migrations
+//! take, so an error in writing it is only logged.
 
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::damage::OwnFile;
@@ -124,6 +125,7 @@ pub(crate) fn requester(context: Context<'_>) -> Option<String> {
     if let Some(peer) = context.asked_by {
         Some(peer.to_string())
     } else if !context.environment.ocf.is_empty() {
+        // Pacemaker sets the variables `OCF_*` for a resource agent.
         Some("Pacemaker".to_string())
     } else {
         context.environment.user.clone()
@@ -139,7 +141,7 @@ pub(crate) fn read(system: &dyn System) -> io::Result<String> {
 }
 
 /// How fast this host will send domUs, judged by its history and the bandwidth limit. The limit is
-/// that of the `typed` options, or else that of the settings.
+/// that of the options `typed` on the command line, or else that of the settings.
 pub(crate) fn speeds(system: &dyn System, typed: WireOptions) -> MigrationSpeeds {
     let (records, _) = history::parse(&read(system).unwrap_or_default());
     let wire = typed.or(settings::read_without_warnings(system, SettingsFile::Migrate).wire);

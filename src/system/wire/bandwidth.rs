@@ -1,7 +1,9 @@
 //! Makes the migrations of this host that have the same bandwidth limit share that limit.
 //!
-//! They share one file, which holds the time until which the link is booked. A migration that waits
-//! for its target books nothing, so the others get its share. Each limit has its own file, because
+//! For each piece that it sends, a migration *books* the link for the time that the piece takes at
+//! the limit, after all earlier bookings, and sleeps until its booking ends. The migrations share
+//! one file, which holds the time until which the link is booked. A migration that waits for its
+//! target books nothing, so the others get its share. Each limit has its own file, because
 //! otherwise the lowest limit would hold for all.
 
 use crate::core::wire::options::Rate;
@@ -42,7 +44,7 @@ impl Bandwidth {
         }
     }
 
-    /// Waits for as long as these bytes take at the limit. False: no wait was needed.
+    /// Waits for as long as these bytes take at the limit. Returns whether it had to wait.
     #[expect(clippy::disallowed_methods, reason = "this thread only sends")]
     pub(super) fn throttle(&mut self, bytes: usize) -> bool {
         let wait = self.book(bytes, host_clock());
@@ -52,13 +54,14 @@ impl Bandwidth {
 
     /// Books the link for these bytes, and returns how long to wait.
     fn book(&mut self, bytes: usize, now: Duration) -> Duration {
-        // Never waits for the lock: its holder may be a stopped process.
-        let shared = self.bookings_file.as_ref();
-        let shared = shared.filter(|file| file.try_lock_exclusive().is_ok());
-        let by_all = shared.and_then(|file| read_time(file).ok());
-        let booked = self.booked_until.max(by_all.unwrap_or_default());
+        // Never wait for the lock: its holder may be a stopped process. Without the lock, only this
+        // migration's own bookings count.
+        let file = self.bookings_file.as_ref();
+        let locked_file = file.filter(|file| file.try_lock_exclusive().is_ok());
+        let booked_by_all = locked_file.and_then(|file| read_time(file).ok());
+        let booked = self.booked_until.max(booked_by_all.unwrap_or_default());
         self.booked_until = pace::book_link(booked, now, bytes, self.rate);
-        if let Some(file) = shared {
+        if let Some(file) = locked_file {
             let _ = file.write_all_at(&(self.booked_until.as_nanos() as u64).to_le_bytes(), 0);
             let _ = fs2::FileExt::unlock(file);
         }

@@ -1,4 +1,9 @@
-//! Checks of the target: it is the right host, has no domain of the domU, and has the same config.
+//! The checks of the target before a migration: it is the right host, has no domain of the domU,
+//! and has the same config.
+//!
+//! `here` is the source's snapshot of the domU, and `there` the target's. A check that fails adds
+//! an objection, which is a reason to refuse the migration, with advice. The later checks still
+//! run.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -18,17 +23,21 @@ impl Checks<'_> {
     pub(super) fn check_target(&mut self, there: &DomuSnapshot) {
         self.check_disk_promoters(there);
         self.check_target_host(there);
-        self.check_domu_absent_on_target(there);
+        self.check_domains_on_target(there);
+        self.check_no_other_command_on_target(there);
         self.check_guest_fits_target(there);
         self.check_configs(there);
     }
 
-    /// Checks what the disks need beside DRBD.
+    /// Checks that something will promote each disk on the target: `migrate2` for a `phy:` disk,
+    /// and the hotplug script `block-drbd` for a `drbd:` disk.
     fn check_disk_promoters(&mut self, there: &DomuSnapshot) {
         let here = self.here;
-        let disk = |promoter| here.disks.iter().find(|disk| disk.promoter == promoter);
-        // migrate2 promotes `phy:` disks, and with option `-s` it is not used.
-        if let Some(disk) = disk(Promoter::Nobody).filter(|disk| disk.resource.is_some())
+        let disk_promoted_by = |promoter| here.disks.iter().find(|disk| disk.promoter == promoter);
+        // Xen does not promote a `phy:` disk, so `migrate2` has to. But with the operator's own
+        // transport (option `-s`), `migrate2` does not run.
+        if let Some(disk) =
+            disk_promoted_by(Promoter::Nobody).filter(|disk| disk.resource.is_some())
             && self.migration.own_transport
         {
             let vdev = &disk.vdev;
@@ -38,8 +47,11 @@ impl Checks<'_> {
         }
         // Disks with `drbd:` need the hotplug script on both hosts. On the source it demotes the
         // disk when the domU has gone.
-        let lacks_script = [here, there].into_iter().find(|end| end.no_block_drbd);
-        if let (Some(disk), Some(end)) = (disk(Promoter::HotplugScript), lacks_script) {
+        let end_without_script = [here, there].into_iter().find(|end| end.no_block_drbd);
+        if let (Some(disk), Some(end)) = (
+            disk_promoted_by(Promoter::HotplugScript),
+            end_without_script,
+        ) {
             let (vdev, host) = (&disk.vdev, &end.host);
             let what = msg!("block-drbd for disk {} is missing on {}", vdev, host);
             let advice = Advice::Do(msg!(
@@ -64,8 +76,9 @@ impl Checks<'_> {
             self.add_objection(Check::Protocol, what, Advice::Do(install));
         }
         // The name in the table may lead to another machine than is meant, or to this one.
-        let is_other = !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
-        if is_other || there.host == here.host {
+        let is_other_machine =
+            !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
+        if is_other_machine || there.host == here.host {
             let getent = Advice::See(format!("getent hosts {to}")).on(&here.host);
             self.add_objection(Check::Host, msg!("{} leads to {}", to, there.host), getent);
         }
@@ -107,15 +120,17 @@ impl Checks<'_> {
         }
     }
 
-    /// Checks that the target has no domain of the domU, and that no other command works on it
-    /// there.
-    fn check_domu_absent_on_target(&mut self, there: &DomuSnapshot) {
+    /// Checks that the target has no domain with the domU's name.
+    fn check_domains_on_target(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
-        let is_twice = here.exists_twice_with(there);
+        let exists_twice = here.exists_twice_with(there);
         for domain in &there.domains {
-            let is_plain = domain.name_kind == DomainNameKind::Plain;
-            let runs_twice =
-                is_twice && is_plain && here.running_domain().and(there.running_domain()).is_some();
+            // A plain name has no suffix of a migration, such as `--incoming`.
+            let has_plain_name = domain.name_kind == DomainNameKind::Plain;
+            let runs_twice = exists_twice
+                && has_plain_name
+                && here.running_domain().is_some()
+                && there.running_domain().is_some();
             let what = if runs_twice {
                 msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to)
             } else {
@@ -133,13 +148,18 @@ impl Checks<'_> {
                     format!("{} pause {domu}", here.toolstack),
                     OwnCommand::Recover(domu).to_string()
                 ))
-            } else if is_plain && !is_twice {
+            } else if has_plain_name && !exists_twice {
                 Advice::Do(msg!("Rename or stop the one that is not wanted."))
             } else {
                 Advice::recover(domu)
             };
             self.add_objection(Check::Name, what, advice);
         }
+    }
+
+    /// Checks that no other command works on the domU on the target, or was interrupted there.
+    fn check_no_other_command_on_target(&mut self, there: &DomuSnapshot) {
+        let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         if there.receive_lock_holder.is_some() {
             let what = msg!("{} is being migrated to {}", domu, to);
             self.add_objection(Check::Busy, what, recover_if_it_does_not_arrive(domu));
@@ -177,9 +197,10 @@ impl Checks<'_> {
     fn check_configs(&mut self, there: &DomuSnapshot) {
         let here = self.here;
         for end in [here, there] {
-            let config = end.config.found();
-            if let Some((path, why)) = config.and_then(|c| Some((&c.path, c.read_error.as_ref()?)))
+            if let Some(config) = end.config.found()
+                && let Some(why) = &config.read_error
             {
+                let path = &config.path;
                 let what = msg!("{} on {} is not readable: {}", path, end.host, why);
                 let advice = Advice::Do(msg!("Correct it on {}.", end.host));
                 self.add_objection(Check::Config, what, advice);
@@ -191,7 +212,7 @@ impl Checks<'_> {
         match there.config.found() {
             // `migrate` copies the config to the target.
             None if here.should_send_config_to(there) => {}
-            // xend needs none to receive or to reboot a domU, see [`super::cautions`].
+            // xend needs no config to receive or to reboot a domU, see [`super::cautions`].
             None if here.toolstack == Toolstack::Xm => {}
             None => self
                 .objections
@@ -201,17 +222,18 @@ impl Checks<'_> {
     }
 
     /// Compares the configs of the two hosts. A running domU takes its configuration along, so the
-    /// file on the target counts only for its next start. The file at its home is the one that is
-    /// meant, unless it lacks a disk.
+    /// file on the target counts only for its next start. A difference is an objection, except when
+    /// the domU comes home: the file there is the authoritative one, and only must not lack a disk.
     pub(super) fn check_config_differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
-        let Some(how) = configs::difference(here, there) else {
+        let Some(difference) = configs::difference(here, there) else {
             return;
         };
         let is_home_unknown = here
             .takeover()
             .is_some_and(|takeover| takeover.home.is_none());
         let home = self.migration.home.as_ref();
+        // If a takeover has not recorded the home, the target must confirm that it is the home.
         let comes_home =
             home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
         let has_config_copy =
@@ -220,7 +242,8 @@ impl Checks<'_> {
             // A copy of the config may be old, and is only for an emergency, so it may differ. But
             // not when the domU comes home: if it was started from a copy, it may have other disks
             // than its home knows of.
-            Transfer::Live => has_config_copy(there) || has_config_copy(here) && !comes_home,
+            Transfer::Live => has_config_copy(there) || (has_config_copy(here) && !comes_home),
+            // The target is about to get the source's config.
             Transfer::Cold => self.migration.copies_config(here, there),
         };
         if is_harmless {
@@ -228,10 +251,12 @@ impl Checks<'_> {
         }
         let missing = configs::missing_disks(here, there);
         if !comes_home {
-            let what = msg!("config of {} differs ({})", here.domu, how);
+            let what = msg!("config of {} differs ({})", here.domu, difference);
             let advice = configs::advice_for_difference(here, there);
             self.add_objection(Check::Config, what, advice);
-        } else if let Some(config) = there.config.found().filter(|_| !missing.is_empty()) {
+        } else if let Some(config) = there.config.found()
+            && !missing.is_empty()
+        {
             let (what, advice) = configs::describe_missing_disks(there, config, &missing);
             self.add_objection(Check::Config, what, advice);
         }
