@@ -1,5 +1,8 @@
 //! `xen-drbd install`: makes the links to the executable where no package does, as after
 //! `cargo install`.
+//!
+//! The shell script `symlinks.sh` does the work. It is built into the executable, and so are the
+//! systemd units and the init script that it installs.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -20,8 +23,9 @@ pub(super) fn unit_text(name: Option<&str>) -> Option<String> {
     Some(text.to_string())
 }
 
-/// The init script of the evacuation. It is stored with its bits inverted: the executable is itself
-/// the init script of xen-drbd-auto, and insserv takes the first header that it finds in it.
+/// The init script of the evacuation. It is stored with its bits inverted, to hide its LSB header
+/// from insserv. The executable is itself the init script of xen-drbd-auto, and insserv takes the
+/// first header that it finds in the file.
 fn evacuation_script() -> Option<String> {
     let stored = const {
         inverted(*include_bytes!(
@@ -53,7 +57,7 @@ pub(super) const VERBS: [&str; 7] = [
 ];
 
 /// Replaces this process by `symlinks.sh`, which installs this executable. Returns only if that
-/// fails.
+/// fails. The script gets `name` as its `$0`, and `words` as further arguments.
 #[expect(
     clippy::disallowed_methods,
     reason = "this process is replaced, which `System` cannot simulate"

@@ -1,5 +1,9 @@
-//! `migrate --shutdown`: what is still here at the end is stopped with the host. So it tries again
-//! until the deadline, as long as a domU is held up by something that can end by itself.
+//! The retries of `migrate --shutdown`, which migrates all domUs away while the host shuts down.
+//!
+//! A domU that is still here at the end is stopped with the host. So after the first plan has run,
+//! the hosts are inspected again and further plans are made. That goes on until the deadline, as
+//! long as a failed migration is worth another attempt, or one is *delayed*: held up by something
+//! that can end by itself.
 
 use crate::batch::candidates::{Candidates, DelayedMigration};
 use crate::batch::progress::BatchProgress;
@@ -18,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How often a migration to one host may fail although nothing is seen to be in its way.
 const MAX_ATTEMPTS: u32 = 3;
 
-/// How often each migration has failed.
+/// How often each migration has failed, by its domU and its target.
 #[derive(Default)]
 struct FailedAttempts(BTreeMap<(DomuName, HostName), u32>);
 
@@ -40,6 +44,7 @@ impl FailedAttempts {
         self.0.remove(&(delay.domu.clone(), delay.host.clone()));
     }
 
+    /// The migrations that have failed too often to be tried again.
     fn given_up(&self) -> BTreeSet<(DomuName, HostName)> {
         self.0
             .iter()
@@ -58,7 +63,7 @@ impl BatchRun<'_> {
     ) -> CommandResult<()> {
         let context = self.context;
         let console = PrintOnce::new(context.console);
-        let quiet = Context {
+        let without_repeats = Context {
             console: &console,
             ..context
         };
@@ -66,10 +71,10 @@ impl BatchRun<'_> {
         self.run_plan(plan, progress);
         failed.count_failures(plan, progress);
         shutdown_mark::wait_for_arrivals(context, &self.here.host, context.deadline);
-        while let Some(plan) = self.wait_for_plan(quiet, &mut failed, progress)? {
+        while let Some(plan) = self.wait_for_plan(without_repeats, &mut failed, progress)? {
             let domus = plan.moves.iter().map(|m| m.domu.clone());
-            // An error is ignored here: the list is written again at the end, with a warning if
-            // that fails.
+            // An error is ignored here: the list of evacuated domUs is written again at the end,
+            // with a warning if that fails.
             let _ = self.evacuated.add(context.system, domus);
             self.run_further_plan(&plan, progress);
             failed.count_failures(&plan, progress);
@@ -88,15 +93,15 @@ impl BatchRun<'_> {
         let mut has_paused = false;
         let mut was_hopeless = false;
         while !context.should_stop() {
-            let Some(candidates) = retry_inspection(context, || self.inspect_remaining(context))?
-            else {
+            let remaining = retry_inspection(context, || self.inspect_remaining(context))?;
+            let Some(candidates) = remaining else {
                 break;
             };
             // A host that was not tried yet is better than a second attempt.
-            let mut plan = candidates.plan(&self.tried_migrations);
-            candidates.postpone_too_slow(&mut plan, &failed.given_up());
-            if !plan.moves.is_empty() {
-                return Ok(Some(plan));
+            let mut first_attempts = candidates.plan(&self.tried_migrations);
+            candidates.postpone_too_slow(&mut first_attempts, &failed.given_up());
+            if !first_attempts.moves.is_empty() {
+                return Ok(Some(first_attempts));
             }
             // Second attempts and waiting need a deadline to end them.
             if context.deadline.is_none() {
@@ -110,15 +115,16 @@ impl BatchRun<'_> {
                     delay.why
                 ));
             }
-            let mut plan = candidates.plan(&failed.given_up());
-            candidates.postpone_too_slow(&mut plan, &failed.given_up());
-            if has_paused && !plan.moves.is_empty() {
-                return Ok(Some(plan));
+            let mut retries = candidates.plan(&failed.given_up());
+            candidates.postpone_too_slow(&mut retries, &failed.given_up());
+            // A migration is repeated only after a pause.
+            if has_paused && !retries.moves.is_empty() {
+                return Ok(Some(retries));
             }
-            progress.result.update_reasons(&plan.blocked_domus);
+            progress.result.update_reasons(&retries.blocked_domus);
             // Give up only if two inspections in a row find nothing to do or to wait for. One can
             // be wrong, because the hosts are not inspected at the same moment.
-            let is_hopeless = plan.moves.is_empty() && candidates.delays.is_empty();
+            let is_hopeless = retries.moves.is_empty() && candidates.delays.is_empty();
             if is_hopeless && was_hopeless {
                 break;
             }
@@ -137,9 +143,9 @@ impl BatchRun<'_> {
         if self.recover_interrupted(context).found_interrupted {
             self.inspect_here_again()?;
         }
-        let cluster = ExternallyManagedDomus::read(context.system);
+        let managed_externally = ExternallyManagedDomus::read(context.system);
         let mut domus = self.domus_to_migrate();
-        domus.retain(|domu| self.has_to_leave(domu) && !cluster.contains(domu));
+        domus.retain(|domu| self.has_to_leave(domu) && !managed_externally.contains(domu));
         if domus.is_empty() {
             return Ok(None);
         }

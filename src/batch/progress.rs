@@ -1,4 +1,8 @@
-//! The progress bars, or the events, while the migrations of a plan run, and how they have ended.
+//! Shows the progress of a command that migrates several domUs, and collects how each has ended.
+//!
+//! Each migration runs in a process of its own, a *worker*, which prints [`Event`]s as lines of
+//! JSON. With `--json` (`context.events` is set) these are passed on. Otherwise they move the
+//! progress bars: one for each running migration, and one for the total.
 
 use crate::batch::result::BatchResult;
 use crate::core::advice::Advice;
@@ -13,12 +17,15 @@ use crate::system::{To, progress_bar};
 use indicatif::{MultiProgress, ProgressBar};
 use std::time::Duration;
 
+/// The length of the bar for the total: its position is in thousandths.
+const TOTAL_BAR_LENGTH: u64 = 1000;
+
 /// The progress of all migrations of a run.
 pub(super) struct BatchProgress<'a> {
     context: Context<'a>,
     /// How many migrations are planned.
     planned_count: usize,
-    ended: usize,
+    ended_count: usize,
     pub started_at: Duration,
     running: Vec<Worker>,
     /// The memory of the domUs that have migrated, in MiB.
@@ -37,8 +44,9 @@ struct Worker {
     bar: ProgressBar,
     /// What it has printed so far.
     lines: Vec<(To, String)>,
-    /// The domU's memory in bytes, like `sent`.
+    /// The domU's memory, in bytes.
     memory: u64,
+    /// The bytes sent so far. Later rounds of a live migration can take this beyond `memory`.
     sent: u64,
 }
 
@@ -50,18 +58,18 @@ impl<'a> BatchProgress<'a> {
     ) -> BatchProgress<'a> {
         let bars = MultiProgress::with_draw_target(context.draw_target());
         // The first bar, so that it stays visible on a terminal with few lines.
-        let total = bars.add(progress_bar::total_bar());
+        let total_bar = bars.add(progress_bar::total_bar());
         BatchProgress {
             context,
             planned_count,
-            ended: 0,
+            ended_count: 0,
             started_at: context.system.clock(),
             running: vec![],
             moved_mib: 0,
             result: BatchResult::new(not_tried),
             failure_lines: vec![],
             bars,
-            total_bar: total,
+            total_bar,
         }
     }
 
@@ -70,7 +78,7 @@ impl<'a> BatchProgress<'a> {
     }
 
     pub(super) fn on_migration_begun(&mut self, planned: &PlannedMigration) {
-        let (domu, memory) = (planned.domu.clone(), planned.needed_mib << 20);
+        let (domu, memory) = (planned.domu.clone(), mib_to_bytes(planned.needed_mib));
         let bar = progress_bar::migration_bar(domu.as_str(), memory);
         if let Some(events) = self.context.events {
             let (from, to) = (planned.from.clone(), planned.to.clone());
@@ -117,8 +125,9 @@ impl<'a> BatchProgress<'a> {
         self.draw();
     }
 
+    /// Takes note that the process of a migration has ended, and reports how.
     pub(super) fn ended(&mut self, planned: &PlannedMigration, exit: Exit, was_killed: bool) {
-        self.ended += 1;
+        self.ended_count += 1;
         let domu = &planned.domu;
         if let Some(events) = self.context.events {
             return events(&Event::End {
@@ -133,21 +142,7 @@ impl<'a> BatchProgress<'a> {
         let worker = self.running.remove(at);
         worker.bar.finish_and_clear();
         self.bars.remove(&worker.bar);
-        let mut failure = Vec::new();
-        for (to, line) in worker.lines {
-            match to {
-                To::Step => self.say(To::Step, &line),
-                To::Warning => self.say(To::Warning, &format!("{domu}: {line}")),
-                To::Out if exit == Exit::Done => self.say(To::Out, &line),
-                _ if exit == Exit::Done => {}
-                _ => failure.push((domu.clone(), line)),
-            }
-        }
-        // Keep the lines only if they say something new: several attempts often fail in the same
-        // way.
-        if !failure.iter().all(|line| self.failure_lines.contains(line)) {
-            self.failure_lines.extend(failure);
-        }
+        self.print_or_keep_lines(domu, worker.lines, exit);
         if exit == Exit::Done {
             self.moved_mib += planned.needed_mib;
             // Forget what an earlier, failed attempt has printed.
@@ -170,6 +165,26 @@ impl<'a> BatchProgress<'a> {
         self.draw();
     }
 
+    /// Prints the steps and warnings of a worker that has ended, and its standard output if it has
+    /// succeeded. The other lines of one that has not succeeded are kept for the summary.
+    fn print_or_keep_lines(&mut self, domu: &DomuName, lines: Vec<(To, String)>, exit: Exit) {
+        let mut failure = Vec::new();
+        for (to, line) in lines {
+            match to {
+                To::Step => self.say(To::Step, &line),
+                To::Warning => self.say(To::Warning, &format!("{domu}: {line}")),
+                To::Out if exit == Exit::Done => self.say(To::Out, &line),
+                _ if exit == Exit::Done => {}
+                _ => failure.push((domu.clone(), line)),
+            }
+        }
+        // Keep the lines only if they say something new: several attempts often fail in the same
+        // way.
+        if !failure.iter().all(|line| self.failure_lines.contains(line)) {
+            self.failure_lines.extend(failure);
+        }
+    }
+
     /// Removes the bars until the next migration begins.
     pub(super) fn clear_bars(&self) {
         let _ = self.bars.clear();
@@ -187,18 +202,31 @@ impl<'a> BatchProgress<'a> {
             worker.bar.set_length(worker.memory);
             worker.bar.set_position(worker.sent);
         }
-        let under_way: u64 = self.running.iter().map(|w| w.sent.min(w.memory)).sum();
-        let known: u64 =
-            (self.moved_mib << 20) + self.running.iter().map(|w| w.memory).sum::<u64>();
-        let begun = (self.ended + self.running.len()).max(1) as u64;
-        // Assumes that the domUs that have not begun are as large as the others. If more domUs are
-        // planned later, the bar stays where it is until the share has caught up.
-        let total_bytes = (known / begun * self.planned_count as u64).max(1);
-        let share = ((self.moved_mib << 20) + under_way).saturating_mul(1000) / total_bytes;
-        let count = msg!("{} of {}", self.ended, self.planned_count);
+        let count = msg!("{} of {}", self.ended_count, self.planned_count);
         let count = self.context.console.language().text(&count);
         self.total_bar.set_prefix(count);
-        let position = share.min(1000).max(self.total_bar.position());
+        // The bar never moves back. If more domUs are planned later, it stays where it is until the
+        // estimate has caught up.
+        let position = self.estimated_position().max(self.total_bar.position());
         self.total_bar.set_position(position);
     }
+
+    /// The share of all memory that has been sent, as a position of the bar for the total. Assumes
+    /// that the domUs whose migrations have not begun are as large as the others.
+    fn estimated_position(&self) -> u64 {
+        let moved_bytes = mib_to_bytes(self.moved_mib);
+        let mut sent_bytes = moved_bytes;
+        let mut begun_bytes = moved_bytes;
+        for worker in &self.running {
+            sent_bytes += worker.sent.min(worker.memory);
+            begun_bytes += worker.memory;
+        }
+        let begun_count = (self.ended_count + self.running.len()).max(1) as u64;
+        let total_bytes = (begun_bytes / begun_count * self.planned_count as u64).max(1);
+        (sent_bytes.saturating_mul(TOTAL_BAR_LENGTH) / total_bytes).min(TOTAL_BAR_LENGTH)
+    }
+}
+
+fn mib_to_bytes(mib: u64) -> u64 {
+    mib << 20
 }

@@ -1,4 +1,8 @@
-//! The command line of xen-migrate.
+//! The command line of xen-migrate: its verbs, and the options of some of them. The other options
+//! are in `lifecycle.rs`, `migrate.rs` and `status.rs`.
+//!
+//! clap prints the doc comments of the verbs and options as their help. A constant `…_HELP` is the
+//! text below the options of one verb.
 
 use crate::cli::common::{
     BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, expected, host, reason, time,
@@ -10,7 +14,7 @@ use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::exit::Failure;
 use crate::core::migration::Transfer;
-use crate::core::migration::precheck::Check as Ignored;
+use crate::core::migration::precheck::Check;
 use crate::core::names::{DomuName, HostName};
 use crate::core::pause::MaxPause;
 use crate::msg;
@@ -248,7 +252,8 @@ impl XenMigrateVerb {
             XenMigrateVerb::Reverse(migrate::ReverseArgs { which, .. }) => which.check_usage(),
             XenMigrateVerb::Status(StatusArgs { domus, .. })
             | XenMigrateVerb::Check(CheckArgs { domus, .. }) => {
-                check_all_or_names(domus.iter().any(|word| word == "ALL"), domus.len(), "")
+                let has_all = domus.iter().any(|word| word == "ALL");
+                check_all_or_names(has_all, domus.len(), "")
             }
             _ => Ok(()),
         }
@@ -261,8 +266,8 @@ pub struct MigrateFlags {
     #[arg(long, display_order = 0)]
     pub dry_run: bool,
     /// Ignore a failed check: versions, memory, config, bridges, disks, cpu
-    #[arg(long, alias = "despite", value_name = "CHECK", value_parser = ignored, value_delimiter = ',')]
-    pub ignore: Vec<Ignored>,
+    #[arg(long, alias = "despite", value_name = "CHECK", value_parser = check_to_ignore, value_delimiter = ',')]
+    pub ignore: Vec<Check>,
     /// Not live: shut the domU down, and start it on the other host
     #[arg(long, conflicts_with = "jobs")]
     pub cold: bool,
@@ -284,7 +289,7 @@ pub struct MigrateFlags {
 }
 
 impl MigrateFlags {
-    /// `0` is no limit, as for the other limits of a live migration.
+    /// The `--timeout` of a live migration. `0` is no limit, as for its other limits.
     pub(crate) fn live_timeout(&self) -> Option<Duration> {
         self.timeout.filter(|time| !time.is_zero())
     }
@@ -328,7 +333,7 @@ pub struct SetupArgs {
     pub renamed_from: Option<HostName>,
 }
 
-fn ignored(word: &str) -> Result<Ignored, BadValue> {
+fn check_to_ignore(word: &str) -> Result<Check, BadValue> {
     word.parse().map_err(BadValue)
 }
 
@@ -343,8 +348,8 @@ pub(crate) fn addresses(list: &str) -> Result<String, BadValue> {
     Ok(addresses.join(","))
 }
 
-/// The path is written into `command="…"` without quotes, and a shell reads it, so it has plain
-/// characters only.
+/// Parses the value of `--program`. The path is written into `command="…"` in authorized_keys
+/// without quotes, and a shell reads it, so it may have plain characters only.
 pub(crate) fn program(word: &str) -> Result<String, BadValue> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
     if word.starts_with('/') && word.chars().all(plain) {

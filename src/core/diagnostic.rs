@@ -33,7 +33,8 @@ pub(crate) enum Subject {
     Drbd,
     /// The evacuation at this host's shutdown.
     Shutdown,
-    /// A file, by its word in `check --json`. The text begins with its path.
+    /// A file, by the word that `check --json` has for it, such as `settings`. The diagnostic's
+    /// note begins with the file's path, so the headline does not name the subject.
     File(&'static str),
     /// A place in a file, as `PATH:LINE:COLUMN`.
     PlaceInFile(String),
@@ -92,7 +93,7 @@ impl Subject {
     }
 }
 
-/// Prints the subject as `check --json` and the keys in the file of `--notify` have it.
+/// This spelling is also used in `check --json`, and for the keys in the file of `--notify`.
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

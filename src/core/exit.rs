@@ -50,12 +50,12 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// `what` may have several lines.
+    /// A failure without advice. `what` says what went wrong, and may have several lines.
     pub fn new(exit: Exit, what: impl ToMessage) -> Failure {
         Failure::of_note(exit, what.to_message().into())
     }
 
-    /// A failure whose note names what it is about.
+    /// A failure that is printed without a subject in front, because the note itself names it.
     pub(crate) fn of_note(exit: Exit, note: Note) -> Failure {
         Failure::with_subject(exit, Subject::Program, note)
     }
@@ -93,6 +93,7 @@ impl Failure {
 
 pub type CommandResult<T = Exit> = Result<T, Failure>;
 
+/// A failure with [`Exit::Failed`]: something may have been changed.
 pub fn failed(why: impl ToMessage) -> Failure {
     Failure::new(Exit::Failed, why)
 }

@@ -1,5 +1,12 @@
 //! Advice for a command that was typed on the wrong host: finds the host on which it works for the
 //! domU, and says what to type there.
+//!
+//! For example, `xen-migrate migrate web` is typed on alpha while web runs on beta. The note then
+//! says "web is running on beta, not here.", and advises the same command on beta.
+//!
+//! [`TypedCommand::redirection`] makes that note. A [`Domu`] is what all hosts that have answered
+//! show of one domU, and a [`DomuOnHost`] is the part of one host. The domU's *current host* is the
+//! one that has its domain.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -31,13 +38,13 @@ pub(crate) enum CommandIntent {
     NeedsRunningDomain,
     /// `migrate`, which acts on the running domain, and needs a route from its host to the target.
     Migrate,
-    /// The command needs the domU's entry.
+    /// The command needs the domU's entry in the table.
     NeedsTableEntry,
-    /// A start, which also needs its config.
+    /// A start, which needs the domU's entry and its config.
     Start,
-    /// `reverse`.
+    /// `reverse`, which is typed at the domU's home.
     Reverse,
-    /// `failover`, which looks for a host that can start the domU by itself.
+    /// `failover`. It gets no advice from here, because it looks for a suitable host itself.
     Failover,
 }
 
@@ -47,8 +54,8 @@ impl TypedCommand {
         OwnCommand::AsTyped(&self.line)
     }
 
-    /// Where `domu` is, and what to type. `named`: all domUs of the command that a host knows.
-    /// `None`: the command belongs on this host.
+    /// A note that says where `domu` is, and what to type. `None` if the command belongs on this
+    /// host. `named` has all domUs of the command that some host knows.
     pub(crate) fn redirection(&self, domu: &Domu<'_>, named: &[Domu<'_>]) -> Option<Note> {
         let (name, this_host) = (&domu.name, domu.here().host);
         let right_host = self.right_host_for(domu);
@@ -57,11 +64,12 @@ impl TypedCommand {
         }
         let advice = match right_host {
             _ if self.intent == CommandIntent::Failover => None,
-            // If no host that answers is known as its home, this one may be, and `reverse` belongs
-            // here.
+            // The domU runs on another host, and no host that has answered is known as its home.
+            // This host may be the home, and then `reverse` belongs here.
             None if self.intent == CommandIntent::Reverse && domu.current_host().is_some() => {
                 return None;
             }
+            // The domU is at home, so there is nothing to reverse. The person may want it here.
             Some(home) if self.intent == CommandIntent::Reverse && may_come_from_home(domu) => {
                 let migrate = OwnCommand::Migrate {
                     domu: name,
@@ -70,11 +78,7 @@ impl TypedCommand {
                 Some(migrate.as_fix_if(msg!("it should run here")).on(home))
             }
             // The command can be repeated on another host only if all its domUs belong there.
-            Some(host)
-                if named
-                    .iter()
-                    .all(|other| self.right_host_for(other) == right_host) =>
-            {
+            Some(host) if self.all_belong_on(host, named) => {
                 Some(self.advice_on(host, domu, named))
             }
             _ => Some(OwnCommand::StatusOfFleet.as_see()),
@@ -82,11 +86,18 @@ impl TypedCommand {
         Some(Note::new(whereabouts(domu)?, advice))
     }
 
+    fn all_belong_on(&self, host: &HostName, named: &[Domu<'_>]) -> bool {
+        named
+            .iter()
+            .all(|domu| self.right_host_for(domu) == Some(host))
+    }
+
     /// What to type instead, if the command belongs on `host`.
     fn advice_on(&self, host: &HostName, domu: &Domu<'_>, named: &[Domu<'_>]) -> Advice {
         let home = answering_home(domu);
         match (self.intent, home) {
             (CommandIntent::Reverse, Some(home)) => home.how_to_receive(self.as_typed().as_fix()),
+            // The same command would fail at a home that has no config of the domU.
             (CommandIntent::Start, Some(home))
                 if !home.has_config && domu.current_host().is_none() =>
             {
@@ -94,10 +105,8 @@ impl TypedCommand {
             }
             (CommandIntent::Migrate, Some(home)) => {
                 let to = self.target(named);
-                if domu
-                    .current_host()
-                    .is_some_and(|on| must_go_home(on, to.as_ref()))
-                {
+                let current = domu.current_host();
+                if current.is_some_and(|current| must_go_home(current, to.as_ref())) {
                     let way = WayThroughHome {
                         domu: &domu.name,
                         to: to.as_ref(),
@@ -113,7 +122,8 @@ impl TypedCommand {
         }
     }
 
-    /// The host of `migrate`: that of `--to`, or else a last word that is no domU.
+    /// The target of `migrate`: the host after `--to`, or else the last name on the command line
+    /// if no domU has it, as in `migrate web beta`.
     fn target(&self, named: &[Domu<'_>]) -> Option<HostName> {
         let last = self.domus.last()?;
         let is_domu = named.iter().any(|domu| domu.name == *last);
@@ -125,33 +135,39 @@ impl TypedCommand {
 
     /// The host that is up, and on which the command works for this domU.
     fn right_host_for<'d>(&self, domu: &'d Domu<'_>) -> Option<&'d HostName> {
-        let runner = match domu.current_host() {
-            Some(on) => Some(on.host),
-            None => domu.location.host().filter(|_| domu.is_shown_by_drbd()),
+        let running_host = match domu.current_host() {
+            Some(current) => Some(current.host),
+            // Its host has not answered, but DRBD is connected to it and shows it as Primary.
+            None if domu.is_shown_by_drbd() => domu.location.host(),
+            None => None,
         };
         let home = answering_home(domu).map(|on| on.host);
         match self.intent {
-            CommandIntent::NeedsRunningDomain | CommandIntent::Migrate => runner.or(home),
-            CommandIntent::NeedsTableEntry | CommandIntent::Start => home.or(runner),
+            CommandIntent::NeedsRunningDomain | CommandIntent::Migrate => running_host.or(home),
+            CommandIntent::NeedsTableEntry | CommandIntent::Start => home.or(running_host),
             CommandIntent::Reverse | CommandIntent::Failover => home,
         }
     }
 }
 
-/// Whether the domU is a visitor that its host would not send to `to`: without an entry there, it
-/// only goes back, and only to a host that is named.
-fn must_go_home(on: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
-    let Some(visit) = on
+/// Whether the domU is a visitor that its `current` host would not send to `to`, so that it has to
+/// go home first.
+///
+/// A host sends a visitor back to where it came from, to its home, or to a host of the domU's entry
+/// in its own table. Without such an entry, the command must name the target.
+fn must_go_home(current: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
+    let Some(visit) = current
         .state_entry
         .filter(|entry| entry.state == MigrationState::Visiting)
     else {
         return false;
     };
     let Some(to) = to else {
-        return on.table_hosts.is_none();
+        return current.table_hosts.is_none();
     };
-    let is_way_back = to.same_host(&visit.host) || to.same_host(visit.home_for(on.host));
-    !is_way_back && !to.same_host(on.host) && !has_host(on.table_hosts.unwrap_or_default(), to)
+    let is_way_back = to.same_host(&visit.host) || to.same_host(visit.home_for(current.host));
+    let is_in_entry = has_host(current.table_hosts.unwrap_or_default(), to);
+    !is_way_back && !to.same_host(current.host) && !is_in_entry
 }
 
 /// The migration of a visitor to its home, and from there to `to`.
@@ -167,9 +183,11 @@ impl WayThroughHome<'_> {
     /// The commands, or why the home would not send the domU on.
     pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
         let targets = home.table_hosts.unwrap_or_default();
-        let Some(to) = self.to.filter(|to| !has_host(targets, to)) else {
-            return home.how_to_receive(self.commands());
+        let to = match self.to {
+            Some(to) if !has_host(targets, to) => to,
+            _ => return home.how_to_receive(self.commands()),
         };
+        // The home would refuse, because its entry for the domU lacks the target.
         if home.disks.iter().all(|disk| disk.may_be_on(to)) {
             return Advice::Do(msg!("Add {} to its entry on {}.", to, home.host));
         }
@@ -192,6 +210,7 @@ impl WayThroughHome<'_> {
     }
 }
 
+/// The domU as its home shows it. `None` if the home is unknown, or has not answered.
 fn answering_home<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
     domu.on(domu.home()?)
 }

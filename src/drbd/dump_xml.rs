@@ -23,6 +23,11 @@
 //!
 //! 8.3 has `device` and `disk` directly in `host`, and an option that is on has no value. 8.x has
 //! no `connection`.
+//!
+//! [`configuration`] reads the whole dump, and `LocalResource` one resource of this host. A *place*
+//! is an element that can have options: `common`, a resource, a host, a volume or a connection. A
+//! *host's section* is its `host` element, which is `on HOST { … }` or `floating ADDRESS { … }` in
+//! drbd.conf.
 
 use crate::core::domu_config::is_drbd_device;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
@@ -68,14 +73,7 @@ pub struct ParsedDrbdConf {
 ///
 /// `ResourceConfig::auto_promote` only has a meaning on DRBD 9.
 pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, String> {
-    // drbdadm 9 opens `<template file="…">` and never closes it (`adm_dump_xml`), which is no XML.
-    // The resource has the template's options already.
-    let is_template = |line: &&str| {
-        let line = line.trim_start();
-        line.starts_with("<template ") || line.starts_with("</template>")
-    };
-    let lines = text.lines().filter(|line| !is_template(line));
-    let text = lines.collect::<Vec<&str>>().join("\n");
+    let text = without_template_tags(text);
     let document = Document::parse(&text).map_err(|e| e.to_string())?;
     let root = document.root_element();
     let common = children_named(root, "common").next();
@@ -92,31 +90,7 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, St
         option.attribute("name") == Some("wfc-timeout") && option.attribute("value") != Some("0")
     });
     for resource in resources {
-        // A closure, so that an error leaves out only this resource.
-        let mut read = || {
-            if let Some(our_resource) = LocalResource::find(resource, common, host)? {
-                let configured = our_resource.configured(host)?;
-                let policies = our_resource.after_split_brain(&configured.resource);
-                found.after_split_brain.extend(policies);
-                if our_resource.is_promoted_at_boot() {
-                    found.promoted_at_boot.push(configured.resource.clone());
-                }
-                let file = resource.attribute("conf-file-line");
-                if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
-                    found.managed_by_linstor.push(configured.resource.clone());
-                }
-                if our_resource.has_our_handler() {
-                    found.with_our_handler.push(configured.resource.clone());
-                }
-                if our_resource.fence_peer_handler().is_none() {
-                    found.without_handler.push(configured.resource.clone());
-                }
-                found.addresses.extend(our_resource.peer_addresses());
-                found.resources.push(configured);
-            }
-            Ok(())
-        };
-        if let Err(why) = read() {
+        if let Err(why) = add_resource(&mut found, resource, common, host) {
             found.unusable_resources.push(UnusableResource {
                 resource: resource.attribute("name").unwrap_or_default().to_string(),
                 devices: devices(resource),
@@ -126,6 +100,48 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, St
     }
     found.addresses = unique(found.addresses);
     Ok(found)
+}
+
+/// Removes the tags of templates. drbdadm 9 opens `<template file="…">` and never closes it
+/// (`adm_dump_xml`), which is no XML. The resource has the template's options already.
+fn without_template_tags(text: &str) -> String {
+    let is_template = |line: &&str| {
+        let line = line.trim_start();
+        line.starts_with("<template ") || line.starts_with("</template>")
+    };
+    let lines = text.lines().filter(|line| !is_template(line));
+    lines.collect::<Vec<&str>>().join("\n")
+}
+
+/// Adds a resource to `found` if `host` has it. `Err` says why the resource cannot be used.
+fn add_resource<'a, 'i>(
+    found: &mut ParsedDrbdConf,
+    resource: Node<'a, 'i>,
+    common: Option<Node<'a, 'i>>,
+    host: &str,
+) -> Result<(), String> {
+    let Some(our_resource) = LocalResource::find(resource, common, host)? else {
+        return Ok(());
+    };
+    let configured = our_resource.configured(host)?;
+    let policies = our_resource.after_split_brain(&configured.resource);
+    found.after_split_brain.extend(policies);
+    if our_resource.is_promoted_at_boot() {
+        found.promoted_at_boot.push(configured.resource.clone());
+    }
+    let file = resource.attribute("conf-file-line");
+    if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
+        found.managed_by_linstor.push(configured.resource.clone());
+    }
+    if our_resource.has_our_handler() {
+        found.with_our_handler.push(configured.resource.clone());
+    }
+    if our_resource.fence_peer_handler().is_none() {
+        found.without_handler.push(configured.resource.clone());
+    }
+    found.addresses.extend(our_resource.peer_addresses());
+    found.resources.push(configured);
+    Ok(())
 }
 
 /// The names of all devices of a resource, on any host.
@@ -190,15 +206,15 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         if volumes.iter().any(|volume| is_drbd_device(&volume.disk)) {
             return Err("it is stacked upon another DRBD resource".to_string());
         }
-        let word = |name| self.option(&[self.section], "options", name);
+        let resource_option = |name| self.option(&[self.section], "options", name);
         let options = self.options(&volume_nodes);
         Ok(ResourceConfig {
             resource: name,
             volumes,
             peers: self.peers(host, &volume_nodes, &options),
             options,
-            auto_promote: word("auto-promote").is_none_or(|word| word != "no"),
-            quorum: word("quorum").is_some_and(|word| self.is_majority(word)),
+            auto_promote: resource_option("auto-promote").is_none_or(|word| word != "no"),
+            quorum: resource_option("quorum").is_some_and(|word| self.is_majority(word)),
         })
     }
 
@@ -211,8 +227,8 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         handler.is_some_and(|command| command.trim_end().ends_with("xen-drbd fence-peer"))
     }
 
-    /// Whether only one side of a cut can have this `quorum`. DRBD takes a number as it is
-    /// (`calc_quorum_at`), and counts only the hosts with a disk.
+    /// Whether this value of the option `quorum` lets only one side of a split network have quorum.
+    /// DRBD takes a number as it is (`calc_quorum_at`), and counts only the hosts with a disk.
     fn is_majority(&self, quorum: &str) -> bool {
         let disks = children_named(self.resource, "host").filter(|host| !is_diskless(*host));
         match quorum.parse::<usize>() {
@@ -240,8 +256,9 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             .map(|connection| self.options_of(*connection, volumes))
             .collect();
         let fencings = of_connections.iter().map(|options| options.fencing.clone());
-        // The weakest connection counts. But connections without names can only be set all
-        // together, and that must weaken none of them, so there the strongest counts.
+        // The weakest fencing of any connection counts. But if this host is `floating`, its
+        // connections have no names, and their fencing can only be set for all at once. That must
+        // weaken none of them, so then the strongest counts.
         let fencing = if self.names.is_empty() {
             fencings.max_by_key(strength).unwrap_or(Fencing::DontCare)
         } else {
@@ -321,44 +338,6 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         volumes: &[Node<'a, 'i>],
         resource_options: &Options,
     ) -> Vec<ConfiguredPeer> {
-        let peer = |section| {
-            let names = names_of(section);
-            // With `floating` sections it is not known which connection leads where.
-            if self.names.is_empty() || names.is_empty() {
-                return ConfiguredPeer {
-                    has_connection: true,
-                    protocol: self.protocol_of(None),
-                    policies: self.policies_of(self.net_places()),
-                    diskless: is_diskless(section),
-                    ..ConfiguredPeer::default()
-                };
-            }
-            let mut own_connections = self.our_connections.iter();
-            let connection = own_connections
-                .find(|c| has_end_named(**c, &names))
-                .copied();
-            let name = connection.and_then(|c| {
-                c.attribute("name")
-                    .or_else(|| self.option(&[c], "net", "_name"))
-            });
-            // `_remote_host` stands for any other host.
-            let hosts = names.iter().filter(|name| !name.starts_with('_'));
-            ConfiguredPeer {
-                name: Some(name.map_or_else(|| names.join("_"), str::to_string)),
-                hosts: hosts.map(|name| name.to_string()).collect(),
-                // Without connection sections (8.x) all hosts of the resource are connected.
-                has_connection: self.connections.is_empty() || connection.is_some(),
-                options: connection
-                    .map(|connection| self.options_of(connection, volumes))
-                    .filter(|options| options != resource_options),
-                has_no_verify_alg: self
-                    .option(connection.as_slice(), "net", "verify-alg")
-                    .is_none(),
-                protocol: self.protocol_of(connection),
-                policies: self.policies_of(connection.as_slice()),
-                diskless: is_diskless(section),
-            }
-        };
         let others =
             children_named(self.resource, "host").filter(|section| *section != self.section);
         // A host in the same section as this one has no DRBD connection to it, but may use the same
@@ -372,7 +351,56 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             hosts: vec![name.to_string()],
             ..ConfiguredPeer::default()
         });
-        others.map(peer).chain(same_section).collect()
+        others
+            .map(|section| self.peer_of(section, volumes, resource_options))
+            .chain(same_section)
+            .collect()
+    }
+
+    /// The peer that another host's section describes. It gets options of its own only if those of
+    /// its connection differ from `resource_options`.
+    fn peer_of(
+        &self,
+        section: Node<'a, 'i>,
+        volumes: &[Node<'a, 'i>],
+        resource_options: &Options,
+    ) -> ConfiguredPeer {
+        let names = names_of(section);
+        // With `floating` sections it is not known which connection leads where.
+        if self.names.is_empty() || names.is_empty() {
+            return ConfiguredPeer {
+                has_connection: true,
+                protocol: self.protocol_of(None),
+                policies: self.policies_of(self.net_places()),
+                diskless: is_diskless(section),
+                ..ConfiguredPeer::default()
+            };
+        }
+        let mut own_connections = self.our_connections.iter();
+        let connection = own_connections
+            .find(|c| has_end_named(**c, &names))
+            .copied();
+        let name = connection.and_then(|c| {
+            c.attribute("name")
+                .or_else(|| self.option(&[c], "net", "_name"))
+        });
+        // `_remote_host` stands for any other host.
+        let hosts = names.iter().filter(|name| !name.starts_with('_'));
+        ConfiguredPeer {
+            name: Some(name.map_or_else(|| names.join("_"), str::to_string)),
+            hosts: hosts.map(|name| name.to_string()).collect(),
+            // Without connection sections (8.x) all hosts of the resource are connected.
+            has_connection: self.connections.is_empty() || connection.is_some(),
+            options: connection
+                .map(|connection| self.options_of(connection, volumes))
+                .filter(|options| options != resource_options),
+            has_no_verify_alg: self
+                .option(connection.as_slice(), "net", "verify-alg")
+                .is_none(),
+            protocol: self.protocol_of(connection),
+            policies: self.policies_of(connection.as_slice()),
+            diskless: is_diskless(section),
+        }
     }
 
     /// The policies by which DRBD resolves a split brain by itself. `disconnect` is left out,
@@ -431,8 +459,15 @@ fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node
             return Err(why);
         }
     }
+    floating_section(&hosts)
+}
+
+/// The section to take for this host if all of `hosts` are `floating`. `Ok(None)` if they are not.
+fn floating_section<'a, 'i>(hosts: &[Node<'a, 'i>]) -> Result<Option<Node<'a, 'i>>, String> {
     let is_floating = |section: &Node<'a, 'i>| section.attribute("floating").is_some();
-    let first = hosts.first().filter(|_| hosts.iter().all(is_floating));
+    if !hosts.iter().all(is_floating) {
+        return Ok(None);
+    }
     // `floating ADDRESS { … }` has no name: drbdadm compares the address with those of this host.
     // If all sections have the same devices and disks, it does not matter which one is taken.
     let disks = |section: &Node<'a, 'i>| -> Vec<&str> {
@@ -440,7 +475,7 @@ fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node
         let parts = parts.filter(|n| matches!(n.tag_name().name(), "device" | "disk"));
         parts.filter_map(|n| n.text()).collect()
     };
-    match first {
+    match hosts.first() {
         Some(first) if hosts.iter().any(|other| disks(other) != disks(first)) => {
             Err("its floating sections differ, and which is ours cannot be told from here".into())
         }

@@ -1,4 +1,9 @@
-//! The parsers do not panic on damaged output, and do not take truncated output for complete.
+//! Tests that the parsers of DRBD's output do not panic on damaged text, and do not take truncated
+//! text for complete.
+//!
+//! The inputs are made from *recordings*: the outputs of DRBD's tools in `tests/recorded/drbd`. The
+//! file name of a recording tells which tool it is from. `check(n, inputs, test)` runs a test on
+//! `n` random inputs.
 
 use crate::core::property::{check, damage, damaged};
 use crate::drbd::testing::all_recorded;
@@ -8,6 +13,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::path::Path;
 
+/// Gives the text to every parser. The results are ignored: only a panic fails the test.
 fn read_by_all(text: &str) {
     Events2State::parse(text).replicas();
     let _ = proc_drbd::major_version(text);
@@ -21,6 +27,7 @@ fn read_by_all(text: &str) {
     read_as_a_command(text);
 }
 
+/// Reads the text as the output of a `drbdadm` that has succeeded, and of ones that have failed.
 fn read_as_a_command(text: &str) {
     for exit in [0, 10, 20] {
         let output = Output {
@@ -35,7 +42,8 @@ fn read_as_a_command(text: &str) {
     }
 }
 
-/// The parser for a recording reads it cut off at every byte, the other parsers at every 13th.
+/// Cuts each recording off at every byte, and gives it to its own parser, which must not take it
+/// for complete. To save time, only every 13th cut is given to all parsers.
 #[test]
 fn every_recording_cut_off_at_every_byte() {
     for (name, text) in all_recorded() {
@@ -43,7 +51,7 @@ fn every_recording_cut_off_at_every_byte() {
         let step = if text.len() > 3000 { 23 } else { 1 };
         for end in (0..text.len()).step_by(step) {
             let cut = String::from_utf8_lossy(&text.as_bytes()[..end]);
-            let whole = cut.trim_end() == text.trim_end();
+            let is_whole = cut.trim_end() == text.trim_end();
             if end % 13 == 0 {
                 read_by_all(&cut);
             }
@@ -51,18 +59,18 @@ fn every_recording_cut_off_at_every_byte() {
                 read_as_a_command(&cut);
             } else if name.contains("dump-xml") {
                 let answer = dump_xml::configuration(&cut, "alpha");
-                assert!(whole || answer.is_err(), "{name} cut off at {end}");
+                assert!(is_whole || answer.is_err(), "{name} cut off at {end}");
             } else if name.contains("events2") {
-                let ended = cut.lines().any(|line| line.ends_with("exists -"));
+                let has_end_mark = cut.lines().any(|line| line.ends_with("exists -"));
                 assert!(
-                    ended || !Events2State::parse(&cut).is_complete(),
+                    has_end_mark || !Events2State::parse(&cut).is_complete(),
                     "{name} cut off at {end}"
                 );
             } else if name.contains("-show-") {
                 let answer = show::ShowOutput::parse(&cut)
                     .and_then(|shown| shown.resource_options("r0", false));
                 assert!(
-                    whole || answer.is_none(),
+                    is_whole || answer.is_none(),
                     "{name} cut off at {end}: {answer:?}"
                 );
             } else if let Ok(minors) = proc_drbd::minors(&cut) {
@@ -105,8 +113,10 @@ fn the_order_of_the_exists_lines_does_not_matter() {
 
 #[test]
 fn random_bytes_and_recordings_with_random_bytes_in_them() {
-    const MARKS: &[u8] = b"{}\";:#()<>/-\n\t =&\0\xff\xc3 exists change 0: cs: ro: ds: Failure: (";
-    let byte = || prop_oneof![2 => select(MARKS), 1 => any::<u8>()];
+    // Bytes that mean something to the parsers. Two of three random bytes are taken from these.
+    const SYNTAX_BYTES: &[u8] =
+        b"{}\";:#()<>/-\n\t =&\0\xff\xc3 exists change 0: cs: ro: ds: Failure: (";
+    let byte = || prop_oneof![2 => select(SYNTAX_BYTES), 1 => any::<u8>()];
     check(3000, prop::collection::vec(byte(), 0..120), |bytes| {
         read_by_all(&String::from_utf8_lossy(&bytes));
     });

@@ -20,7 +20,7 @@ mod unfinished;
 mod whole_host;
 
 use crate::cli::common;
-use crate::cli::common::Verbosity;
+use crate::cli::common::{BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::advice::Advice;
@@ -41,6 +41,7 @@ pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| dispatch(context, args))
 }
 
+/// Checks the combination of options, and runs the form of the command that they ask for.
 fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     let reason = args.reason.trim();
     let usage = |text: Message| Err(Failure::new(Exit::Usage, text));
@@ -55,8 +56,8 @@ fn dispatch(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
             "--reason: say in a few words how you know that its host is dead"
         ));
     }
-    if let Err(why) = common::reason(reason) {
-        return usage(msg!("--reason: {}", why.0));
+    if let Err(BadValue(why)) = common::reason(reason) {
+        return usage(msg!("--reason: {}", why));
     }
     if reason == REASON_PLACEHOLDER {
         return usage(msg!(
@@ -108,8 +109,9 @@ fn warn_of_maintenance(context: Context<'_>) {
     }
 }
 
-/// Refuses a domU that a running Pacemaker starts itself when its host was fenced. While Pacemaker
-/// is down, only the operator can start it.
+/// Refuses the failover of a domU that Pacemaker manages, because Pacemaker starts it by itself
+/// once its host was fenced. While Pacemaker is down, the failover is allowed: then only the
+/// operator can start the domU.
 fn refuse_if_clustered(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
     let system = context.system;
     let is_clustered = conflicts::cluster_resource(system, domu).is_some();

@@ -1,4 +1,10 @@
-//! Looks for the [`DiskDoubt`]s of a domU that is to be started.
+//! Looks for reasons not to trust the disks of a domU that is to be started: its [`DiskDoubt`]s.
+//!
+//! * A *stale mapping*: a logical volume on a shared resource is mapped here in another way than
+//!   LVM's metadata says, as after a change on the other host.
+//! * *Old data*: a failover notes the data generation that the dead host had, and that it abandons.
+//!   If the survivor's disk is replaced before that host returns, DRBD calls the old data UpToDate
+//!   again. Only the note shows that the writes since the failover are missing.
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::names::{DomuName, unique};
@@ -29,7 +35,7 @@ pub(super) fn stale_mappings(
             continue;
         }
         let fault = match host_state.layers_below_path(system, &disk.target) {
-            Ok(top) => check.first_fault(&top),
+            Ok(layers) => check.first_fault(&layers),
             Err(why) => Some(MappingFault::Unreadable {
                 why: why.to_string(),
             }),
@@ -40,7 +46,7 @@ pub(super) fn stale_mappings(
     found
 }
 
-/// Finds the disks whose data a failover has left behind, by the notes here and on the `others`.
+/// Finds the disks that have old data, by the notes here and in the snapshots of the other hosts.
 /// Like [`old_data_doubt_of`], it removes a note here that is out of date.
 pub(crate) fn old_data_doubts(
     system: &dyn System,
@@ -60,8 +66,8 @@ pub(crate) fn old_data_doubts(
     found
 }
 
-/// Whether one resource has data that a failover has left behind. Without a note no program is run.
-/// This host drops its note once all disks have newer data.
+/// The doubt about one resource that has old data, or may have. If no host has a note, no program
+/// is run. This host removes its own note once all disks have newer data.
 pub(crate) fn old_data_doubt_of(
     system: &dyn System,
     domu: &DomuName,
@@ -81,7 +87,7 @@ pub(crate) fn old_data_doubt_of(
     };
     let is_noted_here = noted_here
         .iter()
-        .any(|old| old.resource == replica.resource);
+        .any(|note| note.resource == replica.resource);
     let have_caught_up =
         replica.is_up_to_date() && replica.is_connected() && replica.peers_are_up_to_date();
     if is_noted_here && old.is_none() && have_caught_up {
@@ -90,7 +96,7 @@ pub(crate) fn old_data_doubt_of(
     old.cloned().map(DiskDoubt::OldData)
 }
 
-/// Notes the old data on this host.
+/// Saves a note on this host for each of the doubts that is about old data.
 pub(super) fn save_old_data_notes(system: &dyn System, domu: &DomuName, doubts: &[DiskDoubt]) {
     for doubt in doubts {
         if let DiskDoubt::OldData(old) = doubt {

@@ -1,5 +1,8 @@
 //! `xen-migrate check DOMU --replace-config`: replaces the operator's config on this host by the
 //! one that the domU's home has sent. Nothing else ever writes such a file.
+//!
+//! A config from a peer is stored apart from one that the operator has written here, and waits
+//! until the operator accepts it with this command. The old files are kept as backups.
 
 use crate::core::command::OwnCommand;
 use crate::core::domu_config::settings::describe_differences;
@@ -44,8 +47,10 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     let refused = |why: Message| Failure::new(Exit::Refused, msg!("No changes made: {}", why));
     let received = here.notes.as_ref().and_then(|notes| notes.config.as_ref());
     let own_config = here.config.found().filter(|config| !config.is_copy());
-    let offer = config_copies::received_path(system, domu);
-    let (Some(received), Some(own_config), Some(offer)) = (received, own_config, offer) else {
+    let received_path = config_copies::received_path(system, domu);
+    let (Some(received), Some(own_config), Some(received_path)) =
+        (received, own_config, received_path)
+    else {
         context.out(msg!(
             "No new config of {} is waiting on {}.",
             domu,
@@ -67,10 +72,15 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));
     }
     let paths = host_state.config_files(system, domu);
-    let new = autostart_files::plan_start(system, host_state, &offer);
-    let new = new.map_err(|why| refused(why.into()))?;
+    // The new config is checked as for a start, but nothing is started.
+    let new = autostart_files::plan_start(system, host_state, &received_path)
+        .map_err(|why| refused(why.into()))?;
     if new.domu != *domu {
-        return Err(refused(msg!("{} is the config of {}", offer, new.domu)));
+        return Err(refused(msg!(
+            "{} is the config of {}",
+            received_path,
+            new.domu
+        )));
     }
 
     let recording = HistoryRecorder::begin(context, Operation::ReplaceConfig, domu)
@@ -87,16 +97,17 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         .as_ref()
         .filter(|old| **old != new.config.settings)
     {
-        let new = (&received.from, &new.config.settings);
-        context.out(msg!("  {}", describe_differences(new, (&here.host, old))));
+        let (theirs, ours) = ((&received.from, &new.config.settings), (&here.host, old));
+        context.out(msg!("  {}", describe_differences(theirs, ours)));
     }
     let replaced = replace_all(context, &paths, &new.bytes)
         .and_then(|()| config_copies::remove_all(system, domu));
     recording.end_with(replaced.map(|()| Exit::Done).map_err(failed))
 }
 
-/// Replaces each of the domU's config files. Some of the files may be symbolic links to another
-/// one. They are not written, and have the new text at the end all the same.
+/// Replaces each of the domU's config files. Writing fails for one that is a symbolic link, but
+/// it may point to another of these files. So an error counts only if the file does not have the
+/// new text at the end.
 fn replace_all(context: Context<'_>, paths: &[String], text: &[u8]) -> Result<(), Message> {
     let system = context.system;
     let mut errors = Vec::new();

@@ -6,7 +6,7 @@ use crate::messages::{Language, layout};
 use crate::msg;
 use clap::Command;
 
-/// How much `-h` shows of the text below the options: the heading and four examples.
+/// How many lines `-h` shows of the text below the options: the heading and four examples.
 const EXAMPLE_LINES: usize = 5;
 
 /// The beginning of both forms, as a template of clap.
@@ -20,6 +20,8 @@ pub(crate) fn with_full_help(
 ) -> Command {
     let names = groups.iter().flat_map(|(_, verbs)| *verbs);
     let width = names.map(|name| name.len()).max().unwrap_or(0);
+    // A verb has two spaces before it, and two after it.
+    let description_column = width + 4;
     let mut template = HEAD.to_string();
     for (heading, verbs) in groups {
         template += &format!("{}\n", translated(heading, language));
@@ -27,7 +29,7 @@ pub(crate) fn with_full_help(
             .iter()
             .filter_map(|verb| command.find_subcommand(verb))
         {
-            let description = layout::wrap_last_cell(&description(verb), width + 4);
+            let description = layout::wrap_last_cell(&description(verb), description_column);
             template += &format!("  {:width$}  {description}\n", verb.get_name());
         }
         template += "\n";
@@ -44,8 +46,8 @@ pub(crate) fn with_short_help(
     language: &Language,
 ) -> Command {
     let applet = command.get_name().to_string();
-    let width = |(heading, _): &VerbGroup| translated(heading, language).chars().count();
-    let width = groups.iter().map(width).max().unwrap_or(0);
+    let heading_width = |(heading, _): &VerbGroup| translated(heading, language).chars().count();
+    let width = groups.iter().map(heading_width).max().unwrap_or(0);
     let mut template = HEAD.to_string();
     for (heading, verbs) in groups {
         let heading = translated(heading, language);

@@ -10,8 +10,12 @@ use crate::system::console::RedirectedConsole;
 use crate::system::{Console, To};
 use std::cell::RefCell;
 
-/// Has another host run a command, and prints what it says. `by_hand`: the same command, for a host
-/// that does not know the request.
+/// Has `host` run a command, and returns its exit code.
+///
+/// `request` sends the request, and writes what the host prints to the console that it is given.
+/// Progress is shown at once. The other lines are held back until the exit code tells whether they
+/// are output or errors. `by_hand` is the same command for a person to type there, which is advised
+/// if the host's release does not know the request.
 pub(crate) fn run_on(
     context: Context<'_>,
     host: &HostName,

@@ -1,5 +1,9 @@
 //! Compares the connected replicas of a domU that has three or more, and repairs what
 //! [`crate::core::drbd::mismatch`] permits.
+//!
+//! With three or more disks, DRBD 9 can show two connected replicas as being in order although they
+//! disagree. Such a *mismatch* is of two kinds: the replicas have different data generations (the
+//! UUIDs of `drbdadm get-gi`), or blocks stay *marked* as out of sync. A resync ends both.
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::{Advice, Note};
@@ -7,7 +11,7 @@ use crate::core::drbd::mismatch::ReplicaMismatch;
 use crate::core::drbd::{Disk, Replica};
 use crate::core::exit::{CommandResult, Exit, failed};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
-use crate::core::inventory::InventoryScope;
+use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
@@ -23,8 +27,8 @@ use std::time::Duration;
 /// How long a command waits for resyncs.
 pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
-/// How often a repair is tried. A resync that passes on a forced data generation leaves blocks
-/// marked as out of sync, which a second one clears.
+/// How often the same resync is tried. One that passes on the data generation of a forced promotion
+/// leaves blocks marked as out of sync, which a second one clears.
 const ATTEMPTS: usize = 2;
 
 /// What is repaired.
@@ -109,9 +113,14 @@ pub(super) fn survey_connected_hosts(
     }
     let here = fleet::full_inventory(context, &InventoryScope::default(), None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
-    let answers = fleet::ask_transitively(context.system, &here, unique(hosts), &request, |_| {
-        Vec::new()
-    });
+    let no_further_hosts = |_: &Inventory| Vec::new();
+    let answers = fleet::ask_transitively(
+        context.system,
+        &here,
+        unique(hosts),
+        &request,
+        no_further_hosts,
+    );
     Ok(Some(Fleet::new(here, answers)))
 }
 
@@ -125,13 +134,15 @@ fn try_repair(
     let until = context.system.clock() + LONGEST_RESYNC;
     let mut begun: Vec<Resync> = Vec::new();
     loop {
-        // The lock is free while a resync runs: the domU may have to be started meanwhile.
+        // The session holds the domU's lock. It is dropped while a resync runs, because the domU
+        // may have to be started meanwhile.
         let mut session =
             Session::start(context, us, domu, &format!("xen-migrate recover {domu}"))?;
         let here = session.inspect_here()?;
         let others = inspect_on_hosts(context.system, &here, &here.hosts_to_compare_with());
-        let domu = Domu::from_snapshots(&here, &others);
-        let mut mismatches = domu.mismatches();
+        let on_all_hosts = Domu::from_snapshots(&here, &others);
+        let mut mismatches = on_all_hosts.mismatches();
+        // Marked blocks that a resync of this command has left behind are repaired in any scope.
         mismatches.retain(|mismatch| {
             scope == RepairScope::Everything
                 || mismatch.generations_differ()
@@ -145,7 +156,7 @@ fn try_repair(
         });
         let Some(mismatch) = next else {
             renew_absence_proofs(context.system, &here);
-            let exit = report_uncompared(context, &domu);
+            let exit = report_uncompared(context, &on_all_hosts);
             return Ok(exit.max(report_mismatches(context, &here, &mismatches)));
         };
         let resync = Resync::of(mismatch);
@@ -165,9 +176,9 @@ pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
     !Domu::from_snapshots(here, &others).mismatches().is_empty()
 }
 
-/// Renews the proofs that dead hosts have been absent from the domU's disks. A resync or a
-/// promotion can rewrite the UUIDs that such a proof rests on, and the host would stop counting as
-/// dead.
+/// Renews the proofs that dead hosts have been absent from the domU's disks. Such a proof is the
+/// bitmap UUID that DRBD keeps for the dead host. A resync or a promotion can rewrite it, and the
+/// host would then stop counting as dead.
 pub(super) fn renew_absence_proofs(system: &dyn System, here: &DomuSnapshot) {
     let mut degraded = Vec::new();
     for resource in here.all_replicas() {
@@ -249,8 +260,8 @@ fn shows_a_resync(replica: &Replica) -> bool {
             .any(|volume| volume.replication.is_established() && volume.disk == Disk::Inconsistent)
 }
 
-/// Names the connected disks whose generations are unknown. That is a failure unless their host has
-/// an older release or does not answer.
+/// Warns of each connected disk whose data generation is unknown. That is a failure, unless the
+/// reason is that the disk's host has an older release or does not answer.
 fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
     let mut exit = Exit::Done;
     for (resource, host) in domu.uncompared_disks() {

@@ -1,4 +1,4 @@
-//! Tries a host at the addresses that requests to it do not use.
+//! Checks whether a host that may be dead still responds at another of its addresses.
 //!
 //! Requests take one route, often the cable that DRBD uses. When that fails, the host looks dead
 //! although it runs its domUs. So ssh also probes every other address that is known of it. It never
@@ -17,8 +17,8 @@ pub(super) const ROOT_CONFIGS: [&str; 2] = ["/root/.ssh/config", "/etc/ssh/ssh_c
 /// that takes longer is left to ssh.
 const LOOKUP_TIME: Duration = Duration::from_secs(1);
 
-/// The options of a probe, which is a connection without a login. No host key is known, so ssh ends
-/// before it would log in.
+/// The options of a probe, which is a connection without a login. They leave ssh without any known
+/// host key, so it ends before it would log in.
 const PROBE_OPTIONS: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
     -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null";
 
@@ -94,6 +94,9 @@ impl Endpoint {
 }
 
 /// Each known address of the host with each of its ports, except what a request tries anyway.
+///
+/// They come from the host's own name, from drbd.conf, and from its *routes*: the name and port
+/// that an ssh config gives for it. The usual route is the one that requests take.
 fn other_endpoints(
     system: &dyn System,
     host: &HostName,
@@ -101,7 +104,8 @@ fn other_endpoints(
 ) -> Vec<Endpoint> {
     let usual = ssh::route(system, host).unwrap_or_default();
     let usual_name = usual.host.clone().unwrap_or_else(|| host.to_string());
-    let mut routes = vec![usual.clone(), SshRoute::default()];
+    let without_config = SshRoute::default();
+    let mut routes = vec![usual.clone(), without_config];
     for config in ROOT_CONFIGS {
         routes.extend(ssh::route_in(system, config, host));
     }

@@ -1,4 +1,5 @@
-//! The table of `status`. `--help` promises that its columns do not change.
+//! Prints the table of `status`, with one line for each domU, and the remarks around it. Scripts
+//! may read the table: `--help` promises that its columns do not change.
 
 use crate::cli::status::{StatusArgs, StatusColumns};
 use crate::core::fleet::Domu;
@@ -91,7 +92,8 @@ pub(super) fn print(context: Context<'_>, args: &StatusArgs, lines: &[StatusLine
         rows.push(header.into_iter().map(TableCell::plain).collect());
     }
     rows.extend(lines.iter().map(|line| line.cells(args.output)));
-    console.print_table(&rows, console.wants_colors(args.color.when), false);
+    let ends_in_text = false;
+    console.print_table(&rows, console.wants_colors(args.color.when), ends_in_text);
 }
 
 pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
@@ -101,7 +103,8 @@ pub(super) fn print_maintenance(context: Context<'_>, inventory: &Inventory) {
     }
 }
 
-/// Prints the running domains that the table does not have, and why.
+/// Prints the running domains that the table does not have, and why. If there are none, and the
+/// table is empty too, it says so.
 pub(super) fn print_unmanaged_domains(
     context: Context<'_>,
     args: &StatusArgs,

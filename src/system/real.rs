@@ -1,4 +1,6 @@
-//! [`RealSystem`]: the machine itself. The work is done by the other files of this folder.
+//! [`RealSystem`] implements the traits [`System`] and [`Console`] on the machine itself. The
+//! traits document the methods. Most of them only call another file of this folder, which does the
+//! work.
 
 pub(crate) use crate::system::service::{
     EXIT_TIMED_OUT, close_inherited_fds_on_exec, exec_bound_to_parent,
@@ -41,7 +43,7 @@ pub struct RealSystem {
     pub syslog_tag: String,
     pub language: Language,
     pub(crate) timeouts: Timeouts,
-    /// The folder that is put in front of every path.
+    /// A folder that stands for `/`, as in tests. It is put in front of every path.
     pub(crate) root: Option<PathBuf>,
     pub(crate) signals: Signals,
     pub(crate) locks: lock::Locks,
@@ -212,7 +214,7 @@ impl System for RealSystem {
     }
 
     fn sleep(&self, time: Duration) -> SleepEnd {
-        // Without this, a very long time would overflow the clock.
+        // The time is limited to a year, because a very long one would overflow the clock.
         let until = now() + time.min(Duration::from_secs(365 * 86_400));
         loop {
             if self.is_stop_requested() {
@@ -231,13 +233,11 @@ impl System for RealSystem {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        // `/proc/PID/fd/N` does not count as a file of the kernel, because it can be a link to
-        // anything, also to a terminal or a pipe.
+        // Only plain files are read, and files of the kernel. `/proc/PID/fd/N` does not count as
+        // one of those, because it can be a link to anything, also to a terminal or a pipe.
         let is_descriptor = path.parent().is_some_and(|folder| folder.ends_with("fd"));
-        files::read(
-            &self.below_root(path),
-            path.starts_with("/proc") && !is_descriptor,
-        )
+        let is_kernel_file = path.starts_with("/proc") && !is_descriptor;
+        files::read(&self.below_root(path), is_kernel_file)
     }
 
     fn access(&self, path: &Path) -> io::Result<FileAccess> {
@@ -311,9 +311,9 @@ impl System for RealSystem {
     /// Sends a line to `/dev/log`, like syslog(3), but without the time, which the log adds. It is
     /// no error if there is no log.
     fn log(&self, line: &str) {
-        // <30> is facility daemon (3), severity info (6). With a line break, text from a peer could
-        // forge another line.
+        // With a line break, text from a peer could forge another line.
         let line = line.replace(char::is_control, " ");
+        // <30> is facility daemon (3), severity info (6).
         let text = format!("<30>{}[{}]: {line}", self.syslog_tag, std::process::id());
         if let Ok(socket) = UnixDatagram::unbound() {
             // If the log's queue is full, the line is lost rather than the migration delayed.
@@ -333,13 +333,13 @@ impl Console for RealSystem {
 
     /// Formats a local time: `03:12` today, `Dec 18 03:12` before.
     fn format_time(&self, at: Moment) -> String {
-        let local = |seconds: u64| {
+        let local = |Moment(seconds): Moment| {
             let seconds = i64::try_from(seconds).ok()?;
             let time = jiff::Timestamp::from_second(seconds).ok()?;
             Some(time.to_zoned(jiff::tz::TimeZone::system()))
         };
-        let now = Moment::from(self.now()).0;
-        match (local(at.0), local(now)) {
+        let now = Moment::from(self.now());
+        match (local(at), local(now)) {
             (Some(at), Some(now)) if at.date() == now.date() => at.strftime("%H:%M").to_string(),
             (Some(at), _) => at.strftime("%b %e %H:%M").to_string(),
             (None, _) => at.to_string(),
@@ -403,7 +403,8 @@ pub(crate) struct Timeouts {
     /// How long output is read after the end of a program. One of its children may keep the pipe
     /// open much longer (xl's monitor of a domU).
     pub(crate) late_output: Duration,
-    /// The time between two ticks of a watched program.
+    /// The time between two ticks of a *watched* program: one that [`System::watch`] runs, such as
+    /// `xl migrate`. A tick lets the caller act while the program prints nothing.
     pub(crate) tick: Duration,
     /// How long a watched program may take to end after its transport was ended: xl resumes the
     /// domU, and says so.
@@ -412,7 +413,7 @@ pub(crate) struct Timeouts {
     pub(crate) watched_after_sigterm: Duration,
     /// How long taking a lock is tried before the lock counts as held.
     pub(crate) lock: Duration,
-    /// How long a relay waits for the sender.
+    /// How long the relay of a memory stream waits for its sender.
     pub(crate) sender_silence: Duration,
 }
 

@@ -1,7 +1,16 @@
-//! The `xl` process that monitors each domU, and starts it again when it reboots.
+//! Finds out about a domU's *monitor*: the `xl` process that stays in the background, and starts
+//! the domU again when it reboots.
 //!
-//! Up to Xen 4.19 it ends when the domU is suspended, so a domU that was resumed after a failed
-//! migration has none (`xl_vmcontrol.c`, `handle_domain_death`). Its log has its pid.
+//! Up to Xen 4.19 the monitor ends when the domU is suspended, so a domU that was resumed after a
+//! failed migration has none (`xl_vmcontrol.c`, `handle_domain_death`).
+//!
+//! The monitor's pid and state are read from its log, `/var/log/xen/xl-NAME.log`:
+//!
+//! ```text
+//! Waiting for domain web (domid 7) to die [pid 12]
+//! Domain 7 has shut down, reason code 1 0x1
+//! Action for shutdown reason code 1 is restart
+//! ```
 
 use crate::core::snapshot::Crash;
 use crate::core::xen::Domain;
@@ -14,25 +23,29 @@ pub(crate) fn has_lost_monitor(system: &dyn System, domain: &Domain) -> bool {
     !pids.is_empty() && !pids.into_iter().any(|pid| is_xl(system, pid))
 }
 
-/// The monitor of a domain, if it has one.
+/// The pids of a domain's monitors that are still running.
 pub(crate) fn monitor_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
     let mut pids = logged_pids(system, domain);
     pids.retain(|pid| is_xl(system, *pid));
     pids
 }
 
+/// The pids of all monitors that have waited for this domain, by the logs.
 fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
-    let begins = format!("(domid {}) to die [pid ", domain.id);
-    let pid = |line: &str| line.split_once(&begins)?.1.strip_suffix(']')?.parse().ok();
+    let before_pid = format!("(domid {}) to die [pid ", domain.id);
+    let pid_in = |line: &str| {
+        let (_, rest) = line.split_once(&before_pid)?;
+        rest.strip_suffix(']')?.parse().ok()
+    };
     logs(system, &domain.name)
         .iter()
         .flat_map(|log| log.lines())
-        .filter_map(pid)
+        .filter_map(pid_in)
         .collect()
 }
 
-/// Whether the domain that last arrived under this name has ended with a crash, or by its
-/// watchdog. Each arrival begins a new log.
+/// The crash of the domain that last arrived by a migration under this name, if it has crashed or
+/// was ended by its watchdog. Each arrival begins a new log.
 pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
     let log = read_or_empty(system, &format!("/var/log/xen/xl-{name}--incoming.log"));
     let (_, rest) = log.split_once("(domid ")?;
@@ -62,7 +75,7 @@ pub(crate) enum MonitorState {
 }
 
 /// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a
-/// reboot there is none, and for longer while another `xl create` has xl's lock.
+/// reboot the domU has no domain, and for longer while another `xl create` has xl's lock.
 pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
     logs(system, name)
         .iter()

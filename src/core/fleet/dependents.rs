@@ -1,8 +1,14 @@
-//! Who depends on this host: the domUs on other hosts that would lose their disk without it.
+//! Finds the domUs on other hosts that depend on this one: if it went down, they would lose their
+//! only good disk, or their quorum.
 //!
-//! A third host can stand in for this one only once the other hosts were asked. So their answers
-//! usually shorten the list. They lengthen it only by the domUs on hosts that DRBD is not connected
-//! to.
+//! Each DRBD resource here is judged by itself. Its *user* is the other host on which it is in use.
+//! Its remaining hosts are the *third hosts*, which may *stand in* for this one with their disk or
+//! their vote. For example, web runs on beta, whose own disk has failed. Then web depends on this
+//! host, unless gamma has an UpToDate disk, is connected to beta, and stays up.
+//!
+//! The question can be answered from DRBD here alone, or after asking the other hosts. A third host
+//! can stand in only once they were asked, so their answers usually shorten the list. They lengthen
+//! it only by the domUs on hosts that DRBD is not connected to.
 
 use super::hosts::{AnswerStatus, Fleet, NoAnswer, NoAnswerKind};
 use super::links::{DrbdLink, links};
@@ -40,18 +46,18 @@ pub(crate) enum Dependency {
     Unknown,
 }
 
-/// How certain a dependency is, the most certain first. Without a migration key, nothing shows
-/// whether a third host is about to go down, too.
+/// How certain a dependency is, the most certain first. An *unasked* host could not be asked, as
+/// without a migration key, so nothing shows whether it is about to go down too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
     Certain,
-    /// The dependency exists if a host with a disk goes down that could not be asked.
+    /// The dependency exists if an unasked host with a disk goes down.
     IfUnaskedHostGoes,
-    /// The dependency exists if a tiebreaker goes down that could not be asked. A tiebreaker need
-    /// not be a Dom0, so this does not keep a host up.
+    /// The dependency exists if an unasked tiebreaker goes down. A tiebreaker need not be a Dom0,
+    /// so this is no reason for this host to stay up.
     IfUnaskedTiebreakerGoes,
-    /// The dependency exists only if a silent host is up. That host may be dead, so this does not
-    /// keep a host up.
+    /// The dependency exists only if a silent host is up. That host may be dead, so this is no
+    /// reason for this host to stay up.
     IfSilentHostIsUp,
 }
 
@@ -69,6 +75,7 @@ enum Absence {
 /// DRBD on this host, and what other hosts have answered.
 pub(crate) struct DependencyFacts<'a> {
     pub replicas: &'a [Replica],
+    /// The resources as drbd.conf here defines them.
     pub files: &'a [ResourceConfig],
     /// For a dry run: the resources that will be in use on these hosts.
     pub planned_uses: &'a [(ResourceName, HostName)],
@@ -93,65 +100,59 @@ impl DependencyFacts<'_> {
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
         let mut candidates = Vec::new();
         for replica in self.replicas {
-            let file = self
-                .files
-                .iter()
-                .find(|file| file.resource == replica.resource);
+            let file = self.file_of(replica);
             let links = links(replica, file);
-            for user in &links {
-                let remote_use = |user_replica| RemoteUse {
+            for user_link in &links {
+                let remote_use = RemoteUse {
                     replica,
                     file,
-                    user_link: user,
-                    user_replica,
-                    third_links: links.iter().filter(|link| *link != user).collect(),
+                    user_link,
+                    user_replica: None,
+                    third_links: links.iter().filter(|link| *link != user_link).collect(),
                 };
-                if self.is_user(replica, user) {
-                    candidates.extend(self.dependent(&remote_use(None)));
-                } else if !user.is_connected() && may_serve_others(replica, file) {
-                    // DRBD does not show that host's role, so only its answer can tell.
-                    let inventory = self
-                        .inventory_of(user)
-                        .filter(|inventory| inventory.read_errors.is_empty());
-                    let dependent = match inventory {
-                        Some(inventory) => match inventory.replica(&replica.resource) {
-                            Some(remote) if remote.role == Role::Primary => {
-                                self.dependent(&remote_use(Some(remote)))
-                            }
-                            _ => None,
-                        },
-                        // The domU is known to run on another host.
-                        None if replica.peer_is_primary() => None,
-                        None => self.unconfirmed_user(&replica.resource, user),
-                    };
-                    candidates.extend(dependent);
+                if self.is_user(replica, user_link) {
+                    candidates.extend(self.dependent(&remote_use));
+                } else if !user_link.is_connected() && may_serve_others(replica, file) {
+                    candidates.extend(self.unconnected_dependent(remote_use));
                 }
             }
         }
-        // Report each domU once, with its most certain dependency.
-        candidates.sort_by_key(|dependent| dependent.certainty);
-        let mut found: Vec<Dependent> = Vec::new();
-        for dependent in candidates {
-            // A host that could not be inspected is reported once, not for each of its domUs.
-            let is_same = |other: &Dependent| {
-                let are_both_unknown = [other.need, dependent.need] == [Dependency::Unknown; 2];
-                other.name == dependent.name || are_both_unknown && other.host == dependent.host
-            };
-            if !found.iter().any(is_same) {
-                found.push(dependent);
+        most_certain_of_each(candidates)
+    }
+
+    /// Like `dependent`, for a possible user that is not connected. DRBD here does not show its
+    /// role, so only its answer can tell whether it uses the resource.
+    fn unconnected_dependent<'a>(&'a self, mut remote_use: RemoteUse<'a>) -> Option<Dependent> {
+        let (replica, user_link) = (remote_use.replica, remote_use.user_link);
+        let complete_answer = self
+            .inventory_of(user_link)
+            .filter(|inventory| inventory.read_errors.is_empty());
+        let Some(inventory) = complete_answer else {
+            if replica.peer_is_primary() {
+                // The domU is known to run on another host.
+                return None;
             }
+            return self.unconfirmed_user(&replica.resource, user_link);
+        };
+        let user_replica = inventory.replica(&replica.resource)?;
+        if user_replica.role != Role::Primary {
+            return None;
         }
-        found
+        remote_use.user_replica = Some(user_replica);
+        self.dependent(&remote_use)
+    }
+
+    fn file_of(&self, replica: &Replica) -> Option<&ResourceConfig> {
+        self.files
+            .iter()
+            .find(|file| file.resource == replica.resource)
     }
 
     /// Whether a host that is not connected may run a domU that needs this one. Only that host can
     /// tell.
     pub(crate) fn may_have_unconnected_dependents(&self) -> bool {
         self.replicas.iter().any(|replica| {
-            let file = self
-                .files
-                .iter()
-                .find(|file| file.resource == replica.resource);
+            let file = self.file_of(replica);
             !replica.is_connected() && may_serve_others(replica, file)
         })
     }
@@ -182,10 +183,7 @@ impl DependencyFacts<'_> {
     pub(crate) fn tiebreakers(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for replica in self.replicas {
-            let file = self
-                .files
-                .iter()
-                .find(|file| file.resource == replica.resource);
+            let file = self.file_of(replica);
             for link in links(replica, file) {
                 if file.is_some_and(|file| file.quorum)
                     && link.is_diskless
@@ -216,15 +214,15 @@ impl DependencyFacts<'_> {
                 None => staying.push(*third),
             }
         }
-        // Count on more and more third hosts: those that are known to stay, then also the
-        // tiebreakers that could not be asked, then also such hosts with a disk. The longer the
-        // need remains, the more certain it is. If the first ones are enough, there is none.
+        // If the third hosts that are known to stay are enough, there is no dependency.
         let mut need = remote_use.need_despite(&staying)?;
         let mut certainty = Certainty::IfUnaskedTiebreakerGoes;
+        // It is more certain if it remains although the unasked tiebreakers stay.
         staying.extend(unasked.iter().filter(|link| link.is_diskless));
         if let Some(remaining_need) = remote_use.need_despite(&staying) {
             (need, certainty) = (remaining_need, Certainty::IfUnaskedHostGoes);
         }
+        // It is certain if it remains although the unasked hosts with a disk stay as well.
         staying.extend(unasked.iter().filter(|link| !link.is_diskless));
         if let Some(remaining_need) = remote_use.need_despite(&staying) {
             (need, certainty) = (remaining_need, Certainty::Certain);
@@ -244,7 +242,7 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// Why the user of the resource cannot rely on that third host.
+    /// Why the user of the resource cannot rely on that third host. `None` if nothing shows that.
     fn absence(&self, remote_use: &RemoteUse<'_>, third: &DrbdLink<'_>) -> Option<Absence> {
         let name = &remote_use.replica.resource;
         // What matters is the user's own link to the third host. If the user has not answered, the
@@ -274,7 +272,7 @@ impl DependencyFacts<'_> {
         }
         // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
         let is_unknown = self.is_silent(remote_use.user_link)
-            || !third.is_diskless && self.has_no_usable_answer(third);
+            || (!third.is_diskless && self.has_no_usable_answer(third));
         is_unknown.then_some(Absence::NoAnswer)
     }
 
@@ -296,7 +294,8 @@ impl DependencyFacts<'_> {
     /// Whether the link's host was silent, or gave no usable answer. One that only refuses the
     /// login, or gives an error, may be half way through its shutdown.
     fn has_no_usable_answer(&self, link: &DrbdLink<'_>) -> bool {
-        self.is_silent(link) || self.no_answer(link).is_some() && !self.is_unasked_without_key(link)
+        self.is_silent(link)
+            || (self.no_answer(link).is_some() && !self.is_unasked_without_key(link))
     }
 
     fn is_unasked_without_key(&self, link: &DrbdLink<'_>) -> bool {
@@ -324,6 +323,24 @@ impl DependencyFacts<'_> {
     }
 }
 
+/// Keeps each domU once, with its most certain dependency. A host that could not be inspected is
+/// kept once, not for each of its domUs.
+fn most_certain_of_each(mut candidates: Vec<Dependent>) -> Vec<Dependent> {
+    candidates.sort_by_key(|dependent| dependent.certainty);
+    let mut found: Vec<Dependent> = Vec::new();
+    for dependent in candidates {
+        let is_same = |other: &Dependent| {
+            let are_both_unknown =
+                other.need == Dependency::Unknown && dependent.need == Dependency::Unknown;
+            other.name == dependent.name || (are_both_unknown && other.host == dependent.host)
+        };
+        if !found.iter().any(is_same) {
+            found.push(dependent);
+        }
+    }
+    found
+}
+
 /// Whether another host may use this resource. While it is Primary here, that is only possible if
 /// it is shared.
 fn may_serve_others(replica: &Replica, file: Option<&ResourceConfig>) -> bool {
@@ -347,6 +364,7 @@ impl RemoteUse<'_> {
     /// The dependency of a user whose own disk is not UpToDate, while the one here is.
     fn need_of_data(&self) -> Option<Dependency> {
         if let Some(user_replica) = self.user_replica {
+            // The user is not connected, so its own answer tells the state of its disk.
             let has_data = !self
                 .replica
                 .volumes
@@ -374,14 +392,18 @@ impl RemoteUse<'_> {
             return true;
         };
         let mut votes = QuorumVotes::default();
-        // This host's own vote, which is lost.
-        votes.add(file.is_diskless(), false);
+        let this_host_stays = false;
+        votes.add(file.is_diskless(), this_host_stays);
         for third in &self.third_links {
             votes.add(third.is_diskless, staying.contains(third));
         }
         if !self.user_link.is_diskless {
-            let has_data = self.user_replica.map(Replica::is_up_to_date);
-            votes.add(false, has_data.unwrap_or(self.user_link.is_up_to_date()));
+            // The user's own disk has a vote only while it is UpToDate.
+            let is_up_to_date = match self.user_replica {
+                Some(user_replica) => user_replica.is_up_to_date(),
+                None => self.user_link.is_up_to_date(),
+            };
+            votes.add(self.user_link.is_diskless, is_up_to_date);
         }
         votes.keeps_quorum()
     }

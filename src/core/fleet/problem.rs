@@ -1,4 +1,8 @@
-//! What can be wrong with a domU: the kinds, and the message for each.
+//! What can be wrong with a domU, as `status` reports it: the kinds of [`Problem`], and the message
+//! for each. Other files of this folder find them, and `problem_advice.rs` has the advice.
+//!
+//! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
+//! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
 use super::links::DrbdLink;
 use crate::core::advice::{Advice, Note};
@@ -35,7 +39,7 @@ pub struct DomuProblem {
 /// Something that is wrong with a domU on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
-    // Where it is.
+    // Where the domU is.
     RunningTwice(Vec<DuplicateDomain>),
     /// The domU was seen on two hosts, but a migration may have ended between their answers.
     SeenTwiceWhileMigrating(Vec<DuplicateDomain>),
@@ -43,15 +47,20 @@ pub enum Problem {
     ProbablyRunningTwice(PeerName),
     /// The domU runs here, and DRBD is StandAlone towards a host that was not seen.
     MayRunTwice(PeerName),
+    /// The domU has this domain here, although this is not the host on which it runs.
     SecondDomain(Domain),
+    /// Both hosts list the domU as their own.
     TwoHomes(HostName, HostName),
-    /// The domU visits from this host, and its only entry is where it runs.
+    /// The domU still counts as a visitor from the given host, but its only table entry is now
+    /// here, where it runs.
     RehomedWhileAway(HostName),
+    /// No domU, config or DRBD resource has this name.
     NotFound,
     Stopped,
     /// No disk that is attached is known to have its last writes.
     StoppedWithOlderDisk {
         resource: ResourceName,
+        /// The hosts on which the resource is Outdated.
         outdated: Vec<HostName>,
         /// How to bring back a detached disk that may have them.
         attach: Option<Advice>,
@@ -67,21 +76,25 @@ pub enum Problem {
     StoppedOrRebootingAway(HostName),
     /// The domU runs on another host than its home, and no migration took it there.
     StartedElsewhere,
-    /// This is its home. It is on a shared resource, whose other hosts have not said whether they
-    /// run it.
+    /// The domU is not running here, at its home. It lies on a shared resource, whose other hosts
+    /// have not said whether they run it.
     NotRunningHere,
 
     // The mark of `stop` and `start`. Each has the host on which to repeat that command.
+    /// This host was not told of the domU's stop, and may start it.
     MissedStop(HostName),
+    /// This host was not told of the domU's start, and would keep it off in a failover.
     MissedStart {
         repeat_on: HostName,
         is_running: bool,
     },
-    /// The stop mark on this host cannot be read, for this reason.
+    /// The stop mark on this host cannot be read. The string says why.
     DamagedMark(String, HostName),
 
     // The state file.
+    /// A migration to or from the given host was interrupted.
     Interrupted(HostName, Interruption),
+    /// A migration has not been cleaned up: these resources are still in dual-primary mode.
     CleanupPending {
         dual_primary_resources: Vec<ResourceName>,
         /// The host without which `recover` can do nothing.
@@ -89,8 +102,10 @@ pub enum Problem {
     },
     /// The domU was started here while the given host was dead.
     PeerNotNotified(HostName),
+    /// The domU runs here, but the state file says that it is on the given host.
     RunsHereButRecordedOn(HostName),
-    /// The domU was forwarded from here, and went home from there.
+    /// The domU was passed on from here to `recorded`, and has gone home from there. The state file
+    /// here still says that it is on `recorded`.
     ReturnedHomeUnrecorded {
         home: HostName,
         recorded: HostName,
@@ -103,7 +118,7 @@ pub enum Problem {
     // Its domain, and the process that works on it.
     /// A migration has left this domain behind, under another name than the domU's.
     LeftoverDomain(Domain),
-    /// With the id of the domain.
+    /// The domain with this id has crashed, and still holds its disks.
     Crashed(u32),
     Paused,
     /// The domU is paused, and unpausing it might make it run twice.
@@ -111,15 +126,16 @@ pub enum Problem {
     /// The domU is paused, and a lost connection hides whether it runs elsewhere. No migration is
     /// involved, so there is nothing to recover.
     PausedAndCutOff,
-    /// Suspended, without a migration in the state file.
+    /// The domain is suspended, and the state file has no migration that explains it.
     DomainSuspended,
     /// No `xl` process would restart the domU when it reboots. Up to Xen 4.19 this follows a
     /// migration that failed at its end.
     NoXlMonitor,
     /// The domU has the cap of a migration that was killed.
     LeftoverCpuCap,
-    /// The process that works on the domU is suspended. With its pid.
+    /// The process that works on the domU is suspended. The number is its pid.
     LockHolderSuspended(LockHolder, u32),
+    /// xen-migrate was killed, and `xl` continues the migration.
     MigrateProcessKilled,
 
     // Its network.
@@ -133,19 +149,21 @@ pub enum Problem {
     DrbdDown(ResourceName),
     /// The domU runs, and this disk is Secondary.
     RunningOnSecondary(ResourceName),
+    /// The given other domU uses this disk.
     DiskUsedBy(ResourceName, DomuName),
     /// The domU runs on another host, and its config here names a disk of the given domU.
     ConfigHasDiskOf(ResourceName, DomuName),
     PrimaryWithoutDomu(ResourceName, PrimaryFix),
     DualPrimary(ResourceName, PrimaryFix),
     DualPrimaryLeftEnabled(ResourceName),
+    /// A disk of the domU is StandAlone, probably after a split brain.
     StandAlone,
     StandAloneAfterMigration,
     /// A tiebreaker is StandAlone. It has no data to lose, and its `recover` does not know the
-    /// domU. With the command that connects it.
+    /// domU. The string is the command that connects it.
     TiebreakerStandAlone(ResourceName, String),
     SharedSplit(SharedSplitBrain),
-    /// This other domU runs on its volume or image.
+    /// The given other domU, on the given host, writes to the same volume or image.
     SecondWriter(DomuName, HostName),
     /// No other host has this shared resource as Primary. The given host could be promoted.
     SharedNotPromoted(ResourceName, HostName),
@@ -163,6 +181,7 @@ pub enum Problem {
         can_migrate: bool,
     },
     NoDiskLeft(ResourceName),
+    /// The disk here is Inconsistent, and reaches no good one.
     ResyncSourceLost(ResourceName),
     /// The disk here has failed, and the given peer, which has another, is not connected.
     OnlyDiskDisconnected(ResourceName, PeerName),
@@ -183,6 +202,7 @@ pub enum Problem {
         fail_over_without: Vec<HostName>,
     },
     IoSuspended(ResourceName, Suspension),
+    /// The resync has made no progress since that time.
     ResyncStalled(ResourceName, Moment),
     /// The peer lags behind because of `on-congestion pull-ahead` (drbd.conf(5)). DRBD copies the
     /// rest when the guest writes less.
@@ -244,7 +264,7 @@ pub enum PrimaryFix {
     Recover,
     /// This is safe: DRBD does not demote a disk that is in use.
     DemoteHere,
-    /// The domU is here, and may be running there as well.
+    /// The domU is here, and may be running on this peer as well.
     Inspect(PeerName),
 }
 
@@ -255,7 +275,7 @@ pub enum LinkEffect {
     NotReplicated(Connection),
     /// The domU runs here, and this third host gets its writes.
     StillReplicatedTo(String),
-    /// This is its home, and it has not left by a migration.
+    /// The domU is not running here, although this is its home and no migration took it away.
     NotAtHome,
     Other,
 }
@@ -288,20 +308,15 @@ impl Problem {
 
     /// Whether `recover` solves the problem, or says how. Until then a migration would be refused.
     pub(crate) fn needs_recover(&self) -> bool {
-        match self {
-            Problem::CleanupPending { .. }
-            | Problem::PeerNotNotified(_)
-            | Problem::LeftoverCpuCap => true,
-            Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_) => true,
-            Problem::SharedSplit(_) => true,
-            problem => problem.only_needs_recover(),
-        }
-    }
-
-    fn only_needs_recover(&self) -> bool {
         matches!(
             self,
-            Problem::SecondDomain(_)
+            Problem::CleanupPending { .. }
+                | Problem::PeerNotNotified(_)
+                | Problem::LeftoverCpuCap
+                | Problem::ProbablyRunningTwice(_)
+                | Problem::MayRunTwice(_)
+                | Problem::SharedSplit(_)
+                | Problem::SecondDomain(_)
                 | Problem::Interrupted(..)
                 | Problem::RunsHereButRecordedOn(_)
                 | Problem::ReturnedHomeUnrecorded { .. }
@@ -358,7 +373,7 @@ impl Problem {
 }
 
 impl DomuProblem {
-    /// The problem with its advice, for a person on `reader`.
+    /// The problem with its advice, for a person who reads it on the host `reader`.
     pub fn note(&self, reader: &HostName) -> Note {
         let what = if self.host.same_host(reader) || self.problem.reads_the_same_everywhere() {
             self.what()
@@ -372,6 +387,7 @@ impl DomuProblem {
         Note::new(what, advice)
     }
 
+    /// What is wrong, without the advice.
     fn what(&self) -> Message {
         match &self.problem {
             Problem::RunningTwice(domains) | Problem::SeenTwiceWhileMigrating(domains) => {
@@ -444,11 +460,11 @@ impl DomuProblem {
             Problem::DiskMissing(note) => note.what.clone(),
             Problem::Interrupted(host, interruption) => interruption.describe(host),
             Problem::CleanupPending {
-                dual_primary_resources: open,
+                dual_primary_resources,
                 ..
             } => msg!(
                 "cleanup pending, dual-primary mode of {} is still enabled",
-                join(open, ", ")
+                join(dual_primary_resources, ", ")
             ),
             Problem::PeerNotNotified(host) => {
                 msg!("{} has not been told yet that it was started here", host)
@@ -511,13 +527,9 @@ impl DomuProblem {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }
             Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.display_name),
-            Problem::LocalDiskFailed {
-                resource: name,
-                peer,
-                ..
-            } => msg!(
+            Problem::LocalDiskFailed { resource, peer, .. } => msg!(
                 "local disk of {} failed, running on the disk of {}",
-                name,
+                resource,
                 peer.display_name
             ),
             Problem::NoDiskLeft(name) => {
@@ -547,8 +559,8 @@ impl DomuProblem {
             Problem::PeerDiskFailed { peer, .. } => {
                 msg!("not replicated, its disk on {} failed", peer.display_name)
             }
-            Problem::NoQuorum { resource: name, .. } => {
-                msg!("cannot write: DRBD {} has lost its quorum", name)
+            Problem::NoQuorum { resource, .. } => {
+                msg!("cannot write: DRBD {} has lost its quorum", resource)
             }
             Problem::IoSuspended(name, Suspension::Unexplained) => {
                 msg!("hangs: DRBD {} has suspended I/O", name)

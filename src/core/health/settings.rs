@@ -4,8 +4,10 @@ use crate::core::diagnostic::Subject;
 use crate::core::health::Finding;
 use crate::core::message::Message;
 
-/// The finding for a wrong setting. It is a warning, because no migration that a person begins is
-/// refused for it. `what` begins with the name of the file.
+/// The finding for a wrong setting. `what` describes it, and begins with the name of the file.
+///
+/// It is only a warning, because a wrong setting does not prevent a migration by hand.
 pub(crate) fn wrong_setting(what: Message) -> Finding {
-    Finding::warning(Subject::File("settings"), "settings", what)
+    let check_name = "settings";
+    Finding::warning(Subject::File("settings"), check_name, what)
 }

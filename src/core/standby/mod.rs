@@ -6,9 +6,10 @@
 //! * [`accept`]: what a standby takes from a list.
 //! * [`delivery`]: when a list has to be sent.
 //! * [`selection`]: what a list means for a failover.
+//! * [`volumes`]: which volumes and images a domU has on a shared resource.
 //!
-//! A list never permits a start: it only chooses among the domUs that DRBD's proof lets start.
-//! Nothing in it depends on a clock.
+//! A list never permits a start. The gate decides from the state of DRBD which domUs may start, and
+//! the list only chooses among those. Nothing in a list depends on a clock.
 
 pub(crate) mod accept;
 pub(crate) mod delivery;

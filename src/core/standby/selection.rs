@@ -1,6 +1,12 @@
-//! Decides from the lists whether `failover ALL` starts a domU that no living host claims.
+//! Decides whether `failover ALL` starts a domU that is down, and that no living host claims.
+//!
+//! It should start what the dead hosts would have run. The evidence is the last list that each of
+//! them has sent to this standby. A list has a *record* ([`ListedDomu`]) for each domU of its host.
+//! A record is *current* unless it is marked as removed. A list `is_kept_current` if its host
+//! checks for changes every minute. Any other list may be too old to show that a domU was not
+//! running.
 
-use super::list::{ListedDomu, ReceivedLists};
+use super::list::{DomuList, ListedDomu, ReceivedLists};
 use crate::core::advice::Note;
 use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, has_host, join};
@@ -21,6 +27,7 @@ pub(crate) enum Selection {
 pub enum SkipReason {
     /// The domU was not running on that host, and does not start at boot.
     NotRunning(HostName),
+    /// That host's list has the domU marked as removed.
     Removed(HostName),
     /// The domU's disks are those of another domU, as with a rescue system or an old name.
     DisksOf(DomuName),
@@ -46,40 +53,54 @@ pub(crate) struct SelectionFacts<'a> {
     pub absent_hosts: &'a [HostName],
 }
 
+/// A current record of the domU, with the list that it is from.
+struct RecordInList<'a> {
+    host: &'a HostName,
+    list: &'a DomuList,
+    record: &'a ListedDomu,
+}
+
 /// Decides from the lists of the absent hosts whether `failover ALL` starts the domU.
 pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
-    let mut lists: Vec<_> = facts.lists.iter().collect();
+    let mut lists: Vec<(&HostName, &DomuList)> = facts.lists.iter().collect();
     lists.retain(|(host, _)| has_host(facts.absent_hosts, host));
     let mut records = Vec::new();
-    for (host, list) in &lists {
-        records.extend(
-            list.current_record(facts.domu)
-                .map(|record| (*host, *list, record)),
-        );
-    }
-    // The record that counts comes first: one by which the domU should run, and among those that of
-    // a host that has run it for its home, which knows more than the home.
-    records.sort_by_key(|(_, _, record)| (!record.should_run, record.entry.is_some()));
-    if let Some((host, list, record)) = records.first() {
-        let mut missing = Vec::new();
-        // While a domU is away, only its host knows the disks in use.
-        if let Some((_, _, last)) = records
-            .iter()
-            .find(|(_, _, record)| !record.resources_in_use.is_empty())
-        {
-            missing = missing_disks(last, facts.resources);
+    for &(host, list) in &lists {
+        if let Some(record) = list.current_record(facts.domu) {
+            records.push(RecordInList { host, list, record });
         }
-        return if !record.should_run && list.is_kept_current {
-            Selection::Skip(SkipReason::NotRunning((*host).clone()))
-        } else if !missing.is_empty() {
-            Selection::Skip(SkipReason::OtherDisks(missing))
-        } else if record.should_run {
-            Selection::Start
-        } else {
-            Selection::DecideByLocalConfig
-        };
     }
-    // No absent host keeps it under this name. Its disks may belong to another domU of theirs.
+    // The record that decides comes first. One by which the domU should run is preferred. After
+    // that, a host that has run the domU for its home is preferred to the home, which knows less.
+    records.sort_by_key(|found| {
+        let is_from_home = found.record.entry.is_some();
+        (!found.record.should_run, is_from_home)
+    });
+    let Some(deciding) = records.first() else {
+        return select_without_record(facts, &lists);
+    };
+    // While a domU is away, only its host knows the disks in use, so any record may have them.
+    let with_disks_in_use = records
+        .iter()
+        .find(|found| !found.record.resources_in_use.is_empty());
+    let missing = match with_disks_in_use {
+        Some(found) => missing_disks(found.record, facts.resources),
+        None => Vec::new(),
+    };
+    if !deciding.record.should_run && deciding.list.is_kept_current {
+        Selection::Skip(SkipReason::NotRunning(deciding.host.clone()))
+    } else if !missing.is_empty() {
+        Selection::Skip(SkipReason::OtherDisks(missing))
+    } else if deciding.record.should_run {
+        Selection::Start
+    } else {
+        Selection::DecideByLocalConfig
+    }
+}
+
+/// Decides for a domU that has no current record in `lists`, those of the absent hosts.
+fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuList)]) -> Selection {
+    // Its disks may belong to another domU of those hosts.
     for (other, record) in lists.iter().flat_map(|(_, list)| list.current_records()) {
         let uses = |name| record.resources.contains(name) || record.resources_in_use.contains(name);
         if record.should_run && facts.own_resources.iter().any(uses) {
@@ -91,13 +112,14 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     if !facts.absent_hosts.iter().all(has_list) {
         return Selection::DecideByLocalConfig;
     }
-    // A list that has the domU without keeping it has removed it.
+    // Any record that a list still has of the domU is marked as removed.
     if let Some((host, _)) = lists
         .iter()
         .find(|(_, list)| list.domus.contains_key(facts.domu))
     {
         return Selection::Skip(SkipReason::Removed((*host).clone()));
     }
+    // No list mentions the domU. That means something only if all of them are kept current.
     match lists.first() {
         Some((host, _)) if lists.iter().all(|(_, list)| list.is_kept_current) => {
             Selection::Skip(SkipReason::Unlisted((*host).clone()))
@@ -106,23 +128,26 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     }
 }
 
-/// The disks last in use that a config with these resources lacks. One that was only attached by
-/// hand does not count: its home would boot without it, too. But if the config has a disk that was
-/// not in use, every missing one counts, because it may have been replaced.
+/// The disks that the domU last used by `record`, and that a config with these `resources` lacks.
+///
+/// A disk that was only attached by hand does not count, because the domU's home would boot it
+/// without that disk too. But if the config has a disk that was not in use, that one may have been
+/// replaced by a missing one, so then every missing disk counts.
 pub(crate) fn missing_disks(record: &ListedDomu, resources: &[ResourceName]) -> Vec<ResourceName> {
     let has_unused_disk = resources
         .iter()
         .any(|name| !record.resources_in_use.contains(name));
     let mut missing = record.resources_in_use.clone();
     missing.retain(|name| {
-        let is_configured = !record.is_visitor && record.resources.contains(name);
-        !resources.contains(name) && (has_unused_disk || is_configured)
+        let is_in_listed_config = !record.is_visitor && record.resources.contains(name);
+        !resources.contains(name) && (has_unused_disk || is_in_listed_config)
     });
     missing
 }
 
-/// The key by which domUs are started: as at the boot of their home, and then the others.
-/// `local_file`: the name of the config file here.
+/// The key that sorts domUs into the order of their starts: whether the domU comes late because it
+/// does not start at boot, and then the name of its config file. The record of its home is
+/// preferred. Without any record, `local_file` is used, the name of the config file here.
 pub(crate) fn start_order<'a>(
     lists: &'a ReceivedLists,
     domu: &DomuName,
@@ -154,7 +179,7 @@ impl SkipReason {
                 "it last ran on DRBD {}, which its config here lacks",
                 join(disks, ", ")
             ),
-            SkipReason::Refused(evidence) => evidence.what.clone(),
+            SkipReason::Refused(refusal) => refusal.what.clone(),
         }
     }
 }

@@ -1,8 +1,9 @@
-//! When a peer of a shared resource need not answer before a start, because DRBD alone shows that
-//! it runs nothing.
+//! Decides when a domU on a shared resource may start without an answer from the resource's peer.
 //!
-//! A Secondary has no guest on the resource. If it is promoted and starts the domU, it asks here,
-//! and finds the lock or the domain. There are three more conditions:
+//! Normally the peer must say that it does not run the domU. That is not needed if it is *idle*:
+//! DRBD shows it as a connected Secondary, which can have no guest on the resource. If it is
+//! promoted later and wants to start the domU, it asks this host first, and finds the domU's lock
+//! or its domain. There are three more conditions:
 //!
 //! * The peer is a connected Secondary for every resource that it has with this host. Otherwise it
 //!   could run the domU on other disks than the config here names.
@@ -19,24 +20,29 @@ use crate::core::storage::shared_resources_of;
 
 /// Whether the host behind this link need not answer before a start.
 pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
-    let Some(host) = link.host().filter(|_| link.is_secondary()) else {
+    let Some(host) = link.host() else {
         return false;
     };
+    if !link.is_secondary() {
+        return false;
+    }
     let mut shared = shared_resources_of(facts.disks).into_iter();
-    let is_pair = shared.all(|name| {
+    let has_no_third_host = shared.all(|name| {
         facts
             .resource_config(name)
             .is_some_and(|file| file.peers.len() == 1)
     });
-    let mut common = facts
+    let mut common_resources = facts
         .configured
         .iter()
         .filter(|file| file.may_have_host(host));
     facts.placement.is_only_here()
-        && is_pair
-        && common.all(|file| is_secondary_for(facts, file, host))
+        && has_no_third_host
+        && common_resources.all(|file| is_secondary_for(facts, file, host))
 }
 
+/// Whether `host` is a connected Secondary for the resource that `file` defines in drbd.conf. The
+/// kernel must know all of its peers and volumes, or else its view proves nothing.
 fn is_secondary_for(facts: &StartFacts<'_>, file: &ResourceConfig, host: &HostName) -> bool {
     facts.replica(&file.resource).is_some_and(|replica| {
         let is_secondary_there =

@@ -1,4 +1,12 @@
 //! Connects and disconnects single peers of a DRBD resource, as steps of a migration or a recovery.
+//!
+//! A migration is between this host and its *partner*. Any other host of the resource is a *third*.
+//! A third that DRBD cannot reach is disconnected for the time of the migration, and reconnected
+//! afterwards.
+//!
+//! A connect can make DRBD overwrite one side, so each one needs a [`ConnectPermit`].
+//! [`may_connect`] gives it after judging the two ends of the connection, each described by a
+//! [`LinkEnd`].
 
 use crate::core::drbd::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
@@ -10,12 +18,14 @@ use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::observe::hostname;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::Peers;
 use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
 use std::time::Duration;
 
+/// How often [`reconnect`] tries to connect.
 const CONNECT_ATTEMPTS: u32 = 5;
 
 /// Disconnects from the third hosts that are absent, for the time of a migration.
@@ -34,8 +44,8 @@ pub(super) fn disconnect_absent_thirds(
     Ok(())
 }
 
-/// Like `disconnect_absent_thirds`, for a cold move, which has planned without them. It fails if
-/// one has come back.
+/// Like `disconnect_absent_thirds`, but fails unless all third hosts are disconnected afterwards.
+/// This is for a cold move, whose plan relies on none of them having come back.
 pub(super) fn disconnect_all_absent_thirds(
     system: &dyn System,
     context: &ActionContext,
@@ -52,8 +62,8 @@ pub(super) fn disconnect_all_absent_thirds(
     ))
 }
 
-/// Reconnects to the third hosts that a migration has disconnected. Those are all that are
-/// StandAlone, because no migration begins while a person has disconnected one.
+/// Reconnects to the third hosts that a migration has disconnected. Every third that is
+/// StandAlone counts as such, because no migration begins while a person has disconnected one.
 pub(super) fn reconnect_thirds(
     system: &dyn System,
     context: &ActionContext,
@@ -105,10 +115,11 @@ pub(super) fn connect_to(
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
-    let (_, observed) = inspect(system, resource)?;
-    connect(system, context, &observed, peer_on(&observed, host)?)
+    let (_, snapshot) = inspect(system, resource)?;
+    connect(system, context, &snapshot, peer_on(&snapshot, host)?)
 }
 
+/// Connects a peer if it is StandAlone, without discarding the data of either side.
 fn connect(
     system: &dyn System,
     context: &ActionContext,
@@ -136,28 +147,27 @@ pub(super) fn take_data_of(
     resource: &ResourceName,
     host: &HostName,
 ) -> Result<(), Message> {
-    let (version, observed) = inspect(system, resource)?;
-    let peer = peer_on(&observed, host)?;
+    let (version, snapshot) = inspect(system, resource)?;
+    let peer = peer_on(&snapshot, host)?;
     if peer.connection == Connection::Connected {
         return Ok(());
     }
     let permit = connect_permit(
         system,
         context,
-        &observed,
+        &snapshot,
         peer,
         ConnectIntent::DiscardUnchanged,
     )?;
-    let connection = connection(&observed, peer);
+    let connection = connection(&snapshot, peer);
     if peer.connection != Connection::StandAlone {
         connection.disconnect(system)?;
     }
     Ok(connection.connect_and_discard(system, version, permit)?)
 }
 
-/// Decides whether the connect may be made. That is done here at the last moment, whoever has asked
-/// for it, because an older peer checks nothing. The other host is asked only if its state can
-/// matter.
+/// Decides whether the connect may be made. That is checked here, at the last moment, even if a
+/// peer has asked for the connect, because a peer with an older release checks nothing.
 pub(super) fn connect_permit(
     system: &dyn System,
     context: &ActionContext,
@@ -166,24 +176,11 @@ pub(super) fn connect_permit(
     intent: ConnectIntent,
 ) -> Result<ConnectPermit, Message> {
     let (this_host, name) = (hostname::host(system)?, &resource.replica.resource);
-    let mut local_end = LinkEnd::from_snapshot(&this_host, resource, Some(peer));
-    // DRBD 9 keeps its policies while it is StandAlone, whatever drbd.conf says. So the options in
-    // force are read too.
-    if peer.is_named() {
-        let (drbd, mut in_force) = actions::read_replica(system, context.drbd.clone(), name, true)
-            .map_err(|(why, _)| why)?;
-        if in_force.options.is_none() {
-            return Err(msg!("cannot read the DRBD options of {}", name));
-        }
-        in_force.replica = resource.replica.clone();
-        if resource.configured.quorum {
-            drbd.add_generations(system, [&mut in_force.replica]);
-        }
-        local_end =
-            LinkEnd::from_snapshot(&this_host, &in_force, Some(peer)).with_policies_of(resource);
-    }
+    let local_end = read_local_end(system, context, &this_host, resource, peer)?;
     let link = DrbdLink::of(peer, Some(&resource.configured));
     let mut peer_end = LinkEnd::far_end_of(name, &link);
+    // The other host is asked only if its state can matter: for the quorum, or because a policy for
+    // split brains stands in the way of a plain connect.
     let may_lack_quorum = resource.configured.quorum
         && !link.is_diskless
         && intent != ConnectIntent::ResumeConnecting;
@@ -199,6 +196,32 @@ pub(super) fn connect_permit(
         }
     }
     may_connect(&local_end, &peer_end, intent).map_err(|refusal| refusal.message())
+}
+
+/// This host's end of the connection to `peer`.
+fn read_local_end(
+    system: &dyn System,
+    context: &ActionContext,
+    this_host: &HostName,
+    resource: &ResourceSnapshot,
+    peer: &Peer,
+) -> Result<LinkEnd, Message> {
+    let is_drbd_9 = peer.is_named();
+    if !is_drbd_9 {
+        return Ok(LinkEnd::from_snapshot(this_host, resource, Some(peer)));
+    }
+    // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf says.
+    // So the options in force are read too.
+    let name = &resource.replica.resource;
+    let (drbd, mut in_force) = read_with_options(system, context.drbd.clone(), name)?;
+    if in_force.options.is_none() {
+        return Err(msg!("cannot read the DRBD options of {}", name));
+    }
+    in_force.replica = resource.replica.clone();
+    if resource.configured.quorum {
+        drbd.add_generations(system, [&mut in_force.replica]);
+    }
+    Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
 }
 
 /// What another host shows of the resource, if it answers.
@@ -220,13 +243,12 @@ fn ask(
 pub(crate) fn reconnect(
     system: &dyn System,
     resource: &ResourceName,
-    name: &str,
+    peer_name: &str,
 ) -> Result<(), Message> {
-    let (_, snapshot) =
-        actions::read_replica(system, None, resource, true).map_err(|(why, _)| why)?;
+    let (_, snapshot) = read_with_options(system, None, resource)?;
     let mut peers = snapshot.replica.peers.iter();
     let peer = peers
-        .find(|peer| peer.name == name && peer.role == Role::Secondary)
+        .find(|peer| peer.name == peer_name && peer.role == Role::Secondary)
         .ok_or_else(|| msg!("DRBD has changed meanwhile"))?;
     let local_end = LinkEnd::from_snapshot(&hostname::host(system)?, &snapshot, Some(peer));
     let peer_end = LinkEnd::connected_secondary(resource, peer);
@@ -273,12 +295,25 @@ fn has_one_peer(context: &ActionContext, resource: &ResourceName) -> bool {
     file.is_some_and(|file| file.peers.len() < 2)
 }
 
+/// Reads the resource with the DRBD options in force. drbd.conf and the roles are taken from
+/// `known_state` if it is given, and are read anew otherwise.
+fn read_with_options(
+    system: &dyn System,
+    known_state: Option<DrbdState>,
+    resource: &ResourceName,
+) -> Result<(DrbdState, ResourceSnapshot), Message> {
+    let with_options = true;
+    actions::read_replica(system, known_state, resource, with_options).map_err(|(why, _)| why)
+}
+
+/// Reads DRBD's version and the present state of the resource, which must be up.
 fn inspect(
     system: &dyn System,
     resource: &ResourceName,
 ) -> Result<(DrbdVersion, ResourceSnapshot), Message> {
+    let with_options = false;
     let (drbd, snapshot) =
-        actions::read_replica(system, None, resource, false).map_err(|(why, _)| why)?;
+        actions::read_replica(system, None, resource, with_options).map_err(|(why, _)| why)?;
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
     Ok((version, snapshot))

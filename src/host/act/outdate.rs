@@ -1,4 +1,7 @@
 //! Marks the data of this host as outdated, because a Primary continues without it.
+//!
+//! When DRBD on that host, the *asker*, loses its connection to this one, its `fence-peer` handler
+//! sends this request. The answer is the state of the data here.
 
 use crate::core::fencing::{DataState, data_state};
 use crate::core::fleet::is_connected_to_partner;
@@ -28,8 +31,9 @@ pub(crate) fn outdate(
         let drbd_here = drbd_state(system, &this_host);
         let file = drbd_here.configured_resource(resource);
         let file = file.ok_or_else(|| msg!("no resource {} in drbd.conf here", resource))?;
-        // Only a host of the resource may ask. If a peer has no name, it may be any host.
-        if !file.peers.iter().any(|peer| peer.hosts.is_empty()) && !file.has_host(asker) {
+        // Only a host of the resource may ask. A peer without a name in drbd.conf may be any host.
+        let has_unnamed_peer = file.peers.iter().any(|peer| peer.hosts.is_empty());
+        if !has_unnamed_peer && !file.has_host(asker) {
             return Err(msg!("{} has no disk of DRBD {}", asker, resource));
         }
         let replica = drbd_here.kernel_replica(resource);

@@ -1,4 +1,11 @@
-//! Finds what a disk is made of, by sysfs and the table of mounts. No program is run for it.
+//! Finds what a domU's disk is made of, by sysfs and the table of mounts. No program is run for it.
+//!
+//! The result is a tree of [`Layer`]s, which ends at DRBD or at a device with nothing below it. For
+//! example, `/dev/vg0/web` may be a device of device-mapper, on a partition, on `drbd1`. An image
+//! is a file, with the device of its file system below it. [`layers_below`] builds that tree.
+//!
+//! A disk that is missing, as when its volume group is not active, has no layers. For such a disk,
+//! [`may_contain_disk`] looks for the signatures of LVM and of cluster file systems below DRBD.
 
 use crate::core::storage::{Layer, LayerKind};
 use crate::system::System;
@@ -7,8 +14,8 @@ use std::path::Path;
 
 const BLOCK: &str = "/sys/class/block";
 
-/// How many layers are followed. Real stacks have less than half as many layers. An image that was
-/// replaced could lead in a circle.
+/// How many layers are followed; real stacks have less than half as many. Without a limit, a loop
+/// device whose image was replaced could lead in a circle. `depth` counts the layers above one.
 const MAX_DEPTH: usize = 16;
 
 /// An offset, and the bytes that are expected there.
@@ -23,8 +30,10 @@ const CLUSTER_FILE_SYSTEMS: [Signature<'_>; 2] = [(8192, b"OCFSV2"), (65536, b"\
 /// What `pvcreate` writes by default.
 const LVM_LABEL: Signature<'_> = (512, b"LABELONE");
 
-/// Where LVM's metadata area begins, and where its header has the offset of the current text in it.
+/// Where LVM's metadata area begins. The metadata in it is a text.
 const LVM_METADATA: u64 = 4096;
+
+/// Where the header of that area says at which offset in the area the current text begins.
 const LVM_TEXT_OFFSET: u64 = LVM_METADATA + 40;
 
 /// The layers below a path. What cannot be read further down ends in a layer that is not DRBD.
@@ -33,7 +42,8 @@ pub(super) fn layers_below(system: &dyn System, path: &str) -> io::Result<Layer>
 }
 
 /// Like `layers_below`, but without touching a file system that may never answer: one on the
-/// network, or one on these suspended DRBD devices. There the path is taken as it is written.
+/// network, or one on the DRBD devices whose minors are in `suspended`. On such a file system, the
+/// links in the path are not resolved.
 pub(super) fn layers_below_without_blocking(
     system: &dyn System,
     path: &str,
@@ -55,6 +65,7 @@ pub(super) fn other_volume_in_group(system: &dyn System, path: &str) -> Option<S
     let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
     let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;
     match folder {
+        // `/dev/disk/by-…` is no volume group.
         "disk" => return None,
         "mapper" => {
             let group = mapped_group(name)?;
@@ -84,8 +95,9 @@ fn mapped_group(name: &str) -> Option<String> {
 /// Whether a volume on this DRBD device is active, or a file system on it is mounted.
 pub(super) fn has_active_volume_or_mount(system: &dyn System, minor: u32) -> bool {
     let is_on_it = |mount: &Mount| {
-        let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
-        let device = source.and_then(|source| system.resolve(Path::new(source)).ok());
+        let device = mount
+            .device()
+            .and_then(|device| system.resolve(Path::new(device)).ok());
         device.is_some_and(|device| device == format!("/dev/drbd{minor}"))
     };
     !holders(system, minor).is_empty() || mounts(system).iter().any(is_on_it)
@@ -103,14 +115,15 @@ pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String
     volumes
 }
 
+/// The kernel's names of the devices that lie directly on this DRBD device.
 fn holders(system: &dyn System, minor: u32) -> Vec<String> {
     let folder = format!("{BLOCK}/drbd{minor}/holders");
     system.list(Path::new(&folder)).unwrap_or_default()
 }
 
-/// Whether the disk `path` may lie on `lower`. For a logical volume, `lower` must have its volume
-/// group, and for an image any cluster file system. `lower` is the disk below DRBD, which can be
-/// read in any role.
+/// Whether a domU's disk `path` may lie on the DRBD device whose lower disk is `lower`. The lower
+/// disk is read, because that is possible in any role. For a logical volume it must hold that
+/// volume's group, and for an image any cluster file system.
 pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> bool {
     if !lower.starts_with('/') {
         return false;
@@ -119,6 +132,7 @@ pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> 
         .strip_prefix("/dev/")
         .and_then(|rest| rest.split_once('/'))
     else {
+        // The disk is taken for an image.
         let mut signatures = CLUSTER_FILE_SYSTEMS.into_iter();
         return signatures.any(|signature| has_signature(system, lower, signature));
     };
@@ -135,8 +149,12 @@ fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
     let Some(offset) = offset.ok().and_then(|bytes| bytes.try_into().ok()) else {
         return false;
     };
-    let text = LVM_METADATA.saturating_add(u64::from_le_bytes(offset));
-    has_signature(system, lower, (text, format!("{group} {{").as_bytes()))
+    let text_start = LVM_METADATA.saturating_add(u64::from_le_bytes(offset));
+    has_signature(
+        system,
+        lower,
+        (text_start, format!("{group} {{").as_bytes()),
+    )
 }
 
 pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
@@ -216,6 +234,7 @@ fn whole_device(system: &dyn System, partition: &str) -> Option<String> {
     Some(whole.to_string_lossy().into_owned())
 }
 
+/// The text of a block device's file in sysfs, such as `size` or `dm/name`.
 fn attribute(system: &dyn System, device: &str, name: &str) -> Option<String> {
     let path = format!("{BLOCK}/{device}/{name}");
     let bytes = system.read(Path::new(&path)).ok()?;
@@ -237,13 +256,14 @@ fn file_layer(system: &dyn System, path: &str, depth: usize) -> Layer {
     };
     let inside = Path::new(path).strip_prefix(&mount.mount_point);
     let inside = inside.unwrap_or(Path::new(path));
-    let source = Some(&mount.source).filter(|source| source.starts_with("/dev/"));
-    let lower = source.and_then(|source| layer_at_path(system, source, depth + 1).ok());
-    let path = Path::new(&mount.root).join(inside);
+    let lower = mount
+        .device()
+        .and_then(|device| layer_at_path(system, device, depth + 1).ok());
+    let path_in_file_system = Path::new(&mount.root).join(inside);
     Layer {
         kind: LayerKind::File {
             file_system: mount.file_system.clone(),
-            path: path.to_string_lossy().into_owned(),
+            path: path_in_file_system.to_string_lossy().into_owned(),
         },
         sectors: None,
         lower: Vec::from_iter(lower),
@@ -259,6 +279,7 @@ fn mount_of<'m>(mounts: &'m [Mount], path: &Path) -> Option<&'m Mount> {
         let children = mounts.iter().filter(|child| {
             child.parent == mount.id && child.id != mount.id && path.starts_with(&child.mount_point)
         });
+        // Of several mounts along the path, the kernel reaches the one nearest to the root first.
         match children.min_by_key(|child| child.mount_point.len()) {
             Some(child) => mount = child,
             None => break,
@@ -287,6 +308,14 @@ struct Mount {
 }
 
 impl Mount {
+    /// The path of the mounted device. `None` for a file system without one, such as NFS.
+    fn device(&self) -> Option<&str> {
+        self.source
+            .starts_with("/dev/")
+            .then_some(self.source.as_str())
+    }
+
+    /// Parses `ID PARENT MAJOR:MINOR ROOT MOUNT_POINT … - FILE_SYSTEM SOURCE …`.
     fn of_line(line: &str) -> Option<Mount> {
         let (before, after) = line.split_once(" - ")?;
         let (mut before, mut after) = (before.split(' '), after.split(' '));
@@ -301,6 +330,7 @@ impl Mount {
     }
 }
 
+/// Undoes the octal escapes of mountinfo.
 fn unescaped(field: &str) -> String {
     field
         .replace("\\040", " ")

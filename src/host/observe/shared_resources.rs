@@ -1,9 +1,13 @@
 //! Answers questions about the shared resources of this host: those with two Primaries, on which
 //! domUs have their volumes or images. A config does not name such a resource, so these functions
 //! work out which domUs lie on which of them.
+//!
+//! A domU's disk (`DiskSnapshot`) is either a DRBD resource of its own (`resource` is set), or lies
+//! *on top of* the resources in its `stack`. For a disk that is missing, such as a volume that is
+//! not active, `may_be_on` has the resources on which it could appear.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::{Replica, Role};
+use crate::core::drbd::Role;
 use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
@@ -28,6 +32,7 @@ impl DrbdState {
 }
 
 impl HostState {
+    /// Whether any resource in drbd.conf allows two Primaries.
     pub(super) fn may_share_a_resource(&self) -> bool {
         let mut files = self.drbd.conf.resources.iter();
         files.any(|file| file.options.two_primaries)
@@ -66,8 +71,8 @@ impl HostState {
         names
     }
 
-    /// Whether only one host at a time can use the disk, and the other Primary of its resource may
-    /// be that host.
+    /// Whether this is a writable disk that only one host at a time can use, although a resource
+    /// below it allows two Primaries. The other Primary may then be the host that uses it.
     pub(super) fn is_tied_to_one_primary(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             return false;
@@ -78,12 +83,14 @@ impl HostState {
 
     /// Whether some domU has a volume or an image on this resource.
     pub(crate) fn has_guest_on_top(&self, system: &dyn System, name: &ResourceName) -> bool {
-        // A resource with only one Primary can have guests on top too. So a disconnected Primary is
-        // always checked, because the advice for a split brain must spare them.
-        let is_disconnected =
-            |replica: &Replica| replica.role == Role::Primary && !replica.is_connected();
-        let is_disconnected = self.drbd.kernel_replica(name).is_some_and(is_disconnected);
-        if !self.may_share_a_resource() && !is_disconnected {
+        // A host without shared resources is normally not searched. But a resource with only one
+        // Primary can have guests on top too, and the advice for a split brain must spare them. So
+        // a disconnected Primary is always checked.
+        let is_disconnected_primary = self
+            .drbd
+            .kernel_replica(name)
+            .is_some_and(|replica| replica.role == Role::Primary && !replica.is_connected());
+        if !self.may_share_a_resource() && !is_disconnected_primary {
             return false;
         }
         let lies_on_it = |config: &ConfigSummary| {
@@ -163,8 +170,9 @@ impl HostState {
         found
     }
 
-    /// Whether the domU had no domain when they were listed, and has ended its reboot since. On a
-    /// shared resource, nothing else would keep another host from starting it.
+    /// Whether the domU has just finished a reboot: it had no domain when the snapshot was taken,
+    /// but its `xl` monitor now waits for one. On a shared resource DRBD does not show that the
+    /// domU is in use, so nothing else would keep another host from starting it.
     pub(super) fn has_just_rebooted(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
         snapshot.domains.is_empty()
             && self.may_share_a_resource()

@@ -3,15 +3,20 @@
 //! On the source, xl alternates between mapping 4 MiB of the guest's memory and writing them. On
 //! the target, it alternates between reading and mapping. With such a queue at each end, the wire
 //! has work while xl maps.
+//!
+//! One thread fills a [`Piece`], a buffer for one frame, and pushes it into the [`QueueInlet`]. The
+//! other takes it from the [`QueueOutlet`], passes it on, and gives the buffer back. So the inlet
+//! can use it again, and knows how much is still queued.
 
 use crate::core::wire::frames::{MAX_FRAME_CONTENT, Piece};
 use crate::core::wire::pace::MAX_QUEUED_BYTES;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-/// Bounds the memory, since a short piece takes as much of it as a full one.
+/// The most pieces in a queue. A limit on the bytes alone would not bound the memory, since a short
+/// piece takes as much of it as a full one.
 const MOST_PIECES: usize = 2 * MAX_QUEUED_BYTES / MAX_FRAME_CONTENT;
 
-/// Each piece travels with a note of the type `T`.
+/// Makes the two ends of a queue. Each piece travels with a note of the type `T`.
 pub(super) fn queue<T>() -> (QueueInlet<T>, QueueOutlet<T>) {
     let (to_outlet, waiting) = channel();
     let (to_inlet, done) = channel();
@@ -19,19 +24,21 @@ pub(super) fn queue<T>() -> (QueueInlet<T>, QueueOutlet<T>) {
         to_outlet,
         done,
         spare: Vec::new(),
-        pieces: 0,
-        bytes: 0,
+        queued_pieces: 0,
+        queued_bytes: 0,
     };
     (inlet, QueueOutlet { waiting, to_inlet })
 }
 
 pub(super) struct QueueInlet<T> {
     to_outlet: Sender<(Piece, T)>,
+    /// The pieces that the outlet gives back.
     done: Receiver<Piece>,
     spare: Vec<Piece>,
-    /// The number of pieces that the outlet has not given back yet. `bytes` is their content.
-    pieces: usize,
-    bytes: usize,
+    /// The number of pieces that the outlet has not given back yet.
+    queued_pieces: usize,
+    /// The length of their content.
+    queued_bytes: usize,
 }
 
 impl<T> QueueInlet<T> {
@@ -46,10 +53,10 @@ impl<T> QueueInlet<T> {
     /// Adds a piece, and waits until at most `max_bytes` are left in the queue. With 0, the outlet
     /// has then finished this piece. `None`: the outlet has ended.
     pub(super) fn push(&mut self, piece: Piece, note: T, max_bytes: usize) -> Option<()> {
-        self.pieces += 1;
-        self.bytes += piece.content().len();
+        self.queued_pieces += 1;
+        self.queued_bytes += piece.content().len();
         self.to_outlet.send((piece, note)).ok()?;
-        while self.bytes > max_bytes || self.pieces >= MOST_PIECES {
+        while self.queued_bytes > max_bytes || self.queued_pieces >= MOST_PIECES {
             let piece = self.done.recv().ok()?;
             self.take_back(piece);
         }
@@ -57,8 +64,8 @@ impl<T> QueueInlet<T> {
     }
 
     fn take_back(&mut self, piece: Piece) {
-        self.pieces -= 1;
-        self.bytes -= piece.content().len();
+        self.queued_pieces -= 1;
+        self.queued_bytes -= piece.content().len();
         self.spare.push(piece);
     }
 }
