@@ -45,9 +45,6 @@ use crate::system::console::RedirectedConsole;
 use crate::system::{Call, Console, To};
 use std::time::Duration;
 
-/// The exit code of a request that is refused.
-const EXIT_REFUSED: i32 = 3;
-
 /// Answers one request. Returns the exit code.
 pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
     let system = context.system;
@@ -60,7 +57,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
             if bad == BadRequest::Missing {
                 // Without a request, no peer waits for an answer in JSON.
                 print_refusal(context.console, &bad.to_string());
-                return EXIT_REFUSED;
+                return Exit::Refused.code();
             }
             return refuse(context.console, &bad.to_string());
         }
@@ -221,7 +218,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
 fn refuse(console: &dyn Console, why: &str) -> i32 {
     print_refusal(console, why);
     console.say(To::Machine, &Answer::Refused(why.to_string()).line());
-    EXIT_REFUSED
+    Exit::Refused.code()
 }
 
 fn print_refusal(console: &dyn Console, why: &str) {

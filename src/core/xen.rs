@@ -158,6 +158,11 @@ pub struct BlockDevice {
 }
 
 impl BlockDevice {
+    /// Whether the state is XenbusStateConnected: the guest can use the device.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.state == 4
+    }
+
     /// Whether the state is XenbusStateClosing or XenbusStateClosed: the backend could not open the
     /// device, or the guest has released it.
     pub(crate) fn is_closed(&self) -> bool {

@@ -14,9 +14,6 @@ use crate::core::status_file::MigrationState;
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
 
-/// `XenbusStateConnected`: the state of a block device that the guest can use.
-const XENBUS_CONNECTED: u32 = 4;
-
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
 pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
     let Some(entry) = here.state_entry.as_ref() else {
@@ -76,9 +73,7 @@ pub(crate) fn disk_problems(there: &DomuSnapshot) -> Vec<Message> {
     let domain = there.domain_named(DomainNameKind::Plain);
     let domain = domain.filter(|domain| domain.guest_type.as_deref() != Some("hvm"));
     if let Some(blocks) = domain.and_then(|domain| domain.block_devices.as_ref()) {
-        let unconnected = blocks
-            .iter()
-            .filter(|block| block.state != XENBUS_CONNECTED);
+        let unconnected = blocks.iter().filter(|block| !block.is_connected());
         let unconnected = Message::join(unconnected.map(BlockDevice::describe), ", ");
         let drbd_disk_count = there.disks.iter().filter(|d| d.resource.is_some()).count();
         let device_count = blocks.len();

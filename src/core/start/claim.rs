@@ -39,9 +39,6 @@ use crate::core::start::StartCause;
 use crate::core::xen::{BlockDevice, Domain, ShutdownReason};
 use crate::msg;
 
-/// The state `Connected` of a block device on the Xenbus.
-const XENBUS_CONNECTED: u32 = 4;
-
 /// What proves that no other host runs the domU. The fencing policy of the claim depends on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
@@ -357,7 +354,7 @@ pub fn new_domu_state(domain: Option<&Domain>, disks: &[BlockDevice]) -> NewDomu
     if !dead.is_empty() {
         let dead = Message::join(dead, ", ");
         NewDomuState::Dead(msg!("disks do not respond: {}", dead))
-    } else if disks.iter().any(|disk| disk.state != XENBUS_CONNECTED) {
+    } else if disks.iter().any(|disk| !disk.is_connected()) {
         NewDomuState::Booting(msg!("still booting, disks are not connected yet"))
     } else {
         NewDomuState::Running

@@ -33,9 +33,6 @@ use crate::xen::{self, XenError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// The state in `xl block-list` of a block device that is connected.
-const BLOCK_DEVICE_CONNECTED: u32 = 4;
-
 /// What a snapshot is for. Programs that the purpose does not need are not run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotPurpose {
@@ -441,7 +438,7 @@ impl HostState {
             let mut blocks = observed.block_devices.iter().flatten();
             if purpose == SnapshotPurpose::Arrival
                 && are_all_primary
-                && blocks.all(|block| block.state == BLOCK_DEVICE_CONNECTED)
+                && blocks.all(|block| block.is_connected())
             {
                 continue;
             }
