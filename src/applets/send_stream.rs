@@ -12,7 +12,7 @@ use crate::migration::governor::PauseGovernor;
 use crate::system::{Call, ExitStatus, Input, StreamFollower, To};
 
 /// The exit code of ssh for its own errors. It is also used here if ssh cannot be run or fed.
-const SSH_ERROR: i32 = 255;
+pub(super) const SSH_ERROR: i32 = 255;
 
 /// Runs the transport. Returns the exit code of ssh, or 128 plus the number of its signal.
 pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {

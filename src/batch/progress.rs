@@ -13,12 +13,10 @@ use crate::core::names::DomuName;
 use crate::host::context::Context;
 use crate::migration::json;
 use crate::msg;
-use crate::system::{To, progress_bar};
+use crate::system::To;
+use crate::system::progress_bar::{self, TOTAL_BAR_LENGTH};
 use indicatif::{MultiProgress, ProgressBar};
 use std::time::Duration;
-
-/// The length of the bar for the total: its position is in thousandths.
-const TOTAL_BAR_LENGTH: u64 = 1000;
 
 /// The progress of all migrations of a run.
 pub(super) struct BatchProgress<'a> {

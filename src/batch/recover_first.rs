@@ -2,8 +2,8 @@
 //!
 //! A command for several domUs may find that the state file shows an unfinished migration of one of
 //! them. If another process is still working on that migration, the command waits for it.
-//! Otherwise it finishes the migration or rolls it back. A domU for which that fails does not
-//! migrate in this run.
+//! Otherwise it finishes the migration or rolls it back. A domU for which that fails is left out
+//! of the plan. A host that shuts down does not wait, and tries the recovery again later.
 
 use crate::batch::candidates::blocked_by;
 use crate::batch::run::BatchRun;

@@ -38,9 +38,13 @@ pub(crate) fn migration_bar(name: &str, bytes: u64) -> ProgressBar {
     .with_prefix(name.to_string())
 }
 
-/// The bar of several migrations together, in thousandths.
+/// The length of [`total_bar`]: its position is in thousandths.
+pub(crate) const TOTAL_BAR_LENGTH: u64 = 1000;
+
+/// The bar of several migrations together.
 pub(crate) fn total_bar() -> ProgressBar {
-    hidden_bar(1000, "{prefix:12!} [{bar:16}] {percent:>3}%  ETA {eta}")
+    let template = "{prefix:12!} [{bar:16}] {percent:>3}%  ETA {eta}";
+    hidden_bar(TOTAL_BAR_LENGTH, template)
 }
 
 /// A bar that is not drawn yet. Its template may use two keys of our own, `{mib}` and `{rest}`.

@@ -1,6 +1,7 @@
 //! The first half of `setup --install`: adds this host's key to authorized_keys on the peer.
 
 use super::command_to_repeat;
+use crate::applets::send_stream::SSH_ERROR;
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::message::Message;
@@ -17,9 +18,6 @@ const ALREADY_THERE: i32 = 42;
 /// Exit code of the script of [`install`]: the key exists with other options, in a line that the
 /// script has printed.
 const OTHER_OPTIONS: i32 = 43;
-
-/// Exit code of ssh for an error of its own.
-const SSH_FAILED: i32 = 255;
 
 /// Adds `line` to root's authorized_keys on the peer, unless it is there already. The line holds
 /// this host's `public_key` with its options. Other lines are not changed. The login is root's own
@@ -77,7 +75,7 @@ pub(super) fn install(
         ),
         code => {
             let (exit, what) = match code {
-                Some(SSH_FAILED) | None => (Exit::Unreachable, format!("root's own ssh to {peer} did not work")),
+                Some(SSH_ERROR) | None => (Exit::Unreachable, format!("root's own ssh to {peer} did not work")),
                 Some(_) => (Exit::Failed, format!("on {peer} the line could not be written to /root/.ssh/authorized_keys")),
             };
             let text =

@@ -7,7 +7,7 @@
 //!
 //! A guest changes less memory while it has a cap, so a round is also measured in *work*: the
 //! seconds that the guest would have needed at full speed. Two seconds at a quarter of its speed
-//! are half a second of work. Names in capitals, such as `MAX_BATCH_SIZE`, are from Xen's source.
+//! are half a second of work. The names `MAX_BATCH_SIZE` and `SPP_…` are from Xen's source.
 
 use crate::core::wire::receipts::BYTES_PER_RECEIPT;
 use std::time::Duration;

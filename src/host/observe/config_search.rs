@@ -37,7 +37,8 @@ pub(crate) fn is_named_after(path: &str, domu: &DomuName) -> bool {
 
 impl HostState {
     /// The config file of a domU, and the disks in it. If no valid file is found, a faulty one that
-    /// is named after the domU is returned, with its `read_error` and without disks.
+    /// is named after the domU is returned, with its `read_error` and without disks. Such a file in
+    /// the boot folder ends the search, even if a later one is valid.
     pub(crate) fn find_config(
         &self,
         system: &dyn System,

@@ -2,9 +2,9 @@
 //! domUs have their volumes or images. A config does not name such a resource, so these functions
 //! work out which domUs lie on which of them.
 //!
-//! A domU's disk (`DiskSnapshot`) is either a DRBD resource of its own (`resource` is set), or lies
-//! *on top of* the resources in its `stack`. For a disk that is missing, such as a volume that is
-//! not active, `may_be_on` has the resources on which it could appear.
+//! A domU's disk (`DiskSnapshot`) is a DRBD resource of its own (`resource` is set), lies *on top
+//! of* the resources in its `stack`, or is outside DRBD. For a disk that is missing, such as a
+//! volume that is not active, `may_be_on` has the resources on which it could appear.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::Role;

@@ -222,8 +222,9 @@ impl Checks<'_> {
     }
 
     /// Compares the configs of the two hosts. A running domU takes its configuration along, so the
-    /// file on the target counts only for its next start. A difference is an objection, except when
-    /// the domU comes home: the file there is the authoritative one, and only must not lack a disk.
+    /// file on the target counts only for its next start. A difference is an objection, unless it
+    /// is one of the harmless cases below or the domU comes home. The file at its home is the
+    /// authoritative one, and only must not lack a disk.
     pub(super) fn check_config_differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let Some(difference) = configs::difference(here, there) else {
