@@ -81,8 +81,8 @@ impl RetryHistory {
     }
 }
 
-/// Whether a domU needs no more attention: it is on a host that stays up or is off on purpose, all
-/// hosts with its disks have answered, and it has no problem.
+/// Whether a domU needs no more attention: it is on a host that stays up or is off on purpose, no
+/// host with its disks has failed to answer, and it has no problem.
 fn is_in_order(fleet: &Fleet, domu: &Domu<'_>) -> bool {
     let is_on_a_host = matches!(domu.location, Location::On(..) | Location::PrimaryOn(_));
     // The first inventory is that of this host.

@@ -1,6 +1,6 @@
 //! A [`Fault`]: an error at one place of a file, and how it is shown.
 //!
-//! The table and the state file both use this type, so that an error looks the same everywhere:
+//! The table, the state file and others use this type, so that an error looks the same everywhere:
 //! `file:line:column: what is wrong, expected what`, the line itself, and `^~~~` under the place.
 
 use crate::core::message::{Message, ToMessage};

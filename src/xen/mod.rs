@@ -4,8 +4,8 @@
 //! meant, and output that was not understood never means that a domain does not exist.
 //!
 //! A query such as [`info`] has a twin such as `parse_info`, for a caller that runs the command
-//! itself, in parallel with others. A function that changes a domain takes its id and its name, and
-//! first checks that the two still belong together.
+//! itself, in parallel with others. A function in this file that changes a domain takes its id and
+//! its name, and first checks that the two still belong together.
 
 pub(crate) mod argv;
 mod balloon;

@@ -2,8 +2,8 @@
 //! slowed, when it gets its speed back, and when the migration is cancelled.
 //!
 //! Xen sends the memory in up to five live rounds, each in batches of 1024 pages. Then it suspends
-//! the guest, and sends what is left in one more round, the *last copy*. The guest's pause lasts as
-//! long as that. The stream does not announce any of this: a short batch ends a round, and a long
+//! the guest, and sends what is left in one more round, the *last copy*. The guest stands still for
+//! all of it. The stream does not announce any of this: a short batch ends a round, and a long
 //! silence may be the suspend. The target confirms what has arrived with *receipts*.
 //!
 //! The caller is the transport. It passes each event of the stream to

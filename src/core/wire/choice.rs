@@ -5,7 +5,7 @@
 //!
 //! The idea is to compress only in time that would otherwise be spent waiting for the link:
 //!
-//! * While the link keeps up, pieces are sent plain.
+//! * While the link keeps up, pieces are sent plain, unless they are mostly empty.
 //! * When it is *busy* ([`BUSY_LINK`]), they get LZ4.
 //! * When it stays *full* even so ([`FULL_LINK`]), they get zstd, which is slower but packs better.
 //!
@@ -76,7 +76,8 @@ impl PackingChooser {
     /// The packing of the next piece. Call it once for each piece, and then `record_sent`.
     pub(crate) fn choose(&mut self, backlog: Backlog, piece: &[u8]) -> Packing {
         let by_link = self.packing_for_backlog(backlog);
-        // The packing if the piece is compressed at all: LZ4, or more if the target can unpack it.
+        // The packing if the piece is compressed at all: LZ4, or more if the link calls for that
+        // and the target can unpack it.
         let compressed = by_link.clamp(Packing::Lz4, self.strongest.max(Packing::Lz4));
         match self.mode {
             Compression::Never => Packing::Plain,
