@@ -97,7 +97,7 @@ pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet,
 }
 
 /// Asks all hosts and tiebreakers about all domUs, except the hosts that have failed among the
-/// `earlier` answers. It has the same side effects as [`ask_all`].
+/// `earlier` answers. It saves the same as [`ask_all`], but asks no witnesses.
 pub(crate) fn ask_all_except_failed(
     context: Context<'_>,
     host_state: &HostState,

@@ -59,8 +59,8 @@ pub struct Orphan {
     /// The best host that has its config and its disks. One with UpToDate disks is preferred, and
     /// after that its home. `None`: no host that answers has both.
     pub start_on: Option<HostName>,
-    /// `None` if that host has the newest data. Otherwise the state of a disk there whose last
-    /// writes may be missing. Even that can be UpToDate: see [`DiskOnHost::may_have_stale_data`].
+    /// The state of a disk on that host whose last writes may be missing, if there is such a host
+    /// and such a disk. Even that can be UpToDate: see [`DiskOnHost::may_have_stale_data`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
 }

@@ -28,7 +28,7 @@ fn is_standalone_towards(from: &DomuOnHost<'_>, to: &DomuOnHost<'_>) -> bool {
 
 impl Domu<'_> {
     /// The domU on each other host that has answered. `hosts` begins with this one.
-    fn on_other_answering_hosts(&self) -> &[DomuOnHost<'_>] {
+    pub(crate) fn on_other_answering_hosts(&self) -> &[DomuOnHost<'_>] {
         &self.hosts[1..]
     }
 

@@ -179,7 +179,7 @@ pub(crate) fn has_lost_needed_peer(
         let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
         let options = before.configured.options_of(&peer.name);
         let Some(third) = thirds.iter().find(is_this) else {
-            // It is no third host, so it is the target.
+            // It is not known to be a third host, so it counts as the target.
             return true;
         };
         // A third host that was not connected before has not been lost during the migration.

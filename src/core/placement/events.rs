@@ -1,8 +1,8 @@
 //! What an event changes in the files behind a domU's placement, on each host.
 //!
-//! The placement says where a domU belongs and whether it should run. Three records make it up: the
-//! mark of the last `stop` or `start`, a takeover, and the state entry of a **visit**, which is the
-//! domU's stay on a host other than its home.
+//! The placement says where a domU belongs and whether it should run. Events change these of its
+//! records: the mark of the last `stop` or `start`, a takeover with its note on local disks, and
+//! the state entry of a **visit**, which is the domU's stay on a host other than its home.
 //!
 //! [`changes`] turns a [`PlacementEvent`] into a list of writes, which `host/placement` carries
 //! out. For example, a `stop` saves its mark here and on each other host that needs it.
@@ -134,7 +134,7 @@ fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
         return Vec::new();
     };
     let mut writes = Vec::from_iter(end_of_visit_here(domu));
-    for on_host in remote_hosts(domu) {
+    for on_host in domu.on_other_answering_hosts() {
         if on_host.state_entry.is_some() && on_host.release.supports(Ability::Lifecycle) {
             writes.push(optional_write(
                 domu,
@@ -152,7 +152,8 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
     let is_down = domu.location == Location::Stopped && here.seems_stopped_everywhere();
     // After a takeover, this host stands in for the home if it has forwarded the domU.
-    let mut other_entries = remote_hosts(domu)
+    let mut other_entries = domu
+        .on_other_answering_hosts()
         .iter()
         .filter_map(|on_host| on_host.state_entry);
     let was_forwarded = domu.is_taken_over()
@@ -165,7 +166,8 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
         return Vec::new();
     }
     let mut writes = Vec::new();
-    for on_host in remote_hosts(domu)
+    for on_host in domu
+        .on_other_answering_hosts()
         .iter()
         .filter(|on_host| !on_host.is_home())
     {
@@ -291,11 +293,6 @@ fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) ->
     }
 }
 
-/// The domU on each host but this one, which is the first of `hosts`.
-fn remote_hosts<'a, 'fleet>(domu: &'a Domu<'fleet>) -> &'a [DomuOnHost<'fleet>] {
-    &domu.hosts[1..]
-}
-
 fn new_stop_mark(domu: &Domu<'_>, command: &OperatorCommand) -> StopMark {
     let off = true;
     new_mark(domu, command, off)
@@ -323,7 +320,7 @@ fn new_mark(domu: &Domu<'_>, command: &OperatorCommand, off: bool) -> StopMark {
 fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let write = PlacementWrite::Mark(mark.clone());
     let mut writes = vec![required_write(domu, domu.here(), write.clone())];
-    for on_host in remote_hosts(domu) {
+    for on_host in domu.on_other_answering_hosts() {
         if on_host.release.supports(Ability::Lifecycle)
             && (on_host.has_more_than_table_entry() || on_host.stop_mark.is_some())
             && mark.replaces(on_host.stop_mark)

@@ -145,8 +145,8 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     Ok(permit)
 }
 
-/// Checks everything but one thing: that the other hosts of a shared resource do not have the domU
-/// and are not starting it. Their answers on that count only under the domU's lock.
+/// Checks everything but [`shared::check_answers`]: what the other hosts of a shared resource say
+/// of the domU, its disks and their links. Those answers count only under the domU's lock.
 fn check_all_but_locked_answers(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let local_result = check_this_host(facts);
     // A `stop` is reported in place of any other result, unless that shows that the domU may be
