@@ -5,7 +5,7 @@ use crate::cli::lifecycle::StartArgs;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet, Problem};
+use crate::core::fleet::{Domu, Fleet, Problem};
 use crate::core::names::DomuName;
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::start::StartCause;
@@ -55,7 +55,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         }
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        let answering: Vec<_> = other_hosts(&domu)
+        let answering: Vec<_> = domu
+            .on_other_answering_hosts()
             .iter()
             .map(|on_host| on_host.host.clone())
             .collect();
@@ -80,11 +81,6 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         marks::warn_of_unnotified(context, &domu, MarkingCommand::Start, &unsaved);
     }
     Ok(Exit::Done)
-}
-
-/// What the other hosts that have answered show of the domU. This host is the first of `hosts`.
-fn other_hosts<'a, 'fleet>(domu: &'a Domu<'fleet>) -> &'a [DomuOnHost<'fleet>] {
-    &domu.hosts[1..]
 }
 
 /// A better failure for a refused start, if another domain uses the domU's disk, as after a rename.
@@ -131,7 +127,8 @@ fn send_config(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(here) = domu.here().snapshot.filter(|here| here.is_at_home()) else {
         return;
     };
-    for there in other_hosts(domu)
+    for there in domu
+        .on_other_answering_hosts()
         .iter()
         .filter_map(|on_host| on_host.snapshot)
     {

@@ -66,7 +66,7 @@ pub struct Drawbacks {
     pub is_too_slow: bool,
     /// The host has no uplink for the network of the domU.
     pub lacks_uplink: bool,
-    /// The host's config of the domU differs.
+    /// A [`Check::Config`] has failed: for example, the host's config differs or is missing.
     pub has_other_config: bool,
     /// `migrate ALL` has emptied the host, so somebody may be about to reboot it.
     pub may_go_down: bool,

@@ -113,8 +113,8 @@ struct Curve {
 }
 
 impl Curve {
-    /// The curve through the two samples with the least work. `None` without a sample, or if the
-    /// one with the least work shows no change.
+    /// The curve through the sample with the least work, and the next one with clearly more. `None`
+    /// without a sample, or if the one with the least work shows no change.
     fn through(samples: &[Sample]) -> Option<Curve> {
         let by_work = |a: &&Sample, b: &&Sample| a.work.total_cmp(&b.work);
         let least = *samples.iter().min_by(by_work)?;
