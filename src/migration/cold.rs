@@ -5,7 +5,7 @@
 //! migration key is enough for both directions: `send` runs on the source, `fetch` on the
 //! target. Both note the move in the state file, and then run its two halves in `transfer`:
 //! *halt* shuts the guest down and releases its disks, and *boot* starts it on the target. After a
-//! failure, the domU is started on the source again.
+//! failure, they try to start the domU on the source again.
 //!
 //! `with_absent_thirds` are the resources whose third hosts with a disk are all away. The move
 //! disconnects from those hosts first (see [`thirds::resources_to_disconnect`]).

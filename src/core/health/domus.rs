@@ -5,7 +5,7 @@
 //! needs no table entry to send a domU back: its state file says where the domU came from.
 //!
 //! The results are added to `findings`. Each has a subject and a word for its kind, such as
-//! `"drbd"`. A *partner* is a host of the domU's entry.
+//! `"drbd"`. A *partner* is a host of the domU's entry, or its home if it is visiting.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
