@@ -317,7 +317,7 @@ impl LocalStatus {
     }
 
     /// The snapshots that are worth sending, because they tell more than the rest of the inventory:
-    /// disks that the domU's config lacks, a reboot, a missing uplink, abandoned data, or a problem.
+    /// disks that the domU's config lacks, a reboot, a lost uplink, abandoned data, or a problem.
     fn detailed_snapshots(&self) -> Vec<DomuSnapshot> {
         let here = &self.fleet.here;
         let configured: HashSet<_> = here
