@@ -304,7 +304,7 @@ pub(super) fn plan_event(candidates: &Candidates, plan: &BatchPlan, jobs: usize)
         .blocked_domus
         .iter()
         .map(|blocked| describe_refused(&blocked.domu, &blocked.objections));
-    // A domU is skipped if it needs no migration, was moved by hand, or is run by Pacemaker.
+    // A domU is skipped if it needs no migration, or is left alone without holding up the others.
     let mut skipped = Vec::new();
     for (domu, why) in candidates.nothing_to_do.iter().cloned() {
         skipped.push(SkippedDomu { domu, why });

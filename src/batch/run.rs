@@ -27,7 +27,7 @@ pub(super) struct BatchRun<'a> {
     pub here: HostState,
     /// What `migrate --shutdown` has migrated, here or in an earlier run.
     pub evacuated: EvacuatedDomus,
-    /// The domU and the other host of every migration that was begun in this run.
+    /// The domU and the target of every migration that was begun in this run.
     pub tried_migrations: BTreeSet<(DomuName, HostName)>,
     /// The domUs that crashed when they arrived, as pairs of target and domU.
     pub crashes: Vec<(HostName, DomuName)>,

@@ -7,8 +7,9 @@
 //! decides whether to answer DRBD or to wait and look again.
 //!
 //! Before a Primary in a cluster goes on without a peer whose data may still look good, it writes a
-//! *note* in the cluster that this data is outdated. The handler of a Secondary does not permit a
-//! promotion if it finds such a note about its own host.
+//! *note* in the cluster that this data is outdated. Only if the peer is down does it go on without
+//! the note, after [`NOTE_DEADLINE`]. The handler of a Secondary that finds such a note about its
+//! own host permits a promotion only if the peer answers that its data is outdated or inconsistent.
 
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::fleet::links;

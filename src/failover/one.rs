@@ -157,7 +157,8 @@ fn attempt_failover(
 
     // Warn the operator, and end here if this is a dry run or a confirmation is needed.
     let in_fleet = fleet.domu(domu);
-    let peer_snapshots: Vec<_> = on_other_hosts(&in_fleet)
+    let peer_snapshots: Vec<_> = in_fleet
+        .on_other_answering_hosts()
         .iter()
         .filter_map(|there| there.snapshot)
         .collect();
@@ -252,11 +253,6 @@ fn finish_single_failover(
         return Exit::Done;
     }
     replicas::repair(context, us, domu, RepairScope::Generations)
-}
-
-/// What each host other than this one has of the domU.
-fn on_other_hosts<'d, 'a>(domu: &'d Domu<'a>) -> &'d [DomuOnHost<'a>] {
-    &domu.hosts[1..]
 }
 
 /// The declaration that the plan's hosts are dead, for the forced resources of this domU.
@@ -415,7 +411,7 @@ fn failure_if_startable_elsewhere(context: Context<'_>, name: &DomuName) -> Opti
     if domu.hosts.iter().any(|on_host| !on_host.domains.is_empty()) {
         return None;
     }
-    let other_hosts = on_other_hosts(&domu);
+    let other_hosts = domu.on_other_answering_hosts();
     let host = other_hosts.iter().find(|there| there.can_start())?.host;
     let text = msg!("{} cannot start here, but {} has its disks.", name, host);
     let advice = OwnCommand::failover(name).as_fix().on(host);
@@ -523,7 +519,7 @@ fn remove_visitor_entries_on_peers(
     let us = &fleet.here.host;
     let mut is_entry_host_clean = false;
     let in_fleet = fleet.domu(&entry.domu);
-    for there in on_other_hosts(&in_fleet) {
+    for there in in_fleet.on_other_answering_hosts() {
         let is_our_visitor = there.state_entry.is_some_and(|state_entry| {
             matches!(
                 state_entry.state,

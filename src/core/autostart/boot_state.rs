@@ -1,7 +1,7 @@
 //! The boot state: what `xen-drbd-auto` has decided about each domU since the boot. `status` and
 //! `explain` show it, and the next round continues from it.
 //!
-//! Each round checks every config, and gets a [`StartOutcome`]: the domU was started, or the gate's
+//! A round gets a [`StartOutcome`] for each config it checks: the domU was started, or the gate's
 //! [`Decision`] says why not. The *evidence* of an outcome is the message with its reason. The
 //! outcomes of a config are kept as a list of [`DecisionEntry`], and the daemon goes on checking it
 //! until the last entry is *final*.
@@ -14,6 +14,7 @@
 //!   purpose.
 //!
 //! The last three are *healthy* if the domU runs, as far as this host knows, and needs no repair.
+//! A domU that is off on purpose can be healthy too.
 
 use super::stored_entry::StoredEntry;
 use crate::core::advice::Note;

@@ -40,7 +40,7 @@ fn snapshots_if_on_neither_host(
     }
 }
 
-/// Whether the host of `snapshot` has no trace of the domU, and nothing is under way that could
+/// Whether the host of `snapshot` does not have the domU, and nothing is under way that could
 /// bring it there. `other` is the other host of the migration.
 fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     // While two Primaries are allowed, the domU could be started on two hosts.
