@@ -29,7 +29,7 @@ pub struct DomuStartNeeds {
     pub memory: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bridges: Vec<String>,
-    /// Its disks that lie on a shared resource.
+    /// Its writable disks that lie on a shared resource.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<SharedVolume>,
     /// Why the start would fail, such as a missing kernel.

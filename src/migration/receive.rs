@@ -16,6 +16,7 @@
 //! After a failure, [`FailedReceive`] demotes what was promoted.
 
 use crate::core::action::{Action, ReceiveChecks};
+use crate::core::exit::Exit;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migration::authorize::permit;
 use crate::core::migration::receive_checks;
@@ -39,9 +40,6 @@ use std::time::Duration;
 /// device, which may be some time after `xl` has attached the disk.
 const PROMOTION_WAIT_LIMIT: Duration = Duration::from_secs(10);
 
-/// The exit code of a refusal.
-const EXIT_REFUSED: i32 = 3;
-
 /// Receives a domU from `peer`. `announced` is what the source says it sends, and `xl_args` are the
 /// arguments for the receiving `xl`. Returns the exit code, which is that of `xl` if that ran.
 pub fn receive(
@@ -64,7 +62,7 @@ fn refuse(context: Context<'_>, why: &Message) -> i32 {
     context
         .console
         .say(To::Err, &format!("{REFUSAL_PREFIX}{}", why.english()));
-    EXIT_REFUSED
+    Exit::Refused.code()
 }
 
 /// Decides whether to receive. An announced domU must be one that the state file expects from that

@@ -125,8 +125,9 @@ fn would_be_found(
                 | DomuState::ReachedOnlyByOthers
                 | DomuState::Unknown
         ),
-        // "DRBD" is the subject of resources without a known domU. Such a resource may by now be
-        // listed under a domU, so its problem is not over while any domU lacks a peer.
+        // "DRBD" is the subject of shared resources, and of those without a known domU. One of the
+        // latter may by now be listed under a domU, so its problem is not over while any domU lacks
+        // a peer.
         None if subject == "DRBD" && report.domus.iter().any(lacks_a_peer) => false,
         // Any other subject is sure to be looked at only if no domUs were named.
         None => args.domus.iter().all(|word| word == "ALL"),

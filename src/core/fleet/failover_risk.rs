@@ -32,7 +32,7 @@ pub(crate) enum FailoverObstacle {
     NoStandby,
     /// DRBD replicates to the standby, but it has not answered, so nothing else is known of it.
     NoAnswer(HostName),
-    /// The standby's disks are not up to date.
+    /// The standby's disks are not up to date, or not connected to the dying host.
     NotReplicated(HostName),
     /// A shared resource is Secondary.
     NotPromoted(HostName, ResourceName),

@@ -118,7 +118,7 @@ pub(crate) enum KeyState {
     HasPassphrase,
     /// The key belongs to another user than root.
     NotOwnedByRoot,
-    /// The key has none of these problems. The number is its permission bits.
+    /// The permission bits. If they give other users access, the key may also have a passphrase.
     Mode(u32),
 }
 

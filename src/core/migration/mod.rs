@@ -113,7 +113,7 @@ impl Migration {
     /// Rebuilds a migration from its entry in the state file, which is still there because the
     /// migration is unfinished or its options are not restored yet.
     pub(crate) fn of_entry(entry: &StateEntry, now: Moment) -> Migration {
-        // A visitor's entry leaves out the home if that is the host which the entry names.
+        // If a visitor's entry has no home, that is the host which the entry names.
         let visitor_home = || entry.home.clone().or_else(|| Some(entry.host.clone()));
         let (home, came_from) = match entry.state {
             // An arriving domU counts as a visitor, which it is if it runs here after all.

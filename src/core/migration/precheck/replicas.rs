@@ -41,7 +41,7 @@ impl Checks<'_> {
             let advice = Advice::Do(msg!("Give each domU its own DRBD resources."));
             self.add_objection(Check::Drbd, what, advice);
         }
-        // Third hosts to which neither end is connected are left out of the checks. Without a
+        // Third hosts that both ends try in vain to reach are left out of the checks. Without a
         // migration key they stay in, because the source cannot see the target's connections.
         let is_source_keyless =
             self.migration.transfer == Transfer::Live && here.capabilities().is_keyless();
