@@ -1,8 +1,8 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
 //!
 //! This file completes the arguments, and chooses between the code for one domU and `batch`. The
-//! evacuation service runs the same commands: `migrate --shutdown` when the host shuts down, and
-//! `reverse --evacuated` after its boot.
+//! services for evacuation and return run the same commands: `migrate --shutdown` when the host
+//! shuts down, and `reverse --return` (which is `--evacuated`) after its boot.
 
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};

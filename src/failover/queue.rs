@@ -134,7 +134,8 @@ impl<'a> QueuedStart<'a> {
 }
 
 impl CreationTurn for QueuedStart<'_> {
-    /// Waits until the previous domU has been created. An error means that this one must not be.
+    /// Waits for the previous domU's `xl create` to end, but not beyond the deadline. An error
+    /// means that this domU must not be created.
     fn wait(&mut self) -> Result<(), Message> {
         let system = self.place.context.system;
         if let Some(previous) = self.place.earlier_domus.last() {

@@ -1,5 +1,6 @@
-//! Finds the *dependents* of this host: the domUs on other hosts that would lose their disk if it
-//! went down. This module gathers the facts, and [`DependencyFacts`] decides.
+//! Finds the *dependents* of this host: the domUs on other hosts that would lose their only good
+//! disk or their quorum if it went down. This module gathers the facts, and [`DependencyFacts`]
+//! decides.
 //!
 //! `planned_uses` is for a dry run: each resource that would be in use on another host after the
 //! planned migrations, with that host.

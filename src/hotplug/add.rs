@@ -6,7 +6,7 @@
 //!
 //! A *backend* is the disk's entry in xenstore. Its `domid` is 0 if Dom0 itself attaches the disk,
 //! as it does for pygrub. A *reservation* is a note that a resource stays Primary for a disk that
-//! is about to be attached: after pygrub, or during a reboot.
+//! is about to be attached: after pygrub, during a reboot, or while this script claims it.
 
 use crate::core::advice::{self, Advice};
 use crate::core::command::OwnCommand;
@@ -269,8 +269,8 @@ impl<'a> NewDisk<'a> {
         if let Some(xl) = self.xl {
             return is_reserved || xl.is_restarting(self.system);
         }
-        // Without xl, `block-drbd remove` reserves the disk without knowing whether the guest
-        // reboots or has migrated away. So the domU must also still belong here.
+        // Without xl, `block-drbd remove` may have reserved the disk without knowing whether the
+        // guest reboots or has migrated away. So the domU must also still belong here.
         let state = entry.map_or(MigrationState::Here, |entry| entry.state);
         let is_in_place = match state {
             MigrationState::Here | MigrationState::Visiting => true,

@@ -1,8 +1,9 @@
 //! `xen-migrate forget DOMU`: removes what the hosts keep of a domU that no longer exists.
 //!
 //! That is its state entry, the copies of its config, its notes (such as the mark of a `stop`) and
-//! its records in the lists. What the operator has written stays, and is only named. Every host
-//! must first show that the domU is not running, or be named with `--dead`.
+//! its records in the lists. What the operator has written stays, and is only named. Beside a
+//! config of the operator, the mark of a `stop` stays too. Every host must first show that the domU
+//! is not running, or be named with `--dead`.
 
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::advice::Advice;

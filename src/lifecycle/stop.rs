@@ -1,6 +1,6 @@
 //! `xen-migrate stop DOMU`: shuts the domU down, and keeps it off until `xen-migrate start`.
 //!
-//! The stop mark is saved on all hosts first, so that none starts the domU when its disks become
+//! The stop mark is sent to all hosts first, so that none starts the domU when its disks become
 //! free. Then the *runner*, the host that has the domU, shuts it down. That is this host, or a peer
 //! if this host is the domU's home.
 

@@ -8,7 +8,7 @@
 //! A domU is *busy* while a process migrates, recovers or starts it, or while it reboots. It then
 //! passes through states that would be problems if they lasted, so most rules apply only *at rest*:
 //! see [`Domu::problems_at_rest`]. A domU is *kept off* after `xen-migrate stop`. A host is
-//! *retired* if neither the table nor drbd.conf names it any more.
+//! *retired* if neither the table nor drbd.conf names it for the domU any more.
 
 use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::hosts::AnswerStatus;

@@ -509,9 +509,10 @@ impl<'a> Domu<'a> {
             let has_disks = self.disks().next().is_some();
             return if has_disks { None } else { Some(host) };
         }
-        // DRBD contradicts the entry only if it shows that host as Secondary, and no possible link
-        // may lead to it. A link that drbd.conf does not have may lead to any host. A missing link
-        // proves nothing: the domU may have been forwarded to a host that DRBD here does not know.
+        // Otherwise DRBD contradicts the entry only if it shows that host as Secondary, and no
+        // possible link may lead to it. A link that drbd.conf does not have may lead to any host. A
+        // missing link proves nothing: the domU may have been forwarded to a host that DRBD here
+        // does not know.
         let is_possible = possible_links
             .iter()
             .any(|link| link.may_lead_to(host) || !link.is_configured);

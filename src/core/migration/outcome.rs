@@ -336,9 +336,9 @@ impl BothHosts<'_> {
 
             // The source's domain is paused or has ended, and stays as it is.
             (Some((domain, liveness)), None, None, _) => stayed(here, domain, liveness),
-            // Only the incoming domain is left, and it is destroyed. The guest may have gone on
-            // running on the source after that domain got its memory, which would then be older
-            // than the disk.
+            // Only the incoming domain is left, and it is destroyed. It has never run. But the
+            // guest may have gone on running on the source after that domain got its memory, which
+            // would then be older than the disk.
             (None, None, None, Some((domain, Liveness::Paused))) if is_expected => {
                 let destroy = Action::Destroy {
                     name_kind: DomainNameKind::Incoming,

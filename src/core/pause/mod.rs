@@ -2,7 +2,7 @@
 //!
 //! Xen copies the memory in rounds: first all of it, then up to four times what has changed
 //! meanwhile. Then it suspends the guest and makes the last copy, however much is left
-//! (`xg_sr_save.c`). The pause lasts as long as that last copy.
+//! (`xg_sr_save.c`). The pause lasts at least as long as that last copy.
 //!
 //! This file has the option, and the types in which the parts talk to each other:
 //!

@@ -1,5 +1,6 @@
 //! Stores the declarations of this host: the hosts that an operator has named as dead in a
-//! failover. Starts do not wait for such a host, until it shows a sign of life.
+//! failover. A start on the disks that a declaration covers does not wait for such a host, until it
+//! shows a sign of life.
 
 use crate::core::damage::OwnFile;
 use crate::core::dead_host::DeadHost;

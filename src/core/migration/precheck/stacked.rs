@@ -3,8 +3,8 @@
 //!
 //! Such a disk is, for example, a logical volume or a file. Its *stack* is what lies between it and
 //! DRBD. `here` is the source, and `there` the target, if it could be inspected. Each check adds
-//! *objections* to the migration. Its [`Check`] is the word by which `--ignore` can overrule one,
-//! unless it is marked as unignorable.
+//! *objections* to the migration. `--ignore` can overrule one only if its [`Check`] is among
+//! `Check::IGNORABLE`, and the objection is not marked as unignorable.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -298,8 +298,8 @@ impl<'a> Checks<'a> {
 
     /// Checks that the hosts can guard the handover of a domU on a shared resource. In a live
     /// migration, both ends of the memory stream must check after the guest's suspend that the
-    /// resource is still connected. That needs a migration key, `xl`, and the transport of
-    /// xen-drbd.
+    /// resource is still connected. That needs a migration key, `xl` of Xen 4.6 or later, and the
+    /// transport of xen-drbd.
     fn check_handover_can_be_guarded(&mut self) {
         let here = self.here;
         let Some(there) = self.there else {
