@@ -7,7 +7,7 @@ use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchRun;
 use crate::core::exit::Failure;
 use crate::core::names::DomuName;
-use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::status_file::MigrationState;
 use crate::fleet::{self, KnownNames};
 use crate::host::observe::inspect::InspectError;
 use crate::migration::migrate;
