@@ -137,6 +137,12 @@ impl System for WithErrors<'_> {
         self.errors.count(call);
         self.system.run(call)
     }
+    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<Result<Output, CallError>> {
+        for call in calls {
+            self.errors.count(call);
+        }
+        self.system.run_all(calls, max_parallel)
+    }
     fn access(&self, path: &Path) -> io::Result<FileAccess> {
         self.system.access(path)
     }
