@@ -172,7 +172,7 @@ impl Declaration {
     }
 
     fn add_shared_tiebreakers(&mut self, here: &DomuOnHost<'_>) {
-        for disk in here.disks.iter().filter(|disk| disk.is_shared) {
+        for disk in here.disks.iter().filter(|disk| disk.is_shared()) {
             let tiebreakers = disk.links.iter().filter(|link| link.is_diskless);
             for host in tiebreakers.filter_map(DrbdLink::host) {
                 self.shared_tiebreakers

@@ -121,7 +121,7 @@ fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
 pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
     let own = local.disks.iter().filter_map(|name| here.disk(name));
-    let disks = own.chain(here.disks.iter().filter(|disk| disk.is_shared));
+    let disks = own.chain(here.disks.iter().filter(|disk| disk.is_shared()));
     for disk in disks.clone() {
         warnings.extend(data_loss_warning(disk, local));
         warnings.extend(async_protocol_warning(disk));
@@ -160,7 +160,7 @@ pub(crate) fn mutual_failover_warning() -> Message {
 pub(crate) fn unasked_tiebreaker_warnings(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in &here.disks {
-        if !disk.is_shared || is_connected_to_all(disk) {
+        if !disk.is_shared() || is_connected_to_all(disk) {
             continue;
         }
         for link in &disk.links {

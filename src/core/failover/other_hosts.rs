@@ -36,7 +36,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
 /// Checks another host that has no domain of the domU.
 fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), FailoverRefusal> {
     for disk in there.disks.iter() {
-        if !disk.is_shared && !is_only_read(facts.local, disk.name()) {
+        if !disk.is_shared() && !is_only_read(facts.local, disk.name()) {
             check_disk(facts.domu.here(), there, disk)?;
         }
     }

@@ -142,7 +142,7 @@ impl<'a> Domu<'a> {
 
     /// The split brains of the domU's shared resources.
     fn shared_split_brain_problems(&self) -> Vec<DomuProblem> {
-        let shared = self.disks().filter(|disk| disk.is_shared);
+        let shared = self.disks().filter(|disk| disk.is_shared());
         let mut found = Vec::new();
         for name in unique(shared.map(DiskOnHost::name)) {
             let mut split = SharedSplitBrain::new(name);
@@ -313,7 +313,7 @@ impl<'a> Domu<'a> {
         let is_sent_away = on.sent_to().is_some();
         on.disks
             .iter()
-            .filter(|disk| (is_sent_away && !disk.is_shared) || on.runs_on_secondary(disk))
+            .filter(|disk| (is_sent_away && !disk.is_shared()) || on.runs_on_secondary(disk))
             .find_map(|disk| self.link_to_hidden_primary(disk))
             .map(|link| Problem::ProbablyRunningTwice(PeerName::of(link)))
     }
@@ -668,7 +668,7 @@ fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
 /// Another domU that runs on this host with the domU's disks.
 pub(super) fn other_domu_using_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
     let mut in_use = on.snapshot?.resources_used_by_others.iter();
-    let is_exclusive = |name: &ResourceName| on.disk(name).is_none_or(|disk| !disk.is_shareable);
+    let is_exclusive = |name: &ResourceName| on.disk(name).is_none_or(|disk| disk.is_exclusive());
     let (_, user) = in_use.find(|(name, _)| is_exclusive(name))?;
     Some(user)
 }

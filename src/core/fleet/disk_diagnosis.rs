@@ -66,7 +66,7 @@ impl<'a> Domu<'a> {
                 problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
         }
-        if disk.replica.is_standalone() && !disk.is_shared {
+        if disk.replica.is_standalone() && !disk.is_shared() {
             let is_tiebreaker = disk.is_diskless() && !on.has_config && on.domains.is_empty();
             problems.push(if is_tiebreaker {
                 let standalone = disk.links.iter().filter(|link| link.is_standalone());
@@ -110,8 +110,8 @@ impl<'a> Domu<'a> {
             return Some(Problem::RunningOnSecondary(name));
         }
         let may_serve_another_domu =
-            disk.is_shareable && (disk.used_by.is_some() || !on.domains.is_empty());
-        if !disk.is_primary() || disk.is_shared || may_serve_another_domu {
+            !disk.is_exclusive() && (disk.used_by.is_some() || !on.domains.is_empty());
+        if !disk.is_primary() || disk.is_shared() || may_serve_another_domu {
             return None;
         }
         let is_dual_primary = disk.replica.peer_is_primary();
@@ -151,7 +151,7 @@ impl<'a> Domu<'a> {
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
     ) -> Option<Problem> {
-        if on.running_domain().is_none() || on.has_migration_in_flight() || disk.is_shared {
+        if on.running_domain().is_none() || on.has_migration_in_flight() || disk.is_shared() {
             return None;
         }
         let link = disk

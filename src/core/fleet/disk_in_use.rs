@@ -26,7 +26,7 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         problems.push(Problem::LocalDiskFailed {
             resource: name.clone(),
             peer: PeerName::of(link),
-            can_migrate: !disk.is_shared,
+            can_migrate: !disk.is_shared(),
         });
     }
     if disk.reaches_no_disk() {
@@ -98,7 +98,7 @@ pub(super) fn unpromoted_target_problem(
     on: &DomuOnHost<'_>,
     disk: &DiskOnHost<'_>,
 ) -> Option<Problem> {
-    if !disk.is_shared || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
+    if !disk.is_shared() || !disk.replica.is_connected() || disk.replica.peer_is_primary() {
         return None;
     }
     // If blocks differ, the peer was demoted on purpose, for the repair after a verify.
@@ -149,7 +149,7 @@ pub(super) fn blocked_io_problem(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Opti
 /// `None`: no failover would be accepted, because one of them is up or has no name, the disk here
 /// is not UpToDate, or the resource is shared.
 fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
-    if disk.is_shared || !disk.replica.is_up_to_date() {
+    if disk.is_shared() || !disk.replica.is_up_to_date() {
         return None;
     }
     let mut hosts = Vec::new();

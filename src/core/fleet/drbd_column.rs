@@ -159,7 +159,7 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::NotConnected
     } else if is_resyncing(replica) {
         DrbdHealth::Resync
-    } else if !disk.is_shared && disk.is_primary() && replica.peer_is_primary() {
+    } else if !disk.is_shared() && disk.is_primary() && replica.peer_is_primary() {
         DrbdHealth::DualPrimary
     } else if !is_own_disk_fine || peer_disks.iter().any(|disk| **disk != Disk::UpToDate) {
         DrbdHealth::Outdated

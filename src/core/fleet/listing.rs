@@ -10,6 +10,7 @@
 use super::hosts::Fleet;
 use super::links::DrbdLink;
 use super::location::Domu;
+use super::on_host::DiskSharing;
 use super::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
@@ -90,21 +91,23 @@ impl Fleet {
             .iter()
             .flat_map(|on_host| on_host.disks.clone())
             .collect();
-        // A disk counts as shareable only if it is so on every host that knows it.
+        // Other domUs may use a disk only if it is exclusive on no host that knows it.
         let mut shareable: Vec<&ResourceName> = known_disks.iter().map(DiskOnHost::name).collect();
         shareable.retain(|name| {
             known_disks
                 .iter()
-                .all(|other| other.name() != *name || other.is_shareable)
+                .all(|other| other.name() != *name || !other.is_exclusive())
         });
         for (on_host, index) in hosts.iter_mut().zip(indexes) {
             index.add_missing_disks(on_host, &known_disks);
             // A resource that is shared on this host is so even for a domU whose config names the
             // whole device: its role does not tell where that domU is, and must not be changed.
             for disk in &mut on_host.disks {
-                disk.is_shared |= index.shared.contains(disk.name());
+                if index.shared.contains(disk.name()) {
+                    disk.sharing = DiskSharing::SharedResource;
+                }
             }
-            on_host.mark_shareable(&shareable);
+            on_host.mark_read_only(&shareable);
             on_host.mark_disconnected_for_move();
             for disk in &mut on_host.disks {
                 index.add_inventory_facts(disk);
@@ -315,7 +318,7 @@ impl<'a> InventoryIndex<'a> {
             .disks
             .extend(shared.filter_map(|name| Some(self.disk(name)?.into_shared())));
         let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
-        on_host.mark_shareable(&read_only);
+        on_host.mark_read_only(&read_only);
         on_host
     }
 
@@ -325,7 +328,7 @@ impl<'a> InventoryIndex<'a> {
         for disk in known_disks {
             if on_host.disk(disk.name()).is_none() && disk.may_be_on(on_host.host) {
                 match self.disk(disk.name()) {
-                    Some(added) if disk.is_shared => on_host.disks.push(added.into_shared()),
+                    Some(added) if disk.is_shared() => on_host.disks.push(added.into_shared()),
                     Some(added) => on_host.disks.push(added),
                     None => {}
                 }

@@ -240,7 +240,7 @@ impl<'a> Domu<'a> {
     /// Whether the domU is on a shared resource, and has no disk that is for it alone. Then no role
     /// tells where it is.
     pub(crate) fn is_only_on_shared_resources(&self) -> bool {
-        self.disks().any(|disk| disk.is_shared) && self.disks().all(|disk| disk.is_shareable)
+        self.disks().any(|disk| disk.is_shared()) && self.disks().all(|disk| !disk.is_exclusive())
     }
 
     /// Whether the given host was asked, and has answered.
@@ -357,7 +357,7 @@ impl<'a> Domu<'a> {
         let is_shared_only = self.is_only_on_shared_resources();
         // Only the domU's own disks tell where it is. If it has none, the shared ones must do.
         let tells_location =
-            |disk: &&DiskOnHost<'_>| !disk.is_shareable || (is_shared_only && disk.is_shared);
+            |disk: &&DiskOnHost<'_>| disk.is_exclusive() || (is_shared_only && disk.is_shared());
         for disk in self.disks().filter(tells_location) {
             for link in &disk.links {
                 if self.leads_to_unanswered_host(disk, link)

@@ -68,6 +68,17 @@ pub struct DomuDomain<'a> {
     pub domain: &'a Domain,
 }
 
+/// Whether other domUs may use a disk at the same time. Only the roles of an exclusive disk tell
+/// where a domU is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskSharing {
+    Exclusive,
+    /// The domU only reads the disk, and writes to another one.
+    ReadOnly,
+    /// The domU's volume or image lies on a resource that is always Primary on two hosts.
+    SharedResource,
+}
+
 /// One DRBD resource of the domU.
 #[derive(Debug, Clone)]
 pub struct DiskOnHost<'a> {
@@ -87,11 +98,7 @@ pub struct DiskOnHost<'a> {
     /// The resource is StandAlone only towards third hosts that an unfinished migration has
     /// disconnected.
     pub is_disconnected_for_move: bool,
-    /// Other domUs may use it at the same time, so its roles do not tell where this one is: it is
-    /// shared, or the domU only reads it and writes to another.
-    pub is_shareable: bool,
-    /// The domU's volume or image lies on it, and it is Primary on two hosts permanently.
-    pub is_shared: bool,
+    pub sharing: DiskSharing,
     /// All domUs that run on it here, if it is shared and not connected.
     pub guests_while_disconnected: Option<&'a [DomuName]>,
 }
@@ -165,7 +172,7 @@ impl<'a> DomuOnHost<'a> {
                 .map(Vec::as_slice);
             on_host.disks.push(disk);
         }
-        on_host.mark_shareable(&read_only);
+        on_host.mark_read_only(&read_only);
         on_host.mark_disconnected_for_move();
         on_host
     }
@@ -185,22 +192,25 @@ impl<'a> DomuOnHost<'a> {
         }
     }
 
-    /// Marks the disks that other domUs may use at the same time. A domU that writes to none of its
-    /// disks gets no such mark, because their roles have to show where it is.
-    pub(super) fn mark_shareable(&mut self, read_only: &[&ResourceName]) {
+    /// Marks the disks that the domU only reads. A domU that writes to none of its disks gets no
+    /// such mark, because their roles have to show where it is.
+    pub(super) fn mark_read_only(&mut self, read_only: &[&ResourceName]) {
         let is_written =
-            |disk: &DiskOnHost<'_>| disk.is_shared || !read_only.contains(&disk.name());
+            |disk: &DiskOnHost<'_>| disk.is_shared() || !read_only.contains(&disk.name());
         let writes_to_any = self.disks.iter().any(is_written);
-        for disk in &mut self.disks {
-            disk.is_shareable =
-                disk.is_shared || (writes_to_any && read_only.contains(&disk.name()));
+        for disk in self.disks.iter_mut().filter(|disk| !disk.is_shared()) {
+            disk.sharing = if writes_to_any && read_only.contains(&disk.name()) {
+                DiskSharing::ReadOnly
+            } else {
+                DiskSharing::Exclusive
+            };
         }
     }
 
     /// Whether the domU is only on shared resources. Then no role shows where it is, and only the
     /// answers of the other hosts do.
     pub(crate) fn is_only_on_shared_resources(&self) -> bool {
-        self.disks.iter().any(|disk| disk.is_shared) && self.exclusive_disks().next().is_none()
+        self.disks.iter().any(|disk| disk.is_shared()) && self.exclusive_disks().next().is_none()
     }
 
     /// The domain under the domU's own name.
@@ -389,7 +399,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// The disks that no other domU may use at the same time. Their roles tell where the domU is.
     pub(crate) fn exclusive_disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
-        self.disks.iter().filter(|disk| !disk.is_shareable)
+        self.disks.iter().filter(|disk| disk.is_exclusive())
     }
 
     pub(crate) fn exclusive_disk_links(&self) -> impl Iterator<Item = &DrbdLink<'a>> {
@@ -399,7 +409,7 @@ impl<'a> DomuOnHost<'a> {
     /// Whether DRBD proves that the domU runs nowhere. For a domU that is only on shared resources,
     /// this asks more than [`Self::seems_stopped_everywhere`]: all other hosts must be Secondary.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
-        let mut shared = self.disks.iter().filter(|disk| disk.is_shared);
+        let mut shared = self.disks.iter().filter(|disk| disk.is_shared());
         self.seems_stopped_everywhere()
             && (!self.is_only_on_shared_resources()
                 || shared.all(DiskOnHost::is_secondary_elsewhere))
@@ -442,8 +452,7 @@ impl<'a> DiskOnHost<'a> {
             dead_hosts: Vec::new(),
             is_ahead_of_absent_peers: false,
             is_disconnected_for_move: false,
-            is_shareable: false,
-            is_shared: false,
+            sharing: DiskSharing::Exclusive,
             guests_while_disconnected: None,
             configured,
             links: links(replica, configured),
@@ -453,10 +462,17 @@ impl<'a> DiskOnHost<'a> {
     /// The same disk, marked as a shared resource.
     pub(super) fn into_shared(self) -> DiskOnHost<'a> {
         DiskOnHost {
-            is_shared: true,
-            is_shareable: true,
+            sharing: DiskSharing::SharedResource,
             ..self
         }
+    }
+
+    pub(crate) fn is_shared(&self) -> bool {
+        self.sharing == DiskSharing::SharedResource
+    }
+
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.sharing == DiskSharing::Exclusive
     }
 
     pub fn name(&self) -> &'a ResourceName {

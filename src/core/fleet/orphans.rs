@@ -442,7 +442,7 @@ impl DomuOnHost<'_> {
             let volumes = &disk.replica.volumes;
             // A start does not promote a shared resource, and is refused during its split brain.
             let is_ready = disk.replica.is_up()
-                && (!disk.is_shared || (disk.is_primary() && !disk.replica.is_standalone()));
+                && (!disk.is_shared() || (disk.is_primary() && !disk.replica.is_standalone()));
             is_ready && !volumes.iter().any(|volume| volume.disk.is_unusable())
         };
         self.has_config
@@ -456,7 +456,7 @@ impl DiskOnHost<'_> {
     /// Whether another host may have newer data than this disk. Without fencing, DRBD calls it
     /// UpToDate however long another host has gone on without it.
     pub(crate) fn may_have_stale_data(&self) -> bool {
-        !self.is_shared
+        !self.is_shared()
             && !self.is_primary()
             && self.replica.is_standalone()
             && !self.is_disconnected_for_move

@@ -426,7 +426,7 @@ impl RehearsedGuest<'_, '_> {
             && here.disks.iter().all(|disk| disk.replica.is_up_to_date());
         if is_advised || plan.to_start.iter().any(|orphan| orphan.is_ready_on(host)) {
             // A failover overrules the quorum of a domU's own resources, and of no shared one.
-            let shared = here.disks.iter().filter(|disk| disk.is_shared);
+            let shared = here.disks.iter().filter(|disk| disk.is_shared());
             if let Some(obstacle) = lost_quorum(host, shared, self.dead) {
                 return Err(obstacle);
             }
@@ -502,7 +502,7 @@ impl RehearsedGuest<'_, '_> {
         if !standby.disks.iter().all(is_current) {
             return FailoverObstacle::NotReplicated(host);
         }
-        let mut shared = standby.disks.iter().filter(|disk| disk.is_shared);
+        let mut shared = standby.disks.iter().filter(|disk| disk.is_shared());
         if let Some(disk) = shared.find(|disk| !disk.is_primary()) {
             return FailoverObstacle::NotPromoted(host, disk.name().clone());
         }

@@ -4,6 +4,7 @@
 //! DRBD does not record who has ended a connection. So every StandAlone link counts, unless a
 //! migration explains it.
 
+use super::on_host::DiskSharing;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::names::{HostName, ResourceName};
 
@@ -35,9 +36,7 @@ impl<'a> Domu<'a> {
 
 /// Whether the disk may be kept as a backup of what the domU writes. A Primary is none.
 fn may_be_a_backup(disk: &DiskOnHost<'_>) -> bool {
-    // A shareable disk that is not on a shared resource is one that the domU only reads.
-    let is_only_read = disk.is_shareable && !disk.is_shared;
-    !is_only_read && !disk.is_primary()
+    disk.sharing != DiskSharing::ReadOnly && !disk.is_primary()
 }
 
 /// Whether the link between the two is StandAlone at either end, the standby has written nothing
