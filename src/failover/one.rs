@@ -79,7 +79,7 @@ pub(super) fn run(
 ) -> CommandResult {
     let mut end = attempt_failover(context, domu, args, cause, CheckPass::First)?;
     if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
-        whole_host::declare_dead_for_running_domu(context, args, domu)?;
+        return whole_host::declare_dead_for_running_domu(context, args, domu);
     }
     if let AttemptEnd::NeedsConfirmation(dead) = end {
         let question = match &dead[..] {

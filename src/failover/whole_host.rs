@@ -306,7 +306,8 @@ pub(super) fn declare_dead_for_running_domu(
     context: Context<'_>,
     args: &FailoverArgs,
     domu: &DomuName,
-) -> CommandResult<()> {
+) -> CommandResult {
+    let mut exit = Exit::Done;
     let local_fleet = Fleet::local(own_inventory::inspect(
         context,
         &InventoryScope::default(),
@@ -325,10 +326,11 @@ pub(super) fn declare_dead_for_running_domu(
             let domus = Vec::from_iter(&domus);
             let declaration =
                 Declaration::for_failover_all(&fleet, vec![dead], &domus, &Orphans::default());
-            declare_if_confirmed(context, args, &fleet.here.host, &declaration);
+            let us = &fleet.here.host;
+            exit = exit.max(declare_if_confirmed(context, args, us, &declaration));
         }
     }
-    Ok(())
+    Ok(exit)
 }
 
 /// Asks whether the hosts are dead, and saves the declaration. It is for a run with nothing to
