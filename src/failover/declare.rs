@@ -157,7 +157,7 @@ fn prove_disks_ahead<'a>(
     names: &'a [ResourceName],
     host: &HostName,
 ) -> (BTreeMap<ResourceName, BitmapUuids>, Vec<&'a ResourceName>) {
-    let mut ahead = drbd.bitmap_uuids_of_each(system, names, host);
+    let mut ahead = drbd.bitmap_uuids_of_each(system, &Vec::from_iter(names), host);
     let mut others = Vec::new();
     for name in names {
         let has_replica_there = drbd

@@ -26,6 +26,11 @@ const MAX_WAIT: Duration = Duration::from_secs(120);
 /// How long a new process may take to join the queue.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The least time between the beginnings of two failovers. Each begins with a probe of the dead
+/// hosts. If those probes all ended together, they would all be too old together, and the queue
+/// would stand still for a new one.
+pub(super) const LAUNCH_INTERVAL: Duration = Duration::from_millis(500);
+
 /// How often a failover checks whether it may go on, when it is about to be its turn. Every delay
 /// then keeps a domU down.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

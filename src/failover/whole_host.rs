@@ -38,6 +38,7 @@ use crate::msg;
 use crate::standby;
 use crate::system::{To, WorkerEvent};
 use std::slice;
+use std::time::Duration;
 
 /// How many failovers run at the same time. Each failover logs in to every other host, and sshd
 /// there refuses more than ten logins at once (`MaxStartups 10`).
@@ -478,6 +479,7 @@ fn run_failovers(
     let mut exits: Vec<Exit> = Vec::new();
     let mut running: Vec<&DomuName> = Vec::new();
     let mut just_begun: Option<&DomuName> = None;
+    let mut next_launch = Duration::ZERO;
     // Each process is told which earlier ones still run (`--after`), to create its domU after them.
     // The closure returns the command line of the next process to start, if there is one.
     context.system.run_workers(&mut |event| match event {
@@ -493,6 +495,11 @@ fn run_failovers(
             }
             let domu = waiting.next()?;
             pause.wait(context);
+            let until_launch = next_launch.saturating_sub(context.system.clock());
+            if !running.is_empty() && !args.dry_run && !until_launch.is_zero() {
+                context.system.sleep_uninterrupted(until_launch);
+            }
+            next_launch = context.system.clock() + queue::LAUNCH_INTERVAL;
             if context.should_stop() {
                 return None;
             }

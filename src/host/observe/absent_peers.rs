@@ -103,15 +103,16 @@ impl DrbdState {
     ) -> Vec<DeadPeer> {
         let mut peers = Vec::new();
         for dead in declarations {
-            for &name in resources {
-                if let Some(uuids) = dead.disks.get(name) {
-                    peers.push(DeadPeer {
-                        resource: name.clone(),
-                        host: dead.host.clone(),
-                        uuids_at_declaration: uuids.clone(),
-                        uuids_now: self.bitmap_uuids(system, name, &dead.host),
-                    });
-                }
+            let mut declared = resources.to_vec();
+            declared.retain(|name| dead.disks.contains_key(name));
+            let uuids_now = self.bitmap_uuids_of_each(system, &declared, &dead.host);
+            for name in declared {
+                peers.push(DeadPeer {
+                    resource: name.clone(),
+                    host: dead.host.clone(),
+                    uuids_at_declaration: dead.disks[name].clone(),
+                    uuids_now: uuids_now.get(name).cloned(),
+                });
             }
         }
         peers
@@ -142,7 +143,7 @@ impl DrbdState {
     pub(crate) fn bitmap_uuids_of_each(
         &self,
         system: &dyn System,
-        names: &[ResourceName],
+        names: &[&ResourceName],
         host: &HostName,
     ) -> BTreeMap<ResourceName, BitmapUuids> {
         let wanted: Vec<_> = names
