@@ -154,7 +154,8 @@ impl Disk {
         matches!(self, Disk::UpToDate | Disk::Consistent)
     }
 
-    /// Whether no domU can start from it, not even with older data.
+    /// Whether no domU can start from it, not even with older data. Unlike [`Disk::is_lost`], this
+    /// is about the data: an Inconsistent disk is attached, and yet unusable.
     pub(crate) fn is_unusable(&self) -> bool {
         matches!(self, Disk::Diskless | Disk::Failed | Disk::Inconsistent)
     }
@@ -309,8 +310,8 @@ pub struct Replica {
     pub role: Role,
     pub volumes: Vec<Volume>,
     pub peers: Vec<Peer>,
-    /// Whether DRBD 9 would permit a promotion. `None`: not shown. Without quorum it proves
-    /// nothing.
+    /// Whether DRBD 9 would permit a promotion. `None`: not shown. With `quorum off` it proves
+    /// nothing, because DRBD then says yes even while StandAlone.
     pub may_promote: Option<bool>,
     /// Why reads and writes are suspended. A Secondary without a quorum has a reason, too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -390,12 +391,13 @@ impl Replica {
     }
 
     /// A connected peer that is Inconsistent and gets no resync, although only the disk here is
-    /// good. Two disks that return together can wait for each other for ever.
+    /// good. Two peers whose disks return together can wait for each other for ever.
     pub(crate) fn peer_without_resync(&self) -> Option<&Peer> {
         let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
-        let no_peer_is_good_or_resyncing =
-            volumes.all(|v| v.replication == Replication::Established && v.disk != Disk::UpToDate);
-        if !self.is_up_to_date() || self.peers.len() < 2 || !no_peer_is_good_or_resyncing {
+        let is_idle_and_not_good =
+            |v: &PeerVolume| v.replication == Replication::Established && v.disk != Disk::UpToDate;
+        let can_wait_for_each_other = self.peers.len() > 1 && volumes.all(is_idle_and_not_good);
+        if !self.is_up_to_date() || !can_wait_for_each_other {
             return None;
         }
         self.peers
@@ -561,7 +563,7 @@ impl ResourceConfig {
         self.quorum && replica.volumes.iter().any(|v| v.quorum != Some(true))
     }
 
-    /// Whether this host has `disk none` for a volume.
+    /// Whether this host has `disk none` for at least one volume.
     pub fn is_diskless(&self) -> bool {
         self.volumes.iter().any(|volume| volume.disk == NO_DISK)
     }
@@ -598,8 +600,9 @@ impl ResourceConfig {
         )
     }
 
-    /// What drbdadm calls the connection to a peer. On DRBD 9 it has to name the peer: given only
-    /// the resource, `drbdadm connect` stops at the first one that is not StandAlone.
+    /// The operand of `drbdadm connect` for a peer. On DRBD 9 it has to name the peer: given only
+    /// the resource, the command stops at the first one that is not StandAlone. On DRBD 8, and with
+    /// `floating`, there is no name to give.
     pub(crate) fn connect_operand(&self, peer: &Peer) -> String {
         if peer.is_named() && !self.is_floating() {
             self.connection_operand(&peer.name)
@@ -624,6 +627,7 @@ impl ResourceConfig {
         let mut missing = Vec::new();
         for configured in unpaired_in_file {
             let either_is_unnamed = |shown: &&Peer| configured.name.is_none() || !shown.is_named();
+            // Without a name to go by, only a peer that the file connects can be the kernel's.
             if configured.has_connection
                 && let Some(index) = unpaired_in_kernel.iter().position(either_is_unnamed)
             {

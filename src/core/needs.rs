@@ -136,17 +136,23 @@ impl Inquiry {
     /// Adds the questions for the source of a migration.
     pub(crate) fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         self.root_ssh |= needs_root_ssh(source);
-        if source.running_domain().is_some() && known_to_differ_in_cpu(source, target) {
+        // The rest is about a guest that runs.
+        if source.running_domain().is_none() {
+            return;
+        }
+        // The guest's CPUID is compared with what the target can give, if the hosts differ.
+        if known_to_differ_in_cpu(source, target) {
             self.domus.insert(source.domu.clone());
         }
-        if source.running_domain().is_some() && source.capabilities().supports(Ability::SharedDisks)
-        {
+        // A disk outside DRBD prevents a migration, but a cold move allows swap space.
+        if source.capabilities().supports(Ability::SharedDisks) {
             let local = source.disks_by_path().filter(|disk| disk.is_local());
             self.disks.extend(local.map(|disk| disk.target.clone()));
         }
     }
 
-    /// Adds the questions for the target of a migration.
+    /// Adds the questions for the target of a migration. There are none if no guest runs that could
+    /// move, or if the target's release cannot answer.
     pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         if source.running_domain().is_none()
             || !target.capabilities().supports(Ability::DetailsRequest)
@@ -156,6 +162,7 @@ impl Inquiry {
         // The target may have to send the domU back later.
         self.root_ssh |= needs_root_ssh(target);
         self.cpuid |= known_to_differ_in_cpu(source, target);
+        // A live migration goes by the needs of the running guest, a cold move by a config.
         let of_configs = [source, target]
             .into_iter()
             .filter_map(DomuSnapshot::config_requirements);
@@ -164,10 +171,12 @@ impl Inquiry {
             .chain([&source.needs]);
         self.pools |= all_needs.any(|needs| needs.pool.is_some());
         self.files.extend(source.needs.all_files().cloned());
+        // The same path may lead to another disk on the target.
         if target.capabilities().supports(Ability::SharedDisks) {
             let disks = source.disks_by_path().chain(target.disks_by_path());
             self.disks.extend(disks.map(|disk| disk.target.clone()));
         }
+        // A cold move would then start the domU from the source's config.
         if source.should_send_config_to(target) {
             self.files.extend(source.files_of_config().cloned());
         }
@@ -201,6 +210,7 @@ impl Details {
             cpuid: self.cpuid.clone(),
             pools: self.pools.clone(),
             root_ssh: self.root_ssh,
+            // Only the source knows the domU's CPUID, which goes into `Needs::cpuid`.
             domus: BTreeMap::new(),
             files: files.collect(),
             disks: self.disks_of(source),
@@ -256,6 +266,7 @@ impl DomuSnapshot {
             .into_iter()
             .flat_map(|config| &config.disks);
         self.disks.iter().chain(of_config).filter(|disk| {
+            // A disk has a `stack` if it does not name DRBD, and yet is known to lead there.
             let names_drbd = disk.resource.is_some() && disk.stack.is_none();
             let is_wanted = disk.is_writable_disk() || disk.stack.is_some();
             is_wanted && disk.target.starts_with('/') && !names_drbd

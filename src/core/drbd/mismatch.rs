@@ -102,8 +102,9 @@ impl<'a> ReplicaMismatch<'a> {
         both.is_some_and(|(source, target)| source.current != target.current)
     }
 
-    /// Whether both disks have the same data, so that a guest may move between them. The marks must
-    /// be equally many on both sides, because a missed write is marked on one side only.
+    /// Whether both disks have the same data, so that a guest may move between them. The cause is
+    /// only the probable one, so the marks must also be equally many on both sides: a missed write
+    /// is marked on one side only.
     pub(crate) fn is_harmless(&self) -> bool {
         self.cause == OutOfSyncCause::CancelledResync
             && !self.generations_differ()
@@ -119,15 +120,26 @@ impl<'a> ReplicaMismatch<'a> {
     /// Whether a resync from the source to the target is known to overwrite nothing of value.
     pub(crate) fn is_repairable(&self) -> bool {
         let (source, target) = (self.source, self.target);
-        let are_generations_known = source.generation().is_some() && target.generation().is_some();
-        let has_right_generation = !self.generations_differ()
-            || source.is_newer_than(target)
-            || (source.is_primary() && !target.is_newer_than(source))
-            || self.is_either_generation_right();
-        are_generations_known
-            && has_right_generation
-            && self.cause != OutOfSyncCause::Unexplained
-            && !target.is_primary()
+        // DRBD does not overwrite a Primary.
+        if target.is_primary() {
+            return false;
+        }
+        // After an online verify, the source may be the damaged disk.
+        if self.cause == OutOfSyncCause::Unexplained {
+            return false;
+        }
+        // Without both generations, nothing rules out that the target is newer.
+        if source.generation().is_none() || target.generation().is_none() {
+            return false;
+        }
+        if !self.generations_differ() || source.is_newer_than(target) {
+            return true;
+        }
+        // A Primary has the data that is in use, so it wins unless the target is known to be newer.
+        if source.is_primary() && !target.is_newer_than(source) {
+            return true;
+        }
+        self.is_either_generation_right()
     }
 
     /// Whether a resync is harmless in both directions: nothing would be copied, nobody writes, and
@@ -177,8 +189,10 @@ impl<'a> ReplicaMismatch<'a> {
         if self.is_repairable() {
             Advice::recover(domu)
         } else if !target.is_primary() {
+            // A resync is possible, but the operator has to confirm its direction.
             source.advice_to_overwrite(target)
         } else if source.is_primary() {
+            // Both are Primary, as on a shared resource, whose repair takes several steps.
             verify::see_shared_storage()
         } else {
             Advice::Do(msg!(
@@ -215,6 +229,7 @@ fn out_of_sync_cause(one: HostReplica<'_>, other: HostReplica<'_>) -> OutOfSyncC
     let is_one_sided = kib_on_one == 0 || kib_on_other == 0;
     let is_verify_ruled_out =
         is_one_sided || (one.cannot_verify(other) && other.cannot_verify(one));
+    // Two disks that agree with a third one should be equal, which suggests left-over marks.
     if one.third_disk_agrees_with_both(other) && is_verify_ruled_out {
         OutOfSyncCause::CancelledResync
     } else if is_one_sided {
@@ -315,9 +330,13 @@ impl<'a> HostReplica<'a> {
     fn rank_as_source(self, other: HostReplica<'_>, cause: OutOfSyncCause) -> [bool; 4] {
         let has_more_marks = self.out_of_sync_kib_with(other) > other.out_of_sync_kib_with(self);
         [
+            // It may have writes that the other lacks.
             cause == OutOfSyncCause::MissedWrites && has_more_marks,
+            // Its data has continued from that of the other.
             self.is_newer_than(other),
+            // Its data is in use, and cannot be overwritten.
             self.is_primary(),
+            // A resync copies the marked blocks, and it knows of more.
             has_more_marks,
         ]
     }

@@ -16,12 +16,14 @@ use crate::core::names::HostName;
 pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     let name = disk.name();
     let mut problems = Vec::new();
+    // Only drbd.conf tells a failed disk from one that is missing on purpose.
     if disk.configured.is_some() && disk.has_failed() {
+        // If no connected host can stand in for the failed disk, nothing else is reported.
         if let Some(problem) = only_disk_away_problem(disk) {
             return vec![problem];
         }
         let Some(link) = link_to_good_disk(disk) else {
-            return vec![without_good_disk(disk)];
+            return vec![no_good_disk_problem(disk)];
         };
         problems.push(Problem::LocalDiskFailed {
             resource: name.clone(),
@@ -71,15 +73,15 @@ fn connected_peer_problem(disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> Option<
     }
 }
 
-/// The problem of a failed disk that must not be replaced yet: no connected host has the data, and
-/// one with a disk is not connected. It also applies to a domU that is down.
+/// For a `disk` that has failed, the problem that it must not be replaced yet: no connected host
+/// has the data, and one with a disk is not connected. It also applies to a domU that is down.
 pub(super) fn only_disk_away_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let mut links = disk.links.iter();
-    let away = links.find(|link| !link.is_connected() && !link.is_diskless)?;
+    let disconnected = links.find(|link| !link.is_connected() && !link.is_diskless)?;
     if link_to_good_disk(disk).is_some() {
         return None;
     }
-    let peer = PeerName::of(away);
+    let peer = PeerName::of(disconnected);
     Some(Problem::OnlyDiskDisconnected(disk.name().clone(), peer))
 }
 
@@ -118,7 +120,7 @@ pub(super) fn unpromoted_target_problem(
 
 /// The problem of a domU that reaches no UpToDate disk. DRBD calls a connected disk UpToDate if it
 /// has what the guest has seen, so any other is older.
-fn without_good_disk(disk: &DiskOnHost<'_>) -> Problem {
+fn no_good_disk_problem(disk: &DiskOnHost<'_>) -> Problem {
     let name = disk.name().clone();
     let has_older_data = |link: &&DrbdLink<'_>| {
         let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
@@ -145,7 +147,7 @@ pub(super) fn blocked_io_problem(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Opti
     Some(Problem::IoSuspended(name, suspension.clone()))
 }
 
-/// The absent hosts of a disk without a quorum, which a failover would have to declare dead.
+/// The disconnected hosts of a disk without a quorum, which a failover would have to declare dead.
 /// `None`: no failover would be accepted, because one of them is up or has no name, the disk here
 /// is not UpToDate, or the resource is shared.
 fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<HostName>> {
@@ -155,21 +157,25 @@ fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<H
     let mut hosts = Vec::new();
     for link in disk.links.iter().filter(|link| !link.is_connected()) {
         let host = link.host()?;
-        let may_be_dead = match (domu.reach(host), domu.fleet) {
-            (AnswerStatus::Answered | AnswerStatus::ReachedBy(_), _) => false,
-            (AnswerStatus::Unanswered, Some(fleet)) => fleet.may_be_dead(host),
-            (AnswerStatus::NotAsked, Some(fleet)) => {
-                fleet.here.resource_connected_to(host).is_none()
-            }
-            // Without a fleet, nothing shows that the host is up.
-            (_, None) => true,
-        };
-        if !may_be_dead {
+        if shows_sign_of_life(domu, host) {
             return None;
         }
         hosts.push(host.clone());
     }
     Some(hosts)
+}
+
+/// Whether anything that is known shows that the host is up.
+fn shows_sign_of_life(domu: &Domu<'_>, host: &HostName) -> bool {
+    match (domu.reach(host), domu.fleet) {
+        (AnswerStatus::Answered | AnswerStatus::ReachedBy(_), _) => true,
+        // A host without an answer may still have responded, or be connected by DRBD.
+        (AnswerStatus::Unanswered, Some(fleet)) => !fleet.may_be_dead(host),
+        // Of a host that was not asked, only the connection of another resource can tell.
+        (AnswerStatus::NotAsked, Some(fleet)) => fleet.here.resource_connected_to(host).is_some(),
+        // Without a fleet, there is nothing else to go by.
+        (AnswerStatus::Unanswered | AnswerStatus::NotAsked, None) => false,
+    }
 }
 
 impl Domu<'_> {

@@ -20,7 +20,8 @@ pub struct DrbdLink<'a> {
     pub hosts: Vec<HostName>,
     /// The connection as the kernel shows it. `None`: only drbd.conf has it.
     pub peer: Option<&'a Peer>,
-    /// drbd.conf has a connection between the two. DRBD 9 allows replicas without one.
+    /// The kernel or drbd.conf has a connection between the two hosts. DRBD 9 allows replicas
+    /// without one.
     pub is_configured: bool,
     /// The peer has no disk on purpose. Such a tiebreaker need not be a Dom0.
     pub is_diskless: bool,
@@ -103,12 +104,17 @@ impl Inventory {
     /// The hosts among `hosts` that may have a replica of one of this host's resources, and to
     /// which no resource is connected.
     pub(crate) fn unconnected_among(&self, hosts: &[HostName]) -> Vec<HostName> {
-        let (connected, lost): (Vec<_>, Vec<_>) = self.links().partition(DrbdLink::is_connected);
+        let (connected, unconnected): (Vec<_>, Vec<_>) =
+            self.links().partition(DrbdLink::is_connected);
         let named_in_drbd_conf = self.drbd_peer_hosts();
         let mut found = hosts.to_vec();
+        // drbd.conf also has the resources that are not up, which have no links. A link also covers
+        // a host that drbd.conf does not name, as with `floating`.
         found.retain(|host| {
-            has_host(&named_in_drbd_conf, host) || lost.iter().any(|link| link.may_lead_to(host))
+            has_host(&named_in_drbd_conf, host)
+                || unconnected.iter().any(|link| link.may_lead_to(host))
         });
+        // A connection speaks for a host only if it is certain which host is at its other end.
         for connected_host in connected.iter().filter_map(DrbdLink::host) {
             found.retain(|host| !host.same_host(connected_host));
         }

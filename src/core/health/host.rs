@@ -48,6 +48,7 @@ pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
             msg!("others can read {} (mode {})", path, format!("{mode:04o}")),
             format!("chmod 600 {path}"),
         ),
+        // With `ReadError` the key exists and has no passphrase. Only its permissions are unknown.
         KeyState::Mode(_) | KeyState::ReadError => {
             return findings.push(Finding::ok(Subject::File("key"), "key", msg!("{}", path)));
         }
@@ -148,11 +149,13 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
         let what = msg!("this name leads to this host");
         return findings.push(Finding::fault(host, "name", Note::new(what, [getent])));
     }
+    // A peer answers with its name, which cannot be compared with an address.
     if !host.is_address() && !inventory.host.same_host(host) {
         let what = msg!("answers as {}", inventory.host);
         let advice = login::advice_for_network_alias(host, &inventory.host).unwrap_or(getent);
         findings.push(Finding::fault(host, "name", Note::new(what, [advice])));
     }
+    // `check` asks every peer for these facts, so one that sends none has not understood that.
     let Some(health) = inventory.health.as_deref() else {
         let what = msg!("has another version of xen-migrate");
         return findings.push(Finding::fault(
@@ -175,7 +178,8 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
     }
 }
 
-/// The finding for a peer that has not answered. Without a migration key that is only a warning.
+/// The finding for a peer that has not answered. Without a migration key that is only a warning:
+/// it says nothing about the peer, and [`check_key`] reports the fault.
 fn finding_for_no_answer(facts: &HostFacts<'_>, host: &HostName, no_answer: &NoAnswer) -> Finding {
     if matches!(facts.key.state, KeyState::Missing) {
         let setup = OwnCommand::Setup(host.as_str()).as_fix();

@@ -40,6 +40,11 @@ impl DiskExtent {
         within.dedup();
         DiskExtent { name, within }
     }
+
+    /// Whether one of the two extents lies within the other.
+    fn is_nested_with(&self, other: &DiskExtent) -> bool {
+        self.within.contains(&other.name) || other.within.contains(&self.name)
+    }
 }
 
 /// A domU that writes to a disk, or is about to.
@@ -87,17 +92,19 @@ impl DiskUser {
         None
     }
 
-    /// Whether two running domUs write to the same blocks by mistake. They may have the very same
-    /// disk in common only if it is not the first disk of both.
+    /// Whether two running domUs write to the same blocks by mistake, which `status` reports. This
+    /// is more lenient than [`Self::blocks_writing_to`], which prevents a second writer beforehand:
+    /// the very same disk is reported only if both domUs have it as their first disk.
     pub(crate) fn collides_with(&self, other: &DiskUser) -> bool {
         // A resource of their own that two domUs both use is reported as another problem.
         let are_own_resources = self.is_own_resource && other.is_own_resource;
-        // Each call tests the `is_first_disk` of its receiver alone, so that the same disk collides
-        // only if it is the first of both.
-        self.domu != other.domu
-            && !are_own_resources
-            && self.blocks_writing_to(&other.extent, false)
-            && other.blocks_writing_to(&self.extent, false)
+        if self.domu == other.domu || are_own_resources {
+            return false;
+        }
+        if self.extent.name == other.extent.name {
+            return self.is_first_disk && other.is_first_disk;
+        }
+        self.extent.is_nested_with(&other.extent)
     }
 
     /// Whether this use keeps another guest from writing to `other`. `is_first`: that is the other
@@ -108,6 +115,6 @@ impl DiskUser {
         if used.name == other.name {
             return self.is_first_disk || is_first;
         }
-        used.within.contains(&other.name) || other.within.contains(&used.name)
+        used.is_nested_with(other)
     }
 }

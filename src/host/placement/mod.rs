@@ -120,6 +120,7 @@ pub(crate) fn record_here(
     here: &DomuSnapshot,
     event: PlacementEvent<'_>,
 ) -> Result<(), Message> {
+    // This `Domu` knows no other host, so every write is for this one.
     for host_write in changes(&Domu::of(here), event).writes {
         save_here(system, &here.domu, &host_write.write)?;
     }
@@ -161,8 +162,9 @@ fn save_on_peer(
         PlacementWrite::Mark(mark) => LifecycleRequest::Mark(mark.clone()),
         PlacementWrite::TakeOver(takeover) => LifecycleRequest::TakeOver(takeover.clone()),
         PlacementWrite::EndTakeover => LifecycleRequest::EndTakeOver,
+        // The action that clears the entry of a cancelled migration also clears that of a visit.
         PlacementWrite::EndVisit(_) => return peer.act(&change.domu, &[Action::CancelIncoming]),
-        // Only the host that has those disks decides on them.
+        // Does not occur: a host decides on this write only for its own disks.
         PlacementWrite::AcceptLocalDisks => return Ok(()),
     };
     peer.request_lifecycle(&change.domu, &request)
@@ -188,8 +190,8 @@ pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
     domu_notes::marks(system)
 }
 
-/// Whether this host has taken the domU over, even if it seems to have left. This only reads a
-/// file, so it is cheap.
+/// Whether this host has saved a takeover of the domU. This only reads a file, so it is cheap.
+/// Unlike `HostState::taken_over`, it also counts a domU whose disks another host uses by now.
 pub(crate) fn has_takeover(system: &dyn System, domu: &DomuName) -> bool {
     domu_notes::takeover(system, domu).is_some()
 }
