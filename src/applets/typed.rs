@@ -42,7 +42,8 @@ fn migrate_args(applet: &Applet) -> Option<&MigrateArgs> {
     }
 }
 
-/// What a verb of `xen-migrate` wants, and the domUs that it names.
+/// What a verb of `xen-migrate` wants, and the domUs that it names. The intent decides which host
+/// is the right one: the one that runs the domU, or its home, which has the table entry.
 fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
     // `selected_domus([])` gives only the domUs that were named: `ALL` adds none.
     Some(match verb {
@@ -87,6 +88,8 @@ fn intent_of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec
     }
 }
 
+/// `None` for `failover ALL`, which names no domU, and for the processes that it starts for its
+/// domUs. Those have the hidden option `--only-up-to-date`, and nobody has typed them.
 fn intent_of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
     match &args.which {
         DomuArgument::Domu(domu) if !args.only_up_to_date => {

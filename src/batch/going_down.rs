@@ -21,10 +21,11 @@ use crate::{fleet, msg};
 /// Why this host must stay up although it is empty.
 #[derive(Default)]
 pub(super) struct ReasonsToStayUp {
+    /// The domUs that are certain enough to need this host: see [`Dependent::keeps_host_up`].
     pub dependents: Vec<Dependent>,
     /// Why DRBD could not be read. Other domUs may depend on this host then.
     read_errors: Vec<String>,
-    /// The domUs that may need this host. They only get a warning.
+    /// The domUs whose need is too uncertain to keep this host up. They only get a warning.
     possible_dependents: Vec<Dependent>,
 }
 
@@ -39,15 +40,16 @@ impl ReasonsToStayUp {
         }
     }
 
-    /// Whether waiting can end one of the reasons. It cannot end an uncertain one, which exists
-    /// only because this host has no migration key to ask a third host with.
+    /// Whether waiting can end one of the reasons. Some `dependents` count only because a third
+    /// host could not be asked, as without a migration key. Waiting does not change that.
     fn may_end_by_waiting(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
     }
 
-    /// Whether this result may replace the earlier one. It may not if DRBD could not be read, or if
-    /// a domU that needed this host is now only a possible dependent because its host is silent.
+    /// Whether this result may replace the earlier one. It may not if a dependent could be missing
+    /// from it just because less was seen: DRBD could not be read, or a domU that needed this host
+    /// is now only a possible dependent, because its host is silent.
     fn can_replace(&self, before: &ReasonsToStayUp) -> bool {
         let was_needed = |possible: &Dependent| {
             possible.certainty == Certainty::IfSilentHostIsUp
@@ -150,8 +152,8 @@ impl BatchRun<'_> {
             if context.sleep(INSPECTION_INTERVAL) == SleepEnd::Interrupted {
                 break;
             }
-            // Keep the earlier reasons if the inspection fails: that does not show that the domUs
-            // have stopped needing this host.
+            // Keep the earlier reasons if the inspection fails, or has seen less: neither shows
+            // that the domUs have stopped needing this host.
             match self
                 .inspect_here_again()
                 .and_then(|()| self.current_reasons_to_stay_up())
@@ -183,7 +185,7 @@ impl BatchRun<'_> {
     }
 
     /// Warns of running resyncs. No running domU needs this host for them, but until they end, the
-    /// data is on one disk fewer.
+    /// data is on one disk fewer. At a shutdown it is too late for the advice not to reboot.
     fn warn_of_resyncs(&self) {
         let replicas = self.here.drbd.replicas.iter();
         let resyncing = replicas.filter(|replica| is_resyncing(replica));
@@ -224,6 +226,7 @@ impl BatchRun<'_> {
             .dependents
             .iter()
             .any(|dependent| dependent.need == Dependency::Resync);
+        // `--wait` cannot be combined with `--shutdown`.
         if has_resync_dependent
             && self.request.retry_time().is_none()
             && !self.request.is_shutdown()

@@ -200,14 +200,15 @@ pub struct ConfigSummary {
     /// The resources that the domU only reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_only: Vec<ResourceName>,
-    /// The resources that it shares with other domUs, or may.
+    /// The shared resources below its disks, and those on which an absent disk may appear.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "shared")]
     pub shared_resources: Vec<ResourceName>,
     /// A disk that is not there, and may be on a shared resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_disk: Option<DiskSnapshot>,
-    /// A disk on a resource with two Primaries that only one of them can use.
+    /// A writable disk that only one host at a time can use, although a resource below it allows
+    /// two Primaries. It is not sent, so it is `None` in the inventory of a peer.
     #[serde(skip)]
     pub one_host_disk: Option<DiskSnapshot>,
     /// The other files that define it.
@@ -428,7 +429,11 @@ impl Inventory {
         hosts
     }
 
-    /// Merges another answer of the same host, about other domUs.
+    /// Merges another answer of the same host, about other domUs. `check` asks in several parts if
+    /// the names do not fit into one request.
+    ///
+    /// The fields that are not named below keep the value of the first answer. Most describe the
+    /// whole host, but some, such as `marks` and `busy_domus`, then cover only the first part.
     pub(crate) fn merged_with(mut self, more: Inventory) -> Inventory {
         self.state_entries.extend(more.state_entries);
         self.taken_over.extend(more.taken_over);

@@ -48,12 +48,15 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
     } else {
         OwnCommand::StartAsAtBoot(domu.name)
     };
+    // The host would refuse the start. Advice has only one condition, and here it is that the
+    // maintenance is over, whatever the reason why the domU is down.
     if domu.is_in_maintenance {
         return start.as_fix().after_maintenance();
     }
-    match domu.why {
-        WhyDown::Unexpected => start.as_fix(),
-        _ => start.as_fix_if(should_run),
+    if matches!(domu.why, WhyDown::Unexpected) {
+        start.as_fix()
+    } else {
+        start.as_fix_if(should_run)
     }
 }
 
@@ -91,7 +94,9 @@ impl DomuOnHost<'_> {
         }
         let why = match self.sent_to() {
             Some(host) if !self.drbd_shows_unused_on(host) => WhyDown::UnconfirmedEndOn(host),
+            // It has ended on the other host, and this one cannot tell why.
             Some(_) => WhyDown::MaybeOnPurpose,
+            // Only maybe, because this host may not have heard of a later `start`.
             None if self.is_kept_off() => WhyDown::MaybeOnPurpose,
             None => WhyDown::Unexpected,
         };
@@ -113,7 +118,9 @@ impl DomuOnHost<'_> {
         }
     }
 
-    /// Whether DRBD shows that a host does not use the domU's disks.
+    /// Whether DRBD shows that a host does not use the domU's disks. Without any disk it shows
+    /// nothing. Only the roles of exclusive disks tell where a domU is, so no other disk counts
+    /// against it: for a domU that is only on shared resources, this is always true.
     fn drbd_shows_unused_on(&self, host: &HostName) -> bool {
         let is_unused_there =
             |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);

@@ -246,11 +246,13 @@ fn recover_with_replicas(
     here: DomuSnapshot,
     scope: RecoveryScope,
 ) -> CommandResult {
+    // Only with three or more disks can DRBD show replicas as in order although they disagree.
     if !here.has_three_or_more_replicas() {
         return recover_in_session(session, here, scope);
     }
     let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
     let exit = recover_in_session(session, here, scope)?;
+    // A full repair may resync most of a disk, so it is not done on behalf of another command.
     let repair_scope = match scope {
         RecoveryScope::Migration => RepairScope::Generations,
         RecoveryScope::Everything => RepairScope::Everything,
@@ -268,6 +270,9 @@ fn recover_in_session(
     let now = Moment::from(context.system.now());
     let entry = here.state_entry.as_ref();
     hosts::refuse_if_disks_are_taken(context, &here)?;
+
+    // Find the peer. The other hosts may show that nothing is wrong but the host that the state
+    // entry names.
     let others = hosts::inspect_replicas_unless_migrating(context, &here);
     let domu_on_hosts = Domu::from_snapshots(&here, &others);
     if let Some(correction) = domu_on_hosts.state_entry_correction() {
@@ -276,11 +281,17 @@ fn recover_in_session(
     let Some(peer) = domu_on_hosts.recovery_peer() else {
         return recover_without_peer(&mut session, &here, scope);
     };
+
+    // A lost peer cannot take part, so the migration is ended without it.
     match lost_peer::end_migration(&mut session, &here, scope)? {
         Some(PeerLoss::Dead) => return Ok(Exit::Done),
         Some(PeerLoss::Retired) => return recover_after_retirement(session, scope),
-        None => session.connect_peer(&peer),
+        None => {}
     }
+
+    // Work with the peer. The source settles at once. Any other host first checks whether the peer
+    // has to do it, and whether there is anything to settle.
+    session.connect_peer(&peer);
     let is_source = entry.is_some_and(|entry| entry.state == MigrationState::Leaving);
     if !is_source && let Some(exit) = recover_unless_source(&mut session, &here, &peer, scope)? {
         return Ok(exit);
@@ -339,59 +350,87 @@ fn recover_unless_source(
     peer: &HostName,
     scope: RecoveryScope,
 ) -> CommandResult<Option<Exit>> {
-    let (context, domu, us) = (session.context, &here.domu, &here.host);
-    let there = match session.inspect_peer().transpose() {
-        Ok(there) => there,
-        Err(error) if is_in_order(here, None) && here.running_domain().is_some() => {
-            return Ok(Some(report_uninspected_peer(context, here, peer, &error)));
+    match session.inspect_peer() {
+        Some(Ok(there)) => recover_with_inspected_peer(session, here, &there, peer, scope),
+        Some(Err(error)) if is_in_order(here, None) && here.running_domain().is_some() => {
+            let exit = report_uninspected_peer(session.context, here, peer, &error);
+            Ok(Some(exit))
         }
-        Err(_) => return Ok(None),
-    };
-    if let Some(there) = &there {
-        if let Some(holder) = &there.locked_by
-            && !holder.waits_for_peer()
-        {
-            return Err(session::locked_failure(domu, holder));
-        }
-        // A cap that is left on the peer can only be lifted there, and the peer does that only for
-        // the host that its state entry names.
-        let has_come_from_here = there
-            .state_entry
-            .as_ref()
-            .is_some_and(|entry| entry.host.same_host(us));
-        if must_peer_recover(there, here) || (there.has_migration_cap() && has_come_from_here) {
-            return recover_on_source(session, peer).map(Some);
-        }
-        // This host only forwarded the domU, for a home that is retired, and the peer no longer has
-        // it as a visitor. The entry here is obsolete. It is removed, and the recovery begins
-        // again.
-        if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
-            let clear = Step::here(Action::RemoveStateEntry);
-            session.execute(peer, &[clear]).map_err(failed)?;
-            let here = session.inspect_here()?;
-            return recover_unless_source(session, &here, peer, scope);
-        }
-        // Disconnected replicas are reconnected, at most once, and then the recovery begins again.
-        // That is not done after an unfinished migration, whose options have to be restored first.
-        let is_unfinished = here
-            .state_entry
-            .as_ref()
-            .is_some_and(StateEntry::is_unfinished);
-        if scope == RecoveryScope::Everything
-            && !is_unfinished
-            && !session.may_have_changed.get()
-            && !split_brain::standalone_problems(here, Some(there)).is_empty()
-            && reconnect::try_reconnect(session)?
-        {
-            let here = session.inspect_here()?;
-            return recover_unless_source(session, &here, peer, scope);
-        }
-        if reverse::has_ended_away(here, there) {
-            return Ok(Some(report_not_running_on_peer(context, here, there)));
-        }
+        // The domU does not run here, or something is left. Settling also works without the peer's
+        // answer, and reports what stays undecided.
+        Some(Err(_)) => Ok(None),
+        // Without a migration key the peer cannot be asked, so only this host counts.
+        None => end_if_in_order(session, here, None),
     }
-    if is_in_order(here, there.as_ref()) {
-        nothing_to_recover(session, here, there.as_ref()).map(Some)
+}
+
+/// The rest of [`recover_unless_source`], once the peer has answered.
+fn recover_with_inspected_peer(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    peer: &HostName,
+    scope: RecoveryScope,
+) -> CommandResult<Option<Exit>> {
+    // A command on the peer is working on the domU. A `reverse` or `recover` is no obstacle: it
+    // holds its lock while it waits for another host, and may have asked for this recovery.
+    if let Some(holder) = &there.locked_by
+        && !holder.waits_for_peer()
+    {
+        return Err(session::locked_failure(&here.domu, holder));
+    }
+
+    // A cap that is left on the peer can only be lifted there, and the peer does that only for the
+    // host that its state entry names.
+    let has_come_from_here = there
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.host.same_host(&here.host));
+    if must_peer_recover(there, here) || (there.has_migration_cap() && has_come_from_here) {
+        return recover_on_source(session, peer).map(Some);
+    }
+
+    // This host only forwarded the domU, for a home that is retired, and the peer no longer has it
+    // as a visitor. The entry here is obsolete. It is removed, and the recovery begins again.
+    if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
+        let clear = Step::here(Action::RemoveStateEntry);
+        session.execute(peer, &[clear]).map_err(failed)?;
+        let here = session.inspect_here()?;
+        return recover_unless_source(session, &here, peer, scope);
+    }
+
+    // Disconnected replicas are reconnected, and then the recovery begins again. That is not done
+    // after an unfinished migration, whose options have to be restored first. An attempt sets
+    // `may_have_changed`, so there is no second one.
+    let is_unfinished = here
+        .state_entry
+        .as_ref()
+        .is_some_and(StateEntry::is_unfinished);
+    if scope == RecoveryScope::Everything
+        && !is_unfinished
+        && !session.may_have_changed.get()
+        && !split_brain::standalone_problems(here, Some(there)).is_empty()
+        && reconnect::try_reconnect(session)?
+    {
+        let here = session.inspect_here()?;
+        return recover_unless_source(session, &here, peer, scope);
+    }
+
+    if reverse::has_ended_away(here, there) {
+        let exit = report_not_running_on_peer(session.context, here, there);
+        return Ok(Some(exit));
+    }
+    end_if_in_order(session, here, Some(there))
+}
+
+/// Ends the recovery if the domU is in order. `None`: a migration has to be settled.
+fn end_if_in_order(
+    session: &Session<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> CommandResult<Option<Exit>> {
+    if is_in_order(here, there) {
+        nothing_to_recover(session, here, there).map(Some)
     } else {
         Ok(None)
     }
@@ -461,7 +500,7 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
 }
 
 /// Whether the domU was started there while `host` was dead, and the state file there still waits
-/// for `host` to clean up its side.
+/// for `host` to clean up its side. [`MigrationState::Here`] is the state for that wait.
 fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
     let waits =
         |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
@@ -469,34 +508,51 @@ fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
 }
 
 /// Whether the domU is where the state file here says, and nothing is left of a migration.
+/// Without a snapshot of the peer, only this host is judged.
 fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
-    let entry_is_true = here
-        .state_entry
-        .as_ref()
-        .is_none_or(|entry| match entry.state {
-            _ if !entry.resources_to_restore.is_empty() => false,
-            MigrationState::Away | MigrationState::Passed => {
-                here.domains.is_empty()
-                    && there.is_none_or(|there| there.running_domain().is_some())
-            }
-            MigrationState::Visiting => here.running_domain().is_some(),
-            _ => false,
-        });
-    // A plain domain has the domU's own name, not one that a migration gives.
-    let is_plain = |domain: &DomainSnapshot| domain.name_kind == DomainNameKind::Plain;
-    let is_migrating_with_us =
-        |entry: &StateEntry| entry.state.is_in_flight() && entry.host.same_host(&here.host);
+    is_state_entry_settled(here, there)
+        && here.domains.iter().all(has_own_name)
+        && there.is_none_or(|there| is_peer_clean(here, there))
+}
+
+/// Whether the state entry here, if there is one, leaves nothing to do and says where the domU is.
+fn is_state_entry_settled(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
+    let Some(entry) = &here.state_entry else {
+        return true;
+    };
+    if !entry.resources_to_restore.is_empty() {
+        return false;
+    }
+    match entry.state {
+        MigrationState::Away | MigrationState::Passed => {
+            here.domains.is_empty() && there.is_none_or(|there| there.running_domain().is_some())
+        }
+        MigrationState::Visiting => here.running_domain().is_some(),
+        // The migration is in flight.
+        MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => false,
+        // The domU is here, but a cleanup is pending.
+        MigrationState::Here => false,
+    }
+}
+
+/// Whether the peer has nothing left of a migration with this host.
+fn is_peer_clean(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
-    let peer_is_clean = |there: &DomuSnapshot| {
-        let is_on_both = here.domains.iter().any(is_plain) && there.domains.iter().any(is_plain);
-        let has_leftover_there =
-            here.running_domain().is_some() && !there.domains.iter().all(is_plain);
-        !is_on_both
-            && !has_leftover_there
-            && !there.state_entry.as_ref().is_some_and(is_migrating_with_us)
-    };
-    entry_is_true && here.domains.iter().all(is_plain) && there.is_none_or(peer_is_clean)
+    let is_on_both =
+        here.domains.iter().any(has_own_name) && there.domains.iter().any(has_own_name);
+    let has_leftover_there =
+        here.running_domain().is_some() && !there.domains.iter().all(has_own_name);
+    let is_migrating_with_us = there
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.state.is_in_flight() && entry.host.same_host(&here.host));
+    !is_on_both && !has_leftover_there && !is_migrating_with_us
+}
+
+/// Whether the domain has the domU's own name, and not one that a migration gives.
+fn has_own_name(domain: &DomainSnapshot) -> bool {
+    domain.name_kind == DomainNameKind::Plain
 }
 
 /// The message for a domU that is stopped and has nothing to recover.
@@ -542,6 +598,8 @@ fn nothing_to_recover(
             .print_with_advice(To::Err, &text, &[advice], 2);
         exit = Exit::Failed;
     }
+    // "Nothing to recover" would be wrong if replicas disagree. `recover_with_replicas` deals with
+    // those afterwards.
     if exit == Exit::Done && !replicas::disagree(context.system, here) {
         context.out(match sole_paused_domain(here, there) {
             Some((snapshot, domain_snapshot)) => {
@@ -582,6 +640,7 @@ fn sole_paused_domain<'a>(
         return None;
     };
     let state = &domain_snapshot.domain.state;
+    // While a replica is not connected, the domU may run on a host that is not seen from here.
     let is_connected = here
         .all_replicas()
         .all(|resource| resource.replica.is_connected());
@@ -618,8 +677,9 @@ fn recover_on_source(session: &mut Session<'_>, source: &HostName) -> CommandRes
     Ok(exit)
 }
 
-/// Whether the domU had come home before this host lost its power. The source has closed the
-/// migration, and does not have the domU as a visitor any more.
+/// Whether the entry `away` here is obsolete: the domU had come home, but this host lost its power
+/// before it recorded that. The domU is then down on both hosts, and the source, which has closed
+/// the migration, does not have it as a visitor any more.
 fn has_ended_at_home(session: &Session<'_>, here: &DomuSnapshot) -> bool {
     let is_away =
         |entry: &StateEntry| entry.state == MigrationState::Away && !entry.is_unfinished();
