@@ -80,6 +80,9 @@ pub(crate) fn relay_frames_between(
 }
 
 /// Starts xl, and copies the memory stream to it and its answers back until it has ended.
+///
+/// `memory = None` closes xl's standard input, after which xl ends by itself. That happens when the
+/// stream ends, the gate refuses, the source goes silent, or a signal cancels the migration.
 fn relay(
     real: &RealSystem,
     call: &Call,
@@ -120,9 +123,8 @@ fn relay(
         }
         if has_memory
             && let Some(stream) = &mut memory
-            && stream.copy(gate).is_none()
+            && stream.copy(gate) == Flow::Stop
         {
-            // This closes xl's standard input.
             memory = None;
         }
         if has_memory || has_answer {
@@ -227,7 +229,8 @@ enum PipeRoom {
 enum StreamProgress {
     /// The memory is being copied. A stream of an unknown format stays in this state.
     Copying,
-    /// Only the last byte is missing.
+    /// Only the last byte is missing. xl attaches the disks once it has that byte, so it is held
+    /// back until the gate has been asked, which may have to promote them first.
     LastByte,
     /// Next comes the permission to run the domU here.
     Complete,
@@ -258,11 +261,12 @@ impl MemoryStream {
     }
 
     /// Moves the next part of the stream, once the descriptor of [`MemoryStream::poll_target`] is
-    /// ready. Returns `Some(())` if the stream goes on, and `None` if it ends here.
-    fn copy(&mut self, gate: &mut Gate<'_>) -> Option<()> {
+    /// ready. Returns [`Flow::Stop`] if the stream ends here.
+    fn copy(&mut self, gate: &mut Gate<'_>) -> Flow {
+        // What was ready is the pipe to xl. The source is polled again before it is read.
         if self.room == PipeRoom::Awaited {
             self.room = PipeRoom::Available;
-            return Some(());
+            return Flow::Continue;
         }
         let mut buffer = [0; 4096];
         let mut max_length = buffer.len();
@@ -273,45 +277,46 @@ impl MemoryStream {
             max_length = max_length.min(count);
             let flags = SpliceFlags::MOVE | SpliceFlags::NONBLOCK;
             match splice(&self.from, None, &self.xl, None, count, flags) {
-                Ok(0) => return None,
+                Ok(0) => return Flow::Stop,
                 Ok(count) => {
                     self.room = PipeRoom::Unknown;
                     self.parser.skip(count as u64);
                     self.bytes_to_xl += count as u64;
-                    return Some(());
+                    return Flow::Continue;
                 }
-                Err(Errno::INTR) => return Some(()),
+                Err(Errno::INTR) => return Flow::Continue,
                 // There is something to move, so the pipe to xl is full.
                 Err(Errno::AGAIN) => {
                     self.room = PipeRoom::Awaited;
-                    return Some(());
+                    return Flow::Continue;
                 }
                 // The kernel cannot splice from this kind of input, so the bytes are copied below.
                 Err(Errno::INVAL) => {}
-                Err(_) => return None,
+                Err(_) => return Flow::Stop,
             }
         }
         // Anything else is read and then written, once the pipe to xl is known to have room.
         if self.room == PipeRoom::Unknown {
             self.room = PipeRoom::Awaited;
-            return Some(());
+            return Flow::Continue;
         }
         self.room = PipeRoom::Unknown;
         match self.from.read(&mut buffer[..max_length]) {
             Ok(count @ 1..) => self.copy_bytes(&buffer[..count], gate),
-            Err(why) if why.kind() == io::ErrorKind::Interrupted => Some(()),
-            Ok(0) | Err(_) => None,
+            Err(why) if why.kind() == io::ErrorKind::Interrupted => Flow::Continue,
+            Ok(0) | Err(_) => Flow::Stop,
         }
     }
 
-    /// Writes bytes to xl, and asks the gate at each stage that they reach. `None`: the gate has
-    /// said stop, or the write has failed.
-    fn copy_bytes(&mut self, mut rest: &[u8], gate: &mut Gate<'_>) -> Option<()> {
-        let mut may_go_on = |stage| (gate(stage) == Flow::Continue).then_some(());
+    /// Writes bytes to xl, and asks the gate at each stage that they reach. Returns [`Flow::Stop`]
+    /// if the gate has said so, or the write has failed.
+    fn copy_bytes(&mut self, mut rest: &[u8], gate: &mut Gate<'_>) -> Flow {
         while !rest.is_empty() {
             if self.progress == StreamProgress::Complete {
                 self.progress = StreamProgress::Permitted;
-                may_go_on(StreamStage::PermissionToRun)?;
+                if gate(StreamStage::PermissionToRun) == Flow::Stop {
+                    return Flow::Stop;
+                }
             }
             // The parser takes the bytes up to the next point at which the gate has to be asked.
             let (length, mark) = match self.progress {
@@ -319,12 +324,20 @@ impl MemoryStream {
                 _ => self.parser.feed(rest),
             };
             let (part, later) = rest.split_at(length);
-            self.xl.write_all(part).ok()?;
+            if self.xl.write_all(part).is_err() {
+                return Flow::Stop;
+            }
             self.bytes_to_xl += length as u64;
             match mark {
-                Some(StreamMark::UnknownFormat) => may_go_on(StreamStage::UnknownFormat)?,
+                Some(StreamMark::UnknownFormat) => {
+                    if gate(StreamStage::UnknownFormat) == Flow::Stop {
+                        return Flow::Stop;
+                    }
+                }
                 Some(StreamMark::Complete) => {
-                    may_go_on(StreamStage::MemoryComplete)?;
+                    if gate(StreamStage::MemoryComplete) == Flow::Stop {
+                        return Flow::Stop;
+                    }
                     self.progress = StreamProgress::LastByte;
                 }
                 None if self.progress == StreamProgress::LastByte => {
@@ -334,7 +347,7 @@ impl MemoryStream {
             }
             rest = later;
         }
-        Some(())
+        Flow::Continue
     }
 }
 

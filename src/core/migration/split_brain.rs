@@ -45,7 +45,7 @@ fn advice_on(host: &str, advice: Advice) -> Advice {
     }
 }
 
-/// The replica's connections to that host.
+/// The replica's connections to that host, or all of them if none is known to lead there.
 fn peers_towards<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Vec<&'a Peer> {
     let links = resource.links_towards(host);
     links.iter().filter_map(|link| link.peer).collect()
@@ -104,8 +104,9 @@ pub(crate) fn standalone_problems(
         } else if resource.replica.peers.len() > 1 {
             // There is no other end, and it is unknown to which of the peers the domU migrates.
             found.extend(standalone_replica_problem(resource, &here.host));
-        } else if is_standalone(resource, &here.host) {
-            // No connection leads to this host itself, so that has tested the only one there is.
+        } else if let [only_peer] = &resource.replica.peers[..]
+            && only_peer.connection == Connection::StandAlone
+        {
             found.push(split_between_two(
                 resource,
                 here,
@@ -277,22 +278,14 @@ impl<'a> SplitOfTwo<'a> {
     }
 
     /// The end that loses nothing when it gets the data of the other, and a sentence that says why.
+    /// An end that has the domU is never proposed, because a discard would destroy its domain.
     fn loser_without_changes(&self) -> Option<(&'a DomuSnapshot, Message)> {
         let (name, here) = (&self.resource.replica.resource, self.here);
-        let stayed_suspended = self
-            .migration
-            .is_some_and(|migration| migration.was_suspended && !migration.has_tried_resume);
-        let source_wrote_nothing = self.is_certain
-            && self.with_domain.len() == 1
-            && stayed_suspended
-            && self
-                .there
-                .is_some_and(|there| target_had_all_writes(name, here, there));
         for &end in &self.without_domain {
             let Some(other) = self.ends.iter().find(|other| other.host != end.host) else {
                 continue;
             };
-            if source_wrote_nothing && end.host == here.host {
+            if end.host == here.host && self.has_target_all_data_of_source() {
                 let why = msg!(
                     "No data will be lost: {} was suspended on {} all the time.",
                     here.domu,
@@ -311,6 +304,20 @@ impl<'a> SplitOfTwo<'a> {
         None
     }
 
+    /// Whether the course of the migration shows that the source of a certain split brain has no
+    /// changes of its own: the target got all writes, and the guest stayed suspended on the source.
+    fn has_target_all_data_of_source(&self) -> bool {
+        let (Some(migration), Some(there)) = (self.migration, self.there) else {
+            return false;
+        };
+        let has_one_domain = self.with_domain.len() == 1;
+        let stayed_suspended = migration.was_suspended && !migration.has_tried_resume;
+        self.is_certain
+            && has_one_domain
+            && stayed_suspended
+            && target_had_all_writes(&self.resource.replica.resource, self.here, there)
+    }
+
     /// Adds the commands that discard on `loser`, which has no changes to lose. `commands` has the
     /// plain connect so far.
     fn add_harmless_discard(
@@ -322,7 +329,8 @@ impl<'a> SplitOfTwo<'a> {
     ) {
         let name = &self.resource.replica.resource;
         // If a plain connect could overwrite the other side, it is left out, and the discard is
-        // advised at once.
+        // advised at once. If the danger is an `after-sb` policy, `commands` has the advice to
+        // remove that in place of the connect, and is kept.
         let could_overwrite_keeper = self
             .refusal
             .as_ref()
@@ -381,7 +389,8 @@ impl<'a> SplitOfTwo<'a> {
             commands.push(Advice::If(keep, unpause).on(&keeper.host));
         }
         commands.extend(discard_on(&[*loser], &self.ends, name, discard, destroyed));
-        if !has_never_run(loser) {
+        // The opposite choice is offered too, unless the loser's domain has written nothing.
+        if !has_unused_migration_domain(loser) {
             commands.push(advice_to_keep_other_data(loser, keeper));
         }
     }
@@ -390,10 +399,12 @@ impl<'a> SplitOfTwo<'a> {
     fn advice_to_recover(&self) -> Vec<Advice> {
         let (resource, domu) = (self.resource, &self.here.domu);
         let mut commands = Vec::new();
+        // A discard connects only the keeper, which leaves the third host disconnected.
         if has_third_disk(resource) {
             let is_over = msg!("the resync is over");
             commands.push(Advice::recover(domu).when(is_over));
         }
+        // The other host could not be inspected from here, but `recover` can be run on it.
         if self.there.is_none()
             && let Some(peer) = resource.replica.peers.first()
             && let Some(other_host) = DrbdLink::of(peer, Some(&resource.configured)).host()
@@ -461,6 +472,8 @@ fn connect_both(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
         if resource.is_temporarily_dual_primary() {
             // DRBD does not connect if only one of the hosts still has the options of a migration.
             let mut adjust = Advice::Fix(format!("drbdadm adjust {name}"));
+            // `adjust` also connects, so this end needs no `connect`. The caller guards only the
+            // connection between the two ends, so one to a StandAlone third is guarded here.
             if other.is_some_and(|other| !resource.standalone_thirds(&other.host).is_empty()) {
                 adjust = connect::guard_adjust_advice(
                     adjust,
@@ -475,6 +488,7 @@ fn connect_both(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
             connects.push(Advice::Fix(connect).on(&end.host));
         }
     }
+    // The options must agree before the other end connects.
     [adjusts, connects].concat()
 }
 
@@ -503,7 +517,7 @@ fn warning_about_other_domus(name: &ResourceName) -> Advice {
 }
 
 /// The split brain of a resource as a shared one, if one of these hosts knows of domUs with volumes
-/// on it.
+/// on it. It needs other advice: a discard would also lose the data of those domUs.
 fn as_shared_split(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<ResourceProblem> {
     let knows_guests = |end: &&DomuSnapshot| end.guests_while_disconnected.contains_key(name);
     if !ends.iter().any(knows_guests) {
@@ -522,6 +536,7 @@ fn discard_on_thirds(
     let to_keeper = resource.links_towards(keeper);
     let mut commands = Vec::new();
     for link in resource.links() {
+        // Only DRBD 9, which names its connections, can have a third host.
         if link.has_connection_name() && !link.is_diskless && !to_keeper.contains(&link) {
             let loser =
                 LinkEnd::far_end_of(&resource.replica.resource, &link).with_policies_of(resource);
@@ -581,7 +596,7 @@ fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuS
 }
 
 /// Whether `end` has a domain that a migration has left behind, and that has written nothing.
-fn has_never_run(end: &DomuSnapshot) -> bool {
+fn has_unused_migration_domain(end: &DomuSnapshot) -> bool {
     let entry = end.state_entry.as_ref();
     let mut domains = end.domains.iter();
     domains
@@ -700,6 +715,7 @@ pub(super) fn discard_commands(
         format!("drbdadm secondary {name}"),
         discard,
     ];
+    // `disconnect` has cut off the tiebreakers too. They have no data, so they can connect at once.
     for tiebreaker in resource.links().iter().filter(|link| link.is_diskless) {
         commands.push(connect_command(resource, &tiebreaker.display_name()));
     }

@@ -4,7 +4,8 @@
 //! The gate asks [`proof`] about one resource at a time. A *link* is the connection of that
 //! resource to one peer, and the peer is *absent* if the link is not connected. With three or more
 //! disks, an absent peer may have caught up through another host. So every connected host with a
-//! disk is a *witness*, whose snapshot must confirm what this host sees.
+//! disk must confirm, in its snapshot, what this host sees. In this file, such a host is called a
+//! *witness*.
 
 use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
 use crate::core::fleet::{DrbdLink, links};
@@ -33,7 +34,12 @@ pub(super) fn proof(
     if facts.cause.is_for_cluster() || absent.is_empty() {
         return None;
     }
-    if !absent.iter().all(is_waiting_for_peer) || !connected.iter().all(DrbdLink::is_secondary) {
+    // A link that is down in another way, such as StandAlone, may hide a split brain.
+    if !absent.iter().all(is_waiting_for_peer) {
+        return None;
+    }
+    // A connected peer that is not Secondary may be running the domU.
+    if !connected.iter().all(DrbdLink::is_secondary) {
         return None;
     }
     // Absent hosts without a disk need no proof. They cannot write while they are cut off from all
@@ -42,10 +48,14 @@ pub(super) fn proof(
     if are_declared_dead(facts, name, &all_links) {
         return Some(Proof::DeclaredDeadEarlier);
     }
-    // Otherwise every absent disk must be Outdated, as seen from here and from each connected host
-    // with a disk. There must be at least one such host.
+    // Otherwise every absent disk must be Outdated, as seen from here and from each witness.
     let witnesses: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
-    if witnesses.is_empty() || file.lacks_quorum(replica) {
+    // What this host alone has noted is not enough (see `Proof::OutdatedPeers`).
+    if witnesses.is_empty() {
+        return None;
+    }
+    // Without the quorum that drbd.conf asks for, the guest could not write.
+    if file.lacks_quorum(replica) {
         return None;
     }
     let is_outdated_everywhere = |link: &DrbdLink<'_>| {
@@ -92,6 +102,7 @@ fn is_disconnected_for_move(
     if !facts.cause.is_cold_move() {
         return false;
     }
+    // The entry of the move names its other end.
     let Some(entry) = facts.state_entry else {
         return false;
     };

@@ -18,6 +18,8 @@ use crate::msg;
 /// hold its data, or this kind of start may use them.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_local())?;
+    // The disks here hold its data if this is its home, if it has migrated here, or if a failover
+    // has started it on them before.
     if facts.placement.has_local_data() {
         return None;
     }
@@ -28,8 +30,9 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         StartCause::Boot | StartCause::DaemonRetry | StartCause::Operator => {
             objection_away_from_home(facts, what)
         }
+        // With `--ignore disks` in its entry, the operator has said that the hosts share the disk.
         StartCause::FailoverOfHost if facts.placement.may_fail_over_onto_local_disks() => None,
-        // `failover ALL` leaves the decision to the operator, who can fail the domU over by name.
+        // Otherwise `failover ALL` leaves it to the operator, who can fail the domU over by name.
         StartCause::FailoverOfHost => {
             let advice =
                 OwnCommand::failover(domu).as_fix_if(msg!("that disk is good enough here"));
@@ -80,9 +83,19 @@ fn objection_away_from_home(facts: &StartFacts<'_>, what: Message) -> Option<Not
         let what = msg!("{}, and its home may be {}", what, host);
         return Some(Note::new(what, [add_entry]));
     }
-    let is_standby =
-        matches!(facts.placement.home, Home::On(_) | Home::Unnamed) && facts.answers.were_asked;
-    is_standby.then(|| Note::new(msg!("{}, and this is not its home", what), [add_entry]))
+    // The gate decides once before the other hosts are asked, and again with their answers. The
+    // objection waits for those, because the home may answer with `--ignore disks`.
+    if !facts.answers.were_asked {
+        return None;
+    }
+    match facts.placement.home {
+        // The files show that the home is another host, with or without its name.
+        Home::On(_) | Home::Unnamed => {
+            let what = msg!("{}, and this is not its home", what);
+            Some(Note::new(what, [add_entry]))
+        }
+        Home::Here | Home::Unknown => None,
+    }
 }
 
 /// The warnings for a failover by name, which starts the domU all the same.

@@ -3,8 +3,8 @@
 //!
 //! Such a disk is, for example, a logical volume or a file. Its *stack* is what lies between it and
 //! DRBD. `here` is the source, and `there` the target, if it could be inspected. Each check adds
-//! *objections* to the migration. `--ignore` can overrule one only if its [`Check`] is among
-//! `Check::IGNORABLE`, and the objection is not marked as unignorable.
+//! *objections* to the migration. Of the kinds used here, `--ignore` can overrule only those of
+//! [`Check::Disks`], unless they are marked as unignorable.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -37,11 +37,14 @@ impl<'a> Checks<'a> {
         let are_resources_ready = self.objections.len() == objections_before;
         for disk in here.disks.iter().filter(|disk| !disk.cdrom) {
             match (disk.kind(), &disk.stack) {
+                // A disk that names a DRBD device has a stack only if that resource is shared.
                 (DiskKind::OwnResource(_) | DiskKind::Shared(_), Some(stack))
                     if are_resources_ready =>
                 {
                     self.check_same_disk(disk, stack);
                 }
+                // Either a resource has an objection already, or this is a plain DRBD disk, which
+                // `replicas` checks.
                 (DiskKind::OwnResource(_) | DiskKind::Shared(_), _) => {}
                 // The remaining kinds are a problem only if the guest writes to them.
                 _ if !disk.writable => {}
@@ -98,6 +101,8 @@ impl<'a> Checks<'a> {
                 .unwrap_or_else(advice_to_restore_link);
             return self.add_objection(Check::Drbd, note.what, advice);
         }
+        // `peer_towards` takes a resource's only peer for the target, whatever its name. So
+        // drbd.conf is asked as well.
         let Some(peer) = resource
             .peer_towards(to)
             .filter(|_| !lacks_target(resource, self))
@@ -164,6 +169,7 @@ impl<'a> Checks<'a> {
         // The target's mapping of the volume is wrong, or could not be checked.
         if let Some(fault) = &on_target.mapping_fault {
             let what = msg!("{}: {}", to, fault.describe(path));
+            // Only a mapping that could not be checked can be ignored, with `--ignore disks`.
             let check = if fault.is_certain() {
                 Check::Files
             } else {
@@ -251,12 +257,14 @@ impl<'a> Checks<'a> {
     ) {
         let objection = Objection::new(Check::Disks, disk.why_local(), own_resource_advice());
         let may_be_exported = match self.disk_there(disk) {
+            // The state of a pool is in one host's memory, however the target reaches the disk.
             _ if *why == ExclusiveReason::LvmPool => false,
             Some(on_target) => {
                 let is_same_volume_without_drbd =
                     on_target.stack.is_none() && on_target.is_volume_of(stack);
                 on_target.is_on_network || is_same_volume_without_drbd
             }
+            // A target that is unable to describe its disks gets the benefit of the doubt.
             None => !self.can_target_show_disks(),
         };
         self.objections.push(if may_be_exported {
@@ -287,6 +295,7 @@ impl<'a> Checks<'a> {
         let is_missing = details.is_some_and(|details| details.files.get(path) == Some(&false));
         let objection = Objection::new(Check::Disks, disk.why_local(), advice.clone());
         self.objections.push(objection);
+        // `--ignore disks` overrules that objection, but must not let a missing disk pass.
         if is_missing {
             self.add_objection(Check::Files, msg!("{} has no {}", to, path), advice);
         }
@@ -296,37 +305,32 @@ impl<'a> Checks<'a> {
         disk_at(self.there?, disk)
     }
 
-    /// Checks that the hosts can guard the handover of a domU on a shared resource. In a live
-    /// migration, both ends of the memory stream must check after the guest's suspend that the
-    /// resource is still connected. That needs a migration key, `xl` of Xen 4.6 or later, and the
-    /// transport of xen-drbd.
+    /// Checks that the hosts can guard the handover of a domU on a shared resource.
     fn check_handover_can_be_guarded(&mut self) {
-        let here = self.here;
+        // If the target was not inspected, the shared disks have an objection already.
         let Some(there) = self.there else {
             return;
         };
-        if here.running_domain().is_none() {
+        // A domU that is not running has no handover.
+        if self.here.running_domain().is_none() {
             return;
         }
-        let is_cold = self.migration.transfer == Transfer::Cold;
-        // In a live migration only the source needs a key. In a cold move both do, because each end
-        // asks the other before it starts the domU.
-        let needs_key = if is_cold { &[here, there][..] } else { &[here] };
-        if let Some(end) = needs_key.iter().find(|end| end.capabilities().is_keyless()) {
-            let other = if end.host == here.host { there } else { here };
-            let what = msg!("{} has no migration key", end.host);
-            let setup = OwnCommand::Setup(other.host.as_str())
-                .as_fix()
-                .on(&end.host);
-            if !is_cold {
-                self.add_objection(Check::Disks, what, setup);
-            } else if start_needs_all_sharing_hosts(here.disks.iter().as_slice()) {
-                self.add_objection(Check::Host, what, setup);
-            }
-        } else if !is_cold
-            && (here.toolstack == Toolstack::Xm
-                || self.migration.own_transport
-                || is_older_xen(&here.xen_version, "4.6"))
+        match self.migration.transfer {
+            Transfer::Live => self.check_live_handover(there),
+            Transfer::Cold => self.check_cold_handover(there),
+        }
+    }
+
+    /// Both ends of the memory stream must check after the guest's suspend that the resource is
+    /// still connected. That needs a migration key on the source, `xl` of Xen 4.6 or later, and the
+    /// transport of xen-drbd. With `--ignore disks` the operator takes the risk of doing without.
+    fn check_live_handover(&mut self, there: &DomuSnapshot) {
+        let here = self.here;
+        if let Some((what, setup)) = missing_key_problem(here, there) {
+            self.add_objection(Check::Disks, what, setup);
+        } else if here.toolstack == Toolstack::Xm
+            || self.migration.own_transport
+            || is_older_xen(&here.xen_version, "4.6")
         {
             self.add_objection(
                 Check::Disks,
@@ -335,6 +339,29 @@ impl<'a> Checks<'a> {
             );
         }
     }
+
+    /// Either end may have to start the domU: the target, or the source after a failure. If that
+    /// start has to ask the other hosts, both need a migration key. That cannot be ignored, because
+    /// the start would be refused.
+    fn check_cold_handover(&mut self, there: &DomuSnapshot) {
+        let here = self.here;
+        let problem = missing_key_problem(here, there).or_else(|| missing_key_problem(there, here));
+        if let Some((what, setup)) = problem
+            && start_needs_all_sharing_hosts(here.disks.iter().as_slice())
+        {
+            self.add_objection(Check::Host, what, setup);
+        }
+    }
+}
+
+/// The problem and its fix, if `end` has no migration key with which to reach `other`.
+fn missing_key_problem(end: &DomuSnapshot, other: &DomuSnapshot) -> Option<(Message, Advice)> {
+    if !end.capabilities().is_keyless() {
+        return None;
+    }
+    let what = msg!("{} has no migration key", end.host);
+    let setup = OwnCommand::Setup(other.host.as_str()).as_fix();
+    Some((what, setup.on(&end.host)))
 }
 
 fn unguarded_handover_message() -> Message {
