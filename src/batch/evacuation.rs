@@ -28,7 +28,7 @@ struct FailedAttempts(BTreeMap<(DomuName, HostName), u32>);
 
 impl FailedAttempts {
     /// Counts the migrations of this plan that have failed or were refused. An unreachable target
-    /// does not count.
+    /// does not count, because a lost link is waited out.
     fn count_failures(&mut self, plan: &BatchPlan, progress: &BatchProgress<'_>) {
         for planned in &plan.moves {
             let exit = progress.result.exit_of(&planned.domu);
@@ -97,7 +97,9 @@ impl BatchRun<'_> {
             let Some(candidates) = remaining else {
                 break;
             };
-            // A host that was not tried yet is better than a second attempt.
+            // A host that was not tried yet is better than a second attempt, so this plan leaves
+            // out the migrations that were tried. One that cannot end before the deadline waits for
+            // all that can, including second attempts.
             let mut first_attempts = candidates.plan(&self.tried_migrations);
             candidates.postpone_too_slow(&mut first_attempts, &failed.given_up());
             if !first_attempts.moves.is_empty() {
@@ -115,6 +117,7 @@ impl BatchRun<'_> {
                     delay.why
                 ));
             }
+            // This plan leaves out only the migrations that have failed too often.
             let mut retries = candidates.plan(&failed.given_up());
             candidates.postpone_too_slow(&mut retries, &failed.given_up());
             // A migration is repeated only after a pause.
@@ -143,6 +146,7 @@ impl BatchRun<'_> {
         if self.recover_interrupted(context).found_interrupted {
             self.inspect_here_again()?;
         }
+        // The domUs that Pacemaker manages are left to it.
         let managed_externally = ExternallyManagedDomus::read(context.system);
         let mut domus = self.domus_to_migrate();
         domus.retain(|domu| self.has_to_leave(domu) && !managed_externally.contains(domu));
@@ -152,6 +156,8 @@ impl BatchRun<'_> {
         self.inspect(&domus).map(Some).map_err(inspection_failure)
     }
 
+    /// Whether the domU is still here, or is not known to have arrived: its migration from here has
+    /// no recorded end.
     fn has_to_leave(&self, domu: &DomuName) -> bool {
         let entry = self.here.status_file.state_entry(domu);
         self.here.has_domain(domu)

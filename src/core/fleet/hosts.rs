@@ -1,8 +1,12 @@
 //! The hosts of a fleet, and what each has answered.
 //!
 //! This host asks the others over ssh for their inventories. A [`Fleet`] keeps each answer, or a
-//! [`NoAnswer`] with the reason. A host from which nothing came back is *silent*. It may be dead or
-//! only cut off, so the hosts that have answered can be asked as witnesses whether they reach it.
+//! [`NoAnswer`] with the reason. Three terms say more and more about a host:
+//!
+//! * It is *unanswered* if it was asked and has sent no inventory, for whatever reason.
+//! * It is *silent* if nothing at all came back. It may be only cut off, so the hosts that have
+//!   answered can be asked as witnesses whether they reach it.
+//! * It *may be dead* if neither DRBD nor a witness reaches it either.
 
 use crate::core::advice::Advice;
 use crate::core::drbd::Replica;
@@ -53,7 +57,8 @@ pub enum NoAnswerKind {
     NoNetwork,
     /// The host's name has no address.
     NoAddress,
-    /// The host's name has no address, and is similar to that of a known host.
+    /// The host's name has no address, and is similar to that of a known host. There is probably no
+    /// such host, so it neither is silent nor may have responded.
     Mistyped,
     /// Something has responded: it refused the login, gave an error, or is another host.
     Responded,
@@ -74,7 +79,7 @@ pub struct ProbeResult {
 pub enum AnswerStatus<'a> {
     Answered,
     NotAsked,
-    /// The host was asked, and has not answered.
+    /// The host was asked and has not answered, and no witness is known to reach it.
     Unanswered,
     /// The host does not answer here, but this other host reaches it.
     ReachedBy(&'a HostName),
@@ -95,6 +100,7 @@ impl Fleet {
                 Ok(inventory) if inventory.host.same_host(&here.host) => {
                     others.push(wrong_host(host, "this name leads to this host".to_string()));
                 }
+                // An address cannot be compared with the name in the answer.
                 Ok(inventory) if !host.is_address() && !inventory.host.same_host(&host) => {
                     let text = format!(
                         "it answers that it is {}; is the name right in the table and in /etc/hosts?",
@@ -138,7 +144,8 @@ impl Fleet {
             .filter(|(host, _)| !self.has_answered(host))
     }
 
-    /// The hosts that gave no answer, but respond to ssh or to DRBD.
+    /// The hosts that gave no answer, but must be taken to be up: they respond to ssh or to DRBD,
+    /// or were not contacted for lack of a key.
     pub(crate) fn up_without_answer(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
         self.unanswered_hosts().filter(|(host, no_answer)| {
             no_answer.may_have_responded() || self.here.resource_connected_to(host).is_some()
@@ -190,7 +197,8 @@ impl Fleet {
         }
     }
 
-    /// Whether the host is silent, and neither DRBD nor another host shows that it is up.
+    /// Whether the host is silent or its name is mistyped, and neither DRBD nor another host shows
+    /// that it is up.
     pub(crate) fn may_be_dead(&self, host: &HostName) -> bool {
         self.no_answer(host)
             .is_some_and(|no_answer| !no_answer.may_have_responded())
@@ -225,7 +233,8 @@ impl Fleet {
     }
 }
 
-/// Adds the resources that are down to an inventory, which has only those that are up.
+/// Adds the resources that are down to an inventory, which has only those that are up. DRBD shows
+/// nothing of them, so their state is unknown.
 fn with_down_replicas(mut inventory: Inventory) -> Inventory {
     let up: HashSet<_> = inventory
         .replicas
@@ -250,7 +259,8 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
         add_host(&mut hosts, &entry.host);
     }
     for link in inventory.links() {
-        let peer_may_be_primary = link.peer.is_some() && !link.is_secondary();
+        let is_in_kernel = link.peer.is_some();
+        let peer_may_be_primary = is_in_kernel && !link.is_secondary();
         if peer_may_be_primary {
             for host in &link.hosts {
                 add_host(&mut hosts, host);
@@ -286,7 +296,7 @@ impl NoAnswer {
         )
     }
 
-    /// Whether the host may be up: it has responded, or was not contacted at all.
+    /// Whether the host has responded, or might have if it had been contacted.
     pub(crate) fn may_have_responded(&self) -> bool {
         matches!(self.kind, NoAnswerKind::Responded | NoAnswerKind::NoKey)
     }

@@ -13,6 +13,7 @@ impl<'a> Domu<'a> {
     pub(crate) fn disconnected_standby(&self) -> Option<(&'a HostName, &ResourceName)> {
         let mut found = Vec::new();
         for standby in &self.hosts {
+            // A host that has the domU is not its standby.
             if !standby.domains.is_empty() {
                 continue;
             }
@@ -39,8 +40,7 @@ fn may_be_a_backup(disk: &DiskOnHost<'_>) -> bool {
     disk.sharing != DiskSharing::ReadOnly && !disk.is_primary()
 }
 
-/// Whether the link between the two is StandAlone at either end, the standby has written nothing
-/// since, the other host has a disk, and no migration explains it.
+/// Whether the standby may have been disconnected from `other` to keep its older data.
 fn is_kept_disconnected(
     standby: &DomuOnHost<'_>,
     other: &DomuOnHost<'_>,
@@ -57,20 +57,27 @@ fn is_kept_disconnected(
         .links
         .iter()
         .find(|link| link.may_lead_to(standby.host));
-    let kib_written_on_standby =
-        link_to_other.and_then(|link| standby_disk.replica.kib_written_without(link.peer?));
     let is_standalone = link_to_other.is_some_and(|link| link.is_standalone())
         || link_to_standby.is_some_and(|link| link.is_standalone());
-    is_standalone
-        && kib_written_on_standby == Some(0)
-        && !other_disk.is_diskless()
-        && !has_open_migration(standby)
-        && !has_open_migration(other)
+    if !is_standalone {
+        return false;
+    }
+    // A replica that may have been written to since is not just an older state of the other one.
+    let kib_written_on_standby =
+        link_to_other.and_then(|link| standby_disk.replica.kib_written_without(link.peer?));
+    if kib_written_on_standby != Some(0) {
+        return false;
+    }
+    // A host without a disk has no data with which to overwrite the standby's.
+    if other_disk.is_diskless() {
+        return false;
+    }
+    !has_unfinished_migration(standby) && !has_unfinished_migration(other)
 }
 
 /// Whether the state file has an unfinished migration, which may have disconnected any host.
-fn has_open_migration(on_host: &DomuOnHost<'_>) -> bool {
+fn has_unfinished_migration(on_host: &DomuOnHost<'_>) -> bool {
     on_host
         .state_entry
-        .is_some_and(|entry| entry.state.is_in_flight() || !entry.resources_to_restore.is_empty())
+        .is_some_and(|entry| entry.is_unfinished())
 }

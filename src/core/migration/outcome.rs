@@ -149,6 +149,7 @@ pub(crate) fn settle(
         .decide(),
         PeerView::Unavailable(why) => decide_without_peer(here, why, migration, success_reported),
         PeerView::NoMigrationKey => {
+            // The target can never be asked, so what DRBD shows has to do for `xm`.
             let has_arrived = success_reported || xend_has_handed_over(here, migration);
             decide_without_peer(here, &msg!("no migration key"), migration, has_arrived)
         }
@@ -336,9 +337,9 @@ impl BothHosts<'_> {
 
             // The source's domain is paused or has ended, and stays as it is.
             (Some((domain, liveness)), None, None, _) => stayed(here, domain, liveness),
-            // Only the incoming domain is left, and it is destroyed. It has never run. But the
-            // guest may have gone on running on the source after that domain got its memory, which
-            // would then be older than the disk.
+            // Only the incoming domain is left. It must not run: the guest may have gone on running
+            // on the source after that domain got its memory, which would then be older than the
+            // disk. If it is paused and belongs to this migration, it is destroyed.
             (None, None, None, Some((domain, Liveness::Paused))) if is_expected => {
                 let destroy = Action::Destroy {
                     name_kind: DomainNameKind::Incoming,
@@ -346,6 +347,7 @@ impl BothHosts<'_> {
                 };
                 single_step(here, Step::there(destroy))
             }
+            // Any other incoming domain is left to a person.
             (None, None, None, Some((domain, _))) => {
                 let host = &there.host;
                 let what = msg!("{} is stopped; {} has a part of its memory", domu, host);
@@ -451,7 +453,8 @@ impl BothHosts<'_> {
                 still_in_progress(msg!("{} is still receiving {}", there.host, here.domu))
             });
         }
-        // A dying domain is waited for only if neither host has one under the plain name.
+        // A dying domain can linger until the next boot. So it is not waited for if one under the
+        // plain name shows where the domU is.
         let domain = self.on_source.dying.or(self.on_target.dying)?;
         let has_no_plain_domain = self.on_source.plain.is_none() && self.on_target.plain.is_none();
         has_no_plain_domain
@@ -465,7 +468,8 @@ impl BothHosts<'_> {
             matches!((on_source.uuid(), on_target.uuid()), (Some(a), Some(b)) if a != b);
         let is_other_domu =
             uuids_differ && (on_target.plain.is_some() || on_target.incoming.is_some());
-        // A source has no incoming domain, and a target has no sent one.
+        // A target has no sent domain. A source has no incoming one, except as the leftover of a
+        // migration to it that was rolled back.
         let is_opposite_direction =
             on_target.sent.is_some() || (on_source.incoming.is_some() && !self.is_rolled_back());
         // `xl` never runs a domain under these names.
@@ -477,8 +481,9 @@ impl BothHosts<'_> {
         is_other_domu || is_opposite_direction || was_started
     }
 
-    /// Whether the two hosts have the opposite roles: by its state file this host was the target,
-    /// and the domU runs on the other one, which does not know the migration any more.
+    /// Whether a migration *to* this host was rolled back without it: the state file here still
+    /// expects the domU, which runs on the other host. That is settled like a migration from here
+    /// that has arrived, so `here` counts as the source although it was the target.
     fn is_rolled_back(&self) -> bool {
         let is_target = self
             .here
@@ -586,6 +591,7 @@ impl BothHosts<'_> {
             ];
         }
         let suspect_resources = resources_that_may_lack_writes(here, there, self.migration);
+        // After a rollback the domU is on the host that has made those writes.
         if !suspect_resources.is_empty() && !self.is_rolled_back() {
             problems.push(msg!(
                 "{} may lack its last writes ({} is not connected)",
@@ -651,6 +657,7 @@ fn stayed(here: &DomuSnapshot, domain: &DomainSnapshot, liveness: Liveness) -> S
 /// does not show that all other hosts are Secondary.
 fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     let mut replicas = here.replicas.iter();
+    // A shared resource is always Primary on two hosts, so DRBD cannot tell where its domUs are.
     let is_unused_elsewhere =
         !here.is_shared_only() && replicas.all(ResourceSnapshot::is_secondary_elsewhere);
     here.migrated_to().is_some() && !is_unused_elsewhere
@@ -705,12 +712,13 @@ fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
         && replicas.all(|resource| is_handed_over(resource) || is_unused(resource))
 }
 
-/// Decides where the domU is when only this host could be inspected.
+/// Decides where the domU is when only this host could be inspected. `has_arrived`: `xl` or DRBD
+/// has shown that the target took the domU.
 fn decide_without_peer(
     here: &DomuSnapshot,
     why: &Message,
     migration: &Migration,
-    success_reported: bool,
+    has_arrived: bool,
 ) -> Settlement {
     let (domu, to, on_source) = (&here.domu, &migration.to, DomainsByName::of(here));
     if let Some(holder) = &here.locked_by {
@@ -732,10 +740,12 @@ fn decide_without_peer(
         (Some((domain, liveness)), None) if liveness != Liveness::Suspended => {
             return stayed(here, domain, liveness);
         }
-        (None, None) if success_reported => return Settlement::new(Outcome::Arrived(None), vec![]),
+        (None, None) if has_arrived => return Settlement::new(Outcome::Arrived(None), vec![]),
         (_, Some((domain, Liveness::Executing))) if here.toolstack == Toolstack::Xm => {
             return still_sending(here, domain);
         }
+        // The domain here is suspended or renamed, or it is gone and no arrival is known. The
+        // target may have been given permission to run the domU.
         _ => {}
     }
     let mut what = msg!("{} may be running on {}.\n  {}", domu, to, why);

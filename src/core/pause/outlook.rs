@@ -24,7 +24,8 @@
 //! And a guest that rewrites its whole working set in a round *hides its rate*: a faster one would
 //! cause a round of the same size. So [`PauseForecast::percent_for`] works with two guesses. It
 //! plans for the *likely guest*, and leaves enough margin for the *worst guest* that fits the
-//! rounds so far.
+//! rounds so far. A wrong guess can be corrected with a lower cap, except at the end: so the last
+//! copy itself is predicted with a more cautious guess than the rounds before it.
 
 use super::rounds::{FULL_BATCH, LIVE_ROUNDS, MeasuredRound};
 
@@ -38,6 +39,9 @@ const MODEST_GUEST: f64 = 16.0 * MIB;
 
 /// The rate that is tried first for a guest that hides its own.
 const LIKELY_RATE: f64 = 4.0;
+
+/// The last copy of a guest that hides its rate is planned for so many times its likely rate.
+const HIDDEN_RATE_MARGIN: f64 = 2.0;
 
 /// The steepest slope of a [`Curve`] that is put down to a slow writer in the guest. Beside it, a
 /// fast writer may change the same pages in every round, however little the guest works.
@@ -188,14 +192,15 @@ impl<'a> PauseForecast<'a> {
         let aim = (part * limit - BYTES_TO_SUSPEND / self.speed).max(part * limit / 2.0);
         let worst = self.worst_guest(limit);
         let likely = self.likely_guest(worst);
-        let at_the_end = self.guest_at_the_end(likely, worst);
+        let cautious = self.guest_for_last_copy(likely, worst);
         // The likely guest must meet the aim, and the lowest cap must still save the worst one.
         let keeps_limit = |percent: &u32| {
             let share = f64::from(*percent) / 100.0;
             let planned = self.work_in_last_live_round(likely, share);
             let rescued = self.work_in_last_live_round_if_mistaken(likely, worst, share);
+            // The guest's work between the last live round and its pause.
             let afterwards = TIME_TO_SUSPEND.max(share * lifting);
-            at_the_end.changes_in(planned + afterwards) <= aim
+            cautious.changes_in(planned + afterwards) <= aim
                 && worst.changes_in(rescued + TIME_TO_SUSPEND) <= WORST_CASE_PART * limit
         };
         let highest = (self.least_percent..=100).rev().find(keeps_limit);
@@ -210,8 +215,8 @@ impl<'a> PauseForecast<'a> {
             && LIKELY_RATE * self.current.work() >= self.working_set()
     }
 
-    /// Whether the working set is so small that a round that has clearly shrunk is a single batch.
-    /// The size of such a round is known as soon as it begins.
+    /// Whether the working set is so small that a round that has shrunk to a third of it is a
+    /// single batch. The size of such a round is known as soon as it begins.
     pub(super) fn first_batch_shows_size(&self) -> bool {
         self.working_set() <= self.seconds_for(3 * FULL_BATCH)
     }
@@ -242,16 +247,18 @@ impl<'a> PauseForecast<'a> {
         at_rate(self.least_rate().max(LIKELY_RATE.min(worst.rate)))
     }
 
-    /// The guest for which the last live round is planned: the worst that is possible by then.
-    fn guest_at_the_end(&self, likely: GuestModel, worst: GuestModel) -> GuestModel {
+    /// The guess by which the work in the last live round gives the size of the last copy. No cap
+    /// can correct it afterwards, so it leans towards the worst guest.
+    fn guest_for_last_copy(&self, likely: GuestModel, worst: GuestModel) -> GuestModel {
         if !self.hides_its_rate() {
-            // The worst guest is bounded by its curve. At the first forecast only one sample is
-            // sure to be complete, and that says nothing of the curve.
+            // The worst guest is a fair guess once its curve bounds it. A curve needs two samples
+            // to show that less work helps, and at the first forecast only one is sure to be
+            // complete.
             let is_first_forecast = self.rounds.len() == 3;
             return if is_first_forecast { likely } else { worst };
         }
         GuestModel {
-            rate: worst.rate.min(2.0 * likely.rate),
+            rate: worst.rate.min(HIDDEN_RATE_MARGIN * likely.rate),
             ..worst
         }
     }
@@ -263,12 +270,16 @@ impl<'a> PauseForecast<'a> {
         let was_slowed_below_half = self.last.work() < self.last.elapsed / 2.0;
         match rounds_to_come {
             0 => false,
+            // Either the current round can show the rate, because it follows one with little work,
+            // or the last live round shows it as soon as it begins.
             1 => was_slowed_below_half || self.first_batch_shows_size(),
             _ => true,
         }
     }
 
-    /// The fastest guest that the plan allows for, bounded by the curve of the samples.
+    /// The fastest guest that the plan allows for, bounded by the curve of the samples. Its rate is
+    /// kept between that of a modest guest and what a processor can do, but is never below the
+    /// measured one.
     fn worst_guest(&self, limit: f64) -> GuestModel {
         let fastest = self
             .fastest_rate_to_plan_for(limit)
@@ -299,9 +310,12 @@ impl<'a> PauseForecast<'a> {
     /// for that rate, every guest would need the lowest cap. That is only worth it if the lowest
     /// cap is mild; otherwise the plan is for half that rate.
     fn fastest_rate_to_plan_for(&self, limit: f64) -> f64 {
-        // The positive solution of square * rate^2 + TIME_TO_SUSPEND * rate = limit.
-        let square = self.working_set() * self.least_share() * self.least_share();
-        let root = (TIME_TO_SUSPEND * TIME_TO_SUSPEND + 4.0 * square * limit).sqrt();
+        // In a round that carries the working set, the guest works for `share * working_set`. The
+        // next round is `rate` times that, and the guest again works for its share. With the time
+        // to suspend, the last copy is `rate * (rate * share^2 * working_set + TIME_TO_SUSPEND)`.
+        // `fastest` is the positive rate at which that equals the limit.
+        let coefficient = self.working_set() * self.least_share() * self.least_share();
+        let root = (TIME_TO_SUSPEND * TIME_TO_SUSPEND + 4.0 * coefficient * limit).sqrt();
         let fastest = 2.0 * limit / (TIME_TO_SUSPEND + root);
         if self.least_percent >= MILD_PERCENT {
             fastest
@@ -348,11 +362,18 @@ impl<'a> PauseForecast<'a> {
         let has_shrunk = |round: &MeasuredRound, before: &MeasuredRound| {
             (round.bytes as f64) < NOT_SHRUNK * before.bytes as f64
         };
+        if !has_shrunk(self.current, self.last) {
+            return true;
+        }
+        // The current round is smaller so far, but it may still grow. Until its size is final, the
+        // round before it must have shrunk, too.
+        if !has_shrunk(self.last, self.before) && !self.current.is_size_final {
+            return true;
+        }
+        // A guest with a cap is expected to seem faster, because it writes fewer pages twice.
         let seems_faster =
             self.current.rate_during(self.last) > SAME_WITHIN * self.last.rate_during(self.before);
-        !has_shrunk(self.current, self.last)
-            || (!has_shrunk(self.last, self.before) && !self.current.is_size_final)
-            || (seems_faster && !self.last.was_capped())
+        seems_faster && !self.last.was_capped()
     }
 
     /// The guest's work in the last live round, if it has this share of its speed from now on.

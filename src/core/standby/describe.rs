@@ -108,14 +108,25 @@ pub(crate) fn derive_record(
     }
     update_config(&mut record, facts);
     let was_kept = previously_kept.is_some();
+    // A domU without DRBD resources has no standby.
     if record.resources.is_empty() || !is_kept_here(was_kept, &record, facts) {
         return previous.map(marked_as_removed);
     }
-    record.should_run = record.starts_at_boot
-        || matches!(facts.presence, Presence::DomainHere(_))
-        || facts.placement.whereabouts == Whereabouts::Away
-        || (facts.presence == Presence::UsedElsewhere && record.entry.is_some());
+    record.should_run = should_run(&record, facts);
     Some(record)
+}
+
+/// Whether the domU starts at boot or runs somewhere, so that a failover should start it.
+fn should_run(record: &ListedDomu, facts: &ListFacts) -> bool {
+    if record.starts_at_boot || facts.placement.whereabouts == Whereabouts::Away {
+        return true;
+    }
+    match facts.presence {
+        Presence::DomainHere(_) => true,
+        // It runs on another host, though it is not recorded as away. That counts only at its home.
+        Presence::UsedElsewhere => record.entry.is_some(),
+        Presence::NotSeen => false,
+    }
 }
 
 /// The entry for the record. An entry there says that this host is the home, so a visitor has none.
@@ -203,8 +214,10 @@ fn is_sent_to_standbys(config: &FoundConfigFile, record: &ListedDomu, facts: &Li
     let has_other_home = facts.other_lists == InOtherLists::AtOtherHome;
     let has_entry = record.entry.is_some();
     if config.is_copy {
+        // A peer's config is passed on only if this host is now the only home.
         has_entry && !has_other_home
     } else {
+        // The operator's file is held back only if the home is another host, and not this one.
         has_entry || !has_other_home
     }
 }
@@ -229,6 +242,7 @@ fn may_be_truncated(config: &FoundConfigFile, record: &ListedDomu, presence: &Pr
 fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool {
     let (has_config, has_own_file) = match &facts.config {
         FileLookup::Found(config) => (true, !config.is_copy),
+        // A file that cannot be read must not remove the domU from the list.
         FileLookup::Unreadable => (true, true),
         FileLookup::Missing => (false, false),
     };
@@ -249,6 +263,8 @@ fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool 
     }
     let has_entry = record.entry.is_some();
     let may_be_home = has_own_file && facts.other_lists != InOtherLists::AtOtherHome;
+    // Removing a domU makes the standbys drop it, so one sign of a home is enough to go on keeping
+    // it. To begin keeping it takes more, because a standby can have the same files.
     if was_kept {
         return has_entry || may_be_home;
     }
@@ -260,5 +276,6 @@ fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool 
     if has_entry {
         return may_be_home;
     }
+    // Without an entry, it belongs here only if this host boots it and no other one lists it.
     record.starts_at_boot && facts.other_lists == InOtherLists::Absent
 }
