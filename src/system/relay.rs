@@ -330,7 +330,8 @@ impl MemoryStream {
             self.bytes_to_xl += length as u64;
             match mark {
                 Some(StreamMark::UnknownFormat) => {
-                    if gate(StreamStage::UnknownFormat) == Flow::Stop {
+                    let flow = gate(StreamStage::UnknownFormat);
+                    if flow == Flow::Stop {
                         return Flow::Stop;
                     }
                 }
