@@ -83,26 +83,32 @@ impl AbsentPeer {
         }
     }
 
-    /// The note to save here after a connected survivor has told its view of the same peer. There
-    /// is one only if that view is backed by a declaration, this host lacks the proof, the peer has
-    /// not been back here, and both survivors have the same data generation.
+    /// The note to save here after a connected survivor has told its view of the same peer. `None`
+    /// if this host does not need that survivor's proof, or cannot adopt it.
     pub(crate) fn note_from_survivor(
         &self,
         survivor_view: &PeerAbsence,
         declared: Option<&BitmapUuids>,
     ) -> Option<RewrittenUuids> {
         let since = survivor_view.away_since.as_ref()?;
-        let is_backed_by_declaration = survivor_view.is_declared_dead || declared == Some(since);
-        let lacks_proof_here = !self.to_peer_absence(declared).is_declared_dead
-            && self.away_since() != survivor_view.away_since;
-        // DRBD clears the bitmap UUID when the peer has been back.
-        let has_met_peer = self.bitmap_uuids().contains(&0);
-        let has_same_generation = survivor_view.current_uuids == self.current_uuids();
-        if is_backed_by_declaration && lacks_proof_here && !has_met_peer && has_same_generation {
-            Some(self.note_standing_for(since))
-        } else {
-            None
+        // Only a declaration, there or here, needs the proof.
+        if !survivor_view.is_declared_dead && declared != Some(since) {
+            return None;
         }
+        // This host has a proof of its own, or the same UUIDs already.
+        let own_view = self.to_peer_absence(declared);
+        if own_view.is_declared_dead || own_view.away_since == survivor_view.away_since {
+            return None;
+        }
+        // DRBD clears the bitmap UUID when the peer has been back.
+        if self.bitmap_uuids().contains(&0) {
+            return None;
+        }
+        // The survivor's proof is about its own data, so it holds here only for the same data.
+        if survivor_view.current_uuids != own_view.current_uuids {
+            return None;
+        }
+        Some(self.note_standing_for(since))
     }
 
     /// The note to save after a promotion that has begun a generation without the peer. `before` is
@@ -131,9 +137,9 @@ impl AbsentPeer {
     /// The bitmap UUIDs from before a resync rewrote them, if the note about that still applies.
     fn original_bitmap_uuids(&self) -> Option<&BitmapUuids> {
         let noted = self.rewritten_uuids.as_ref()?;
-        // A peer that returns and is lost again leaves the generation of that time as its bitmap
-        // UUID. So a bitmap UUID that was also the current one proves nothing in a later
-        // generation.
+        // If the peer returns and is lost again, the current UUID becomes its bitmap UUID, and a
+        // new generation begins. So a noted bitmap UUID that was also the current one would look
+        // unchanged after such a return. Only an unchanged current UUID rules that out.
         let could_recur = noted.bitmap.iter().any(|uuid| noted.current.contains(uuid));
         let still_applies = noted.bitmap == self.bitmap_uuids()
             && (!could_recur || noted.current == self.current_uuids());

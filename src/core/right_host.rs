@@ -57,33 +57,50 @@ impl TypedCommand {
     /// A note that says where `domu` is, and what to type. `None` if the command belongs on this
     /// host. `named` has all domUs of the command that some host knows.
     pub(crate) fn redirection(&self, domu: &Domu<'_>, named: &[Domu<'_>]) -> Option<Note> {
-        let (name, this_host) = (&domu.name, domu.here().host);
+        let this_host = domu.here().host;
         let right_host = self.right_host_for(domu);
-        if right_host == Some(this_host) || domu.location.host() == Some(this_host) {
+        if right_host == Some(this_host) {
             return None;
         }
-        let advice = match right_host {
-            _ if self.intent == CommandIntent::Failover => None,
-            // The domU runs on another host, and no host that has answered is known as its home.
-            // This host may be the home, and then `reverse` belongs here.
-            None if self.intent == CommandIntent::Reverse && domu.current_host().is_some() => {
-                return None;
-            }
+        // The note would say that the domU is not here, although it is.
+        if domu.location.host() == Some(this_host) {
+            return None;
+        }
+        // The domU runs on another host, and no host that has answered is known as its home. This
+        // host may be the home, and then `reverse` belongs here.
+        if self.intent == CommandIntent::Reverse
+            && right_host.is_none()
+            && domu.current_host().is_some()
+        {
+            return None;
+        }
+        let advice = self.advice(right_host, domu, named);
+        Some(Note::new(whereabouts(domu)?, advice))
+    }
+
+    /// What to type instead. `right_host` is `None` if no suitable host is known to be up.
+    fn advice(
+        &self,
+        right_host: Option<&HostName>,
+        domu: &Domu<'_>,
+        named: &[Domu<'_>],
+    ) -> Option<Advice> {
+        match (self.intent, right_host) {
+            (CommandIntent::Failover, _) => None,
             // The domU is at home, so there is nothing to reverse. The person may want it here.
-            Some(home) if self.intent == CommandIntent::Reverse && may_come_from_home(domu) => {
+            (CommandIntent::Reverse, Some(home)) if may_come_from_home(domu) => {
                 let migrate = OwnCommand::Migrate {
-                    domu: name,
-                    to: this_host,
+                    domu: &domu.name,
+                    to: domu.here().host,
                 };
                 Some(migrate.as_fix_if(msg!("it should run here")).on(home))
             }
             // The command can be repeated on another host only if all its domUs belong there.
-            Some(host) if self.all_belong_on(host, named) => {
+            (_, Some(host)) if self.all_belong_on(host, named) => {
                 Some(self.advice_on(host, domu, named))
             }
             _ => Some(OwnCommand::StatusOfFleet.as_see()),
-        };
-        Some(Note::new(whereabouts(domu)?, advice))
+        }
     }
 
     fn all_belong_on(&self, host: &HostName, named: &[Domu<'_>]) -> bool {
@@ -165,9 +182,13 @@ fn must_go_home(current: &DomuOnHost<'_>, to: Option<&HostName>) -> bool {
     let Some(to) = to else {
         return current.table_hosts.is_none();
     };
+    // The domU is on the target already, so there is no way to find.
+    if to.same_host(current.host) {
+        return false;
+    }
     let is_way_back = to.same_host(&visit.host) || to.same_host(visit.home_for(current.host));
     let is_in_entry = has_host(current.table_hosts.unwrap_or_default(), to);
-    !is_way_back && !to.same_host(current.host) && !is_in_entry
+    !is_way_back && !is_in_entry
 }
 
 /// The migration of a visitor to its home, and from there to `to`.
@@ -183,16 +204,24 @@ impl WayThroughHome<'_> {
     /// The commands, or why the home would not send the domU on.
     pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
         let targets = home.table_hosts.unwrap_or_default();
-        let to = match self.to {
+        let refused_target = match self.to {
             Some(to) if !has_host(targets, to) => to,
             _ => return home.how_to_receive(self.commands()),
         };
         // The home would refuse, because its entry for the domU lacks the target.
-        if home.disks.iter().all(|disk| disk.may_be_on(to)) {
-            return Advice::Do(msg!("Add {} to its entry on {}.", to, home.host));
+        if home.disks.iter().all(|disk| disk.may_be_on(refused_target)) {
+            return Advice::Do(msg!(
+                "Add {} to its entry on {}.",
+                refused_target,
+                home.host
+            ));
         }
-        let no_disk = msg!("By drbd.conf, {} has no disk of {}.", to, self.domu);
-        did_you_mean(to.as_str(), targets).unwrap_or(Advice::Do(no_disk))
+        let no_disk = msg!(
+            "By drbd.conf, {} has no disk of {}.",
+            refused_target,
+            self.domu
+        );
+        did_you_mean(refused_target.as_str(), targets).unwrap_or(Advice::Do(no_disk))
     }
 
     /// What to type at the home. A dry run can only show the first of the two migrations.
@@ -235,6 +264,7 @@ fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     if let Some(home) = answering_home(domu) {
         return Some(msg!("{} is not here; its home is {}.", name, home.host));
     }
+    // What is left is the host that `status` would show, if it shows one.
     let host = *domu.host_column().first()?;
     if domu.is_shown_by_drbd() {
         return Some(runs_elsewhere_message(name, host));

@@ -182,7 +182,11 @@ impl DecisionEntry {
                     is_healthy: false, ..
                 }),
             ) => self.unchanged_seconds >= WATCH_UNCLEAR_DOMU_SECONDS,
-            StartOutcome::Decided(_) | StartOutcome::Started(_) | StartOutcome::Forced(_) => true,
+            StartOutcome::Decided(
+                Decision::Fault(_) | Decision::Exists(_) | Decision::Migrated(_),
+            )
+            | StartOutcome::Started(_)
+            | StartOutcome::Forced(_) => true,
         }
     }
 }
@@ -223,7 +227,8 @@ impl StartOutcome {
         }
     }
 
-    /// Whether the domU runs on this host, so that `status` needs to show no reason.
+    /// Whether the domU runs on this host in the ordinary way, so that `status` needs to show no
+    /// reason. `Forced` is left out: the reason for a failover is shown.
     pub(crate) fn runs_here(&self) -> bool {
         let exists =
             matches!(self, StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy);
@@ -419,8 +424,9 @@ impl BootState {
             .any(|last| last.outcome.runs_here() || matches!(last.outcome, StartOutcome::Forced(_)))
     }
 
-    /// Whether the last decision found the domU running here or started it, or its start has
-    /// failed. A config with an error is only known by its `file`.
+    /// Whether this host was meant to run the domU: the last decision found it running here or
+    /// started it, or only a failed start or an error in its config was in the way. A config with
+    /// an error is only known by its `file`.
     pub(crate) fn should_run_here(&self, domu: &DomuName, file: &str) -> bool {
         let has_failed = |last: &DecisionEntry| {
             matches!(
@@ -471,7 +477,8 @@ impl BootState {
     }
 
     /// Removes the domUs whose config is not among `files`. With `keeps_waiting`, those that still
-    /// wait are kept, and their files are returned.
+    /// wait are kept, because their files may be missing only for a moment. Returns those files,
+    /// for the caller to report.
     pub(crate) fn retain_configs(
         &mut self,
         files: &BTreeSet<&String>,

@@ -56,7 +56,7 @@ pub(crate) fn clean_up(
         Outcome::ArrivedWithProblems(_) => {
             cleanup.write_interim_entry(cleanup.entry_when_arrived())
         }
-        Outcome::RunsNowhere(_) => cleanup.while_stopped(),
+        Outcome::RunsNowhere(_) => cleanup.while_running_nowhere(),
         Outcome::InProgress(_) | Outcome::Undecided(_) => {}
     }
     cleanup.reconnect_thirds();
@@ -77,7 +77,9 @@ pub(crate) fn steps_without_peer(
         actions.push(Action::RestoreOptions(name));
     }
     let remaining_entry = match entry.state {
+        // It has not left after all. A visitor gets its visit back; at home there is no entry.
         MigrationState::Leaving => Migration::of_entry(entry, now).entry_when_stayed(&here.domu),
+        // The visit goes on, with nothing left to restore.
         MigrationState::Visiting => Some(StateEntry {
             resources_to_restore: Vec::new(),
             ..entry.clone()
@@ -86,6 +88,7 @@ pub(crate) fn steps_without_peer(
     };
     actions.push(match remaining_entry {
         Some(entry) => Action::WriteStateEntry(entry),
+        // It has arrived, and the other host is not there to say so.
         None if entry.state.is_incoming() => Action::RecordArrival,
         None => Action::RemoveStateEntry,
     });
@@ -111,8 +114,14 @@ impl Cleanup<'_> {
             None => false,
             Some(entry) => match entry.state {
                 MigrationState::Here => false,
+                // With a previous host, this entry has replaced a `Passed`: the domU was forwarded
+                // from here earlier.
                 MigrationState::Arriving => entry.previous_host.is_some(),
-                _ => true,
+                MigrationState::Leaving
+                | MigrationState::Away
+                | MigrationState::Returning
+                | MigrationState::Visiting
+                | MigrationState::Passed => true,
             },
         };
         if !has_left_from_here && !self.here.is_at_home() {
@@ -125,6 +134,8 @@ impl Cleanup<'_> {
     fn after_arrival(&mut self) {
         let entry = self.entry_when_arrived();
         self.write_interim_entry(entry.clone());
+        // Only a domain that the migration has renamed is its leftover. One that is dying goes by
+        // itself, and one that executes is never destroyed.
         let is_stale = |domain: &&DomainSnapshot| {
             let state = &domain.domain.state;
             domain.name_kind != DomainNameKind::Plain && !state.dying && !state.is_executing()
@@ -146,6 +157,7 @@ impl Cleanup<'_> {
             let incoming = there.domain_named(DomainNameKind::Incoming);
             let incoming = incoming.filter(|domain| !domain.domain.state.dying);
             self.add_steps(incoming.map(|domain| Step::there(destroy(domain))));
+            // A domain under the domU's own name is not destroyed, and may be using the disks.
             if there.domain_named(DomainNameKind::Plain).is_none() {
                 self.add_steps(demote_steps(Side::There, there));
             }
@@ -203,45 +215,53 @@ impl Cleanup<'_> {
 
     /// Cleans up while the domU executes nowhere, and a person is told how to start it.
     ///
-    /// The DRBD options are restored first: while two Primaries are allowed, the domU could be
-    /// started on two hosts, and if the options differ, DRBD does not connect and cannot show which
-    /// disk is newer. They are not restored if the domU is in another migration, or if both hosts
-    /// have a domain and are Primary. The state file keeps the migration until the domU runs again.
-    fn while_stopped(&mut self) {
+    /// The DRBD options are restored before that start: while two Primaries are allowed, the domU
+    /// could be started on two hosts, and if the options differ, DRBD does not connect and cannot
+    /// show which disk is newer. The state file keeps the migration until the domU runs again.
+    fn while_running_nowhere(&mut self) {
         let here = self.here;
+        // The options are restored on both hosts or on neither.
+        let Some(there) = self.there else { return };
+        // The peer has the domU in a migration with another host, or is sending it itself.
         let is_other_migration = |entry: &StateEntry| {
             !entry.host.same_host(&here.host) || entry.state == MigrationState::Leaving
         };
-        let Some(there) = self.there else { return };
-        if there.state_entry.as_ref().is_some_and(is_other_migration)
-            || third_primary(here, there).is_some()
-        {
+        if there.state_entry.as_ref().is_some_and(is_other_migration) {
+            return;
+        }
+        // A third host that is Primary may have the domU by now.
+        if third_primary(here, there).is_some() {
             return;
         }
         let has_no_live_domain =
             |end: &DomuSnapshot| end.domains.iter().all(|domain| domain.domain.state.dying);
+        // A peer without an entry would refuse to demote (see `authorize::permit`).
         if has_no_live_domain(there) && there.state_entry.is_some() {
             self.add_steps(demote_steps(Side::There, there));
         }
         if has_no_live_domain(here) {
             self.add_steps(demote_steps(Side::Here, here));
         }
+        // Dual-primary mode cannot end while both hosts stay Primary, each for its own domain.
         let both_primary = primaries(there).any(|name| primaries(here).any(|other| other == name));
         if has_no_live_domain(there) || has_no_live_domain(here) || !both_primary {
             self.restore_options();
         }
     }
 
-    /// Reconnects the third hosts while the peer is away, because this host may need them for its
-    /// quorum. The options stay as they are. A resource that is Primary both here and on another
-    /// host is left out: a third host that connected to it would go StandAlone.
+    /// Reconnects the third hosts while the peer cannot be inspected, because this host may need
+    /// them for its quorum. The options stay as they are. If the peer can be inspected, restoring
+    /// the options reconnects them.
     fn reconnect_thirds(&mut self) {
         let Some(entry) = &self.here.state_entry else {
             return;
         };
-        if !self.is_peer_unavailable()
+        if !self.is_peer_unavailable() {
+            return;
+        }
+        // It is tried only once, and not while the migration that disconnected them may go on.
+        if self.migration.has_reconnected_thirds
             || matches!(self.settlement.outcome, Outcome::InProgress(_))
-            || self.migration.has_reconnected_thirds
         {
             return;
         }
@@ -250,6 +270,7 @@ impl Cleanup<'_> {
             .iter()
             .filter_map(|name| self.here.replica(name))
         {
+            // A third host that connected to a resource with two Primaries would go StandAlone.
             if resource.replica.peer_is_primary() && resource.replica.role == Role::Primary {
                 continue;
             }
@@ -380,37 +401,51 @@ impl Cleanup<'_> {
             if there.replica(name).is_none() || !is_of_this_migration || !self.is_standalone(name) {
                 continue;
             }
-            let is_for_a_person = self.needs_person_to_connect(name);
-            if is_for_a_person || !self.may_connect(name, there) {
-                // If only the present roles forbid the connect, the migration stays in the state
-                // file. A later `recover` may find other roles, with which DRBD overwrites nothing.
-                self.settlement.needs_later_recover |= !is_for_a_person;
-                let migration = Some(self.migration);
-                let mut hosts_advised_to_destroy = Vec::new();
-                let split = split_brain::split_between_two(
-                    resource,
-                    self.here,
-                    Some(there),
-                    migration,
-                    &mut hosts_advised_to_destroy,
-                );
-                self.report(split);
-                continue;
-            }
-            let connect = Action::Connect(name.clone());
-            let peer_entry_ends =
-                there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
-            if peer_entry_ends && is_standalone(resource, &there.host) {
-                // Connect the peer before its options are restored. That clears its entry, and
-                // without an entry it refuses to connect. The early connect is safe, because DRBD
-                // compares nothing until this host connects, too.
-                let steps = &mut self.settlement.steps;
-                steps.insert(first_restore, Step::there(connect.clone()));
+            if self.needs_person_to_connect(name) {
+                self.report_split(resource, there);
+            } else if self.may_connect(name, there) {
+                self.connect_both_ends(resource, there, first_restore);
             } else {
-                self.add_steps([Step::there(connect.clone())]);
+                // Only the present roles forbid the connect, so the migration stays in the state
+                // file. A later `recover` may find other roles, with which DRBD overwrites nothing.
+                self.settlement.needs_later_recover = true;
+                self.report_split(resource, there);
             }
-            self.add_steps([Step::here(connect)]);
         }
+    }
+
+    /// Reports a resource that stays StandAlone, with advice that is complete by itself.
+    fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
+        let split = split_brain::split_between_two(
+            resource,
+            self.here,
+            Some(there),
+            Some(self.migration),
+            &mut Vec::new(),
+        );
+        self.report(split);
+    }
+
+    /// Connects the peer, and then this host. `first_restore` is as for `connect_standalone`.
+    fn connect_both_ends(
+        &mut self,
+        resource: &ResourceSnapshot,
+        there: &DomuSnapshot,
+        first_restore: usize,
+    ) {
+        let connect = Action::Connect(resource.replica.resource.clone());
+        let restoring_clears_peer_entry =
+            there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
+        if restoring_clears_peer_entry && is_standalone(resource, &there.host) {
+            // Without an entry the peer refuses to connect, so it connects before its options are
+            // restored. That is safe: this host is StandAlone, and DRBD compares nothing until it
+            // connects, too.
+            let steps = &mut self.settlement.steps;
+            steps.insert(first_restore, Step::there(connect.clone()));
+        } else {
+            self.add_steps([Step::there(connect.clone())]);
+        }
+        self.add_steps([Step::here(connect)]);
     }
 
     /// Whether the two hosts may connect, in the roles that they have after the steps so far.
@@ -434,7 +469,7 @@ impl Cleanup<'_> {
                 let advice = self.how_to_reconnect(name, there);
                 self.settlement.advice.push(advice);
             }
-            // The state file does not wait for a third host. One that is away connects by itself.
+            // The state file does not wait for a third host. One that is down connects by itself.
             if let Some(problem) = disconnected_third_problem(name, self.here, there) {
                 self.report(problem);
             }
@@ -483,8 +518,8 @@ impl Cleanup<'_> {
         self.settlement.needs_later_recover = true;
     }
 
-    /// Reports the split brains of shared resources. Two Primaries that have lost each other count
-    /// as one even before DRBD says so.
+    /// Reports the split brains of shared resources. If the domU has arrived, a lost connection is
+    /// reported even before DRBD calls it a split brain: the guest now writes to the other replica.
     fn report_shared_splits(&mut self) {
         let splits = split_brain::shared_resource_problems(self.here, self.there);
         let has_arrived = matches!(self.settlement.outcome, Outcome::Arrived(_));
@@ -512,8 +547,9 @@ impl Cleanup<'_> {
         self.settlement.advice.extend(problem.advice);
     }
 
-    /// Tells the peer that the migration is over, if its state file still has it or waits for the
-    /// connection. That happens if the target restored its options while this host was away.
+    /// Tells the peer that the migration is over, if its state file still has it. An entry can
+    /// also list resources with nothing left to restore, if the peer has restored its options while
+    /// this host was unreachable. Such an entry only waits for the connection.
     fn notify_peer(&mut self) {
         let Some(there) = self.there else { return };
         let entry = there.state_entry.as_ref();

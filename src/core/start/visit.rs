@@ -18,6 +18,7 @@ use crate::msg;
 /// this start needs no confirmation.
 pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     let starts_only_as_visitor = facts.placement.at_boot == AtBoot::IfStillVisiting;
+    // A stop mark blocks exactly the starts that nobody has asked for: at boot, and by the daemon.
     let is_automatic_start = facts.cause.is_blocked_by_stop_mark();
     // The gate decides once before the other hosts are asked, and again with their answers.
     if !starts_only_as_visitor || !is_automatic_start || !facts.answers.were_asked {
@@ -37,6 +38,8 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     } else {
         return objection_to_other_disks(facts, at_home);
     };
+    // By its home's word the domU is not to run here. That is treated like a `stop`: the daemon
+    // does not check it again, and no admin is needed.
     Some(Decision::Ignored(NoStartReason {
         evidence: why.into(),
         is_healthy: true,
@@ -62,7 +65,8 @@ fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Opti
     Some(Decision::Wait(Note::new(what, [advice])))
 }
 
-/// Whether the domU is away from its home, and no other host that has answered keeps it.
+/// Whether the domU is away from its home, and no other host that has answered keeps it. The
+/// home's entry need not name this host, because the domU may have come here through a third one.
 fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
     let has_state = |there: &DomuSnapshot, state| {
         there

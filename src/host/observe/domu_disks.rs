@@ -111,7 +111,7 @@ impl HostState {
     }
 
     /// The shared resources on which an absent disk may appear: those below another volume of its
-    /// group, or without such a volume any that can be shared.
+    /// LVM volume group, or without such a volume any that can be shared.
     pub(super) fn resources_for_absent_disk(
         &self,
         system: &dyn System,
@@ -132,7 +132,8 @@ impl HostState {
         names
     }
 
-    /// What a start from this config would use here, without the state of its resources.
+    /// What a start from this config would use here, without the state of its resources:
+    /// `add_other_replicas_of_config` fills in `other_replicas` when the snapshot is put together.
     pub(super) fn boot_snapshot(
         &self,
         system: &dyn System,
@@ -252,9 +253,11 @@ impl HostState {
     /// Why a disk may be on DRBD although no resource was found below it.
     fn why_possibly_on_drbd(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
         match self.layers_below_disk(system, disk)? {
+            // After a read error, drbd.conf may have the device after all.
             Ok(top) if top.has_drbd() && self.drbd.read_errors.is_empty() => {
                 Some("its DRBD device is not in drbd.conf".to_string())
             }
+            // Layers that cannot be read may hide a shared resource. An absent disk is no error.
             Err(why) if why.kind() != ErrorKind::NotFound && self.may_share_a_resource() => {
                 Some(why.to_string())
             }
@@ -263,7 +266,7 @@ impl HostState {
     }
 
     /// The snapshot of a disk. `resource` is the one that its name gives; only a disk without one
-    /// is looked up in the kernel.
+    /// is looked up in the kernel. `may_be_on` is left to `note_resources_of_absent_disks`.
     fn disk_snapshot(
         &self,
         system: &dyn System,

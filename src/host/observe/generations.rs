@@ -48,6 +48,8 @@ pub(crate) fn find_abandoned_data<'a>(
     let is_for_replica = |old: &&AbandonedData| old.resource == replica.resource;
     let noted: Vec<&AbandonedData> = noted.iter().filter(is_for_replica).collect();
     let has_disk = replica.volumes.iter().all(|volume| !volume.disk.is_lost());
+    // `get-gi` is asked about a peer. Any will do, because only the current UUIDs are compared,
+    // and they are the same for all peers.
     let Some(peer) = replica.peers.first() else {
         return Ok(None);
     };
@@ -60,8 +62,8 @@ pub(crate) fn find_abandoned_data<'a>(
         .find(|old| old.uuids.is_current_in(&volumes)))
 }
 
-/// The abandoned data on any disk of a domU that has no domain here, by the notes of this host.
-/// What cannot be read is left for a start to report.
+/// The *old data* of a domU: the abandoned data, by the notes of this host, that one of its disks
+/// holds again. What cannot be read is left for a start to report.
 pub(super) fn old_data_of_domu(system: &dyn System, snapshot: &DomuSnapshot) -> Vec<AbandonedData> {
     let noted = snapshot.abandoned_data();
     let mut found = Vec::new();
