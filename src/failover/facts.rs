@@ -50,8 +50,11 @@ pub(super) fn ask_hosts_and_plan(
     let local = local_facts(context.system, check, args);
     let name = &snapshot.domu;
     let mut fleet = ask_hosts(context, check, snapshot, &local, args)?;
-    // The decision may first ask for witnesses. It is then made again with their answers.
+    // The decision may first ask for witnesses. It is then made again with their answers, and does
+    // not ask twice: a witness that fails to answer has a result too.
     loop {
+        // The other processes of a `failover ALL` must learn if a host that is named as dead has
+        // responded, to this host or to a witness. This comes first, because a refusal returns.
         silence::share_responses(context.system, &fleet, &args.dead);
         let decision = failover::decide(&FailoverFacts {
             fleet: &fleet,
@@ -88,6 +91,7 @@ fn ask_hosts(
             domus: vec![(snapshot.domu.clone(), resources)],
             health: false,
         }],
+        // Even a login that is refused shows that a host is not dead.
         without_key: WithoutKey::ConnectAnyway,
         earlier_failures: Vec::new(),
     };

@@ -101,7 +101,8 @@ impl<'a> Starter<'a> {
         let lock = lock_starts(context, purpose)?;
         let mut boot_state =
             autostart_files::boot_state_for_update(context.system, context.console);
-        // Version 0 would mean that nothing has run since the boot.
+        // This is the version of the file's format. A boot state that was never saved has 0, which
+        // its readers take to mean that nothing has run since the boot.
         boot_state.version = 1;
         Ok(Starter {
             context,
@@ -168,12 +169,15 @@ impl<'a> Starter<'a> {
             Err(outcome) => outcome,
         };
         let resources_to_restore = boot_state.resources_to_restore_for(domu);
-        let saved = if lock.is_some() {
-            note_and_save(context, wanted, &outcome, boot_state)
-        } else {
-            let mut restored = wanted.own_resources();
-            restored.retain(|name| !resources_to_restore.contains(name));
-            relock_and_save(context, &self.purpose, wanted, &outcome, &restored)
+        let saved = match &lock {
+            Some(_still_held) => note_and_save(context, wanted, &outcome, boot_state),
+            // Other starts may have saved the boot state meanwhile, so ours must not replace it.
+            // Only the outcome is carried over, and which options the claim has restored.
+            None => {
+                let mut restored = wanted.own_resources();
+                restored.retain(|name| !resources_to_restore.contains(name));
+                relock_and_save(context, &self.purpose, wanted, &outcome, &restored)
+            }
         };
         StartResult {
             outcome,
@@ -223,6 +227,7 @@ fn note_and_save(
         && !wanted.cause.is_cold_move()
     {
         let entry = match wanted.cause {
+            // `xen-drbd-auto status` shows such a domU as force-started, with the reason.
             StartCause::Failover | StartCause::FailoverOfHost | StartCause::Fenced => {
                 StartOutcome::Forced(msg!("failover: {}", context.reason.unwrap_or_default()))
             }

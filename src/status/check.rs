@@ -110,7 +110,7 @@ pub(super) fn run_checks(
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, checks_all);
     add_disks_of_peers(context, &host_state, &mut here, &asked)?;
     if args.sync {
-        sync(context, &mut here, &mut asked);
+        sync_configs_and_marks(context, &mut here, &mut asked);
         send_lists(context, args, &domus);
     }
     add_details(context, &mut here, &mut asked);
@@ -119,29 +119,26 @@ pub(super) fn run_checks(
     let names: Vec<DomuName> = domus.iter().map(|checked| checked.domu.clone()).collect();
     let table_faults =
         fleet::table_faults(context.system, &host_state, (!checks_all).then_some(&names));
-    let owners = host_state.resource_owners(context.system).into_iter();
-    let running = host_state
-        .domains
-        .iter()
-        .filter_map(|domain| domain.name.parse().ok());
+    let known_domu_names = names_in_configs_and_xen(context, &host_state);
     let asked_between = (asked_from, Moment::from(context.system.now()).0);
 
-    // Find out what would not survive each host's death. That needs the whole fleet, so it is
-    // skipped with `--peer`.
-    let mut all_hosts = None;
+    // What would not survive each host's death can only be told from the whole fleet, which
+    // `--peer` does not ask.
+    let whole_fleet = match args.peer {
+        Some(_) => None,
+        None => Some(fleet::ask_all_except_failed(context, &host_state, &asked)?),
+    };
     let mut rehearsal = Rehearsal::default();
-    if args.peer.is_none() {
-        let fleet = fleet::ask_all_except_failed(context, &host_state, &asked)?;
-        rehearsal = rehearsal::rehearse(context.system, &fleet, &fleet.domus());
+    if let Some(fleet) = &whole_fleet {
+        rehearsal = rehearsal::rehearse(context.system, fleet, &fleet.domus());
         if !checks_all {
             rehearsal.keep_only(&names);
         }
-        all_hosts = Some(fleet);
     }
 
-    // Turn the facts into findings. Some are looked for only if all domUs are checked.
+    // Turn the facts into findings.
     let facts = HostFacts {
-        known_domu_names: owners.map(|(_, domu)| domu).chain(running).collect(),
+        known_domu_names,
         here: &here,
         key: inspect_migration_key(context, &host_state.host),
         table_faults,
@@ -155,18 +152,48 @@ pub(super) fn run_checks(
         speeds: history::speeds(context.system, WireOptions::default()),
     };
     let mut findings = health::findings(&facts);
-    if checks_all && let Some(fleet) = all_hosts {
-        findings.extend(dependents(&facts, &host_state, &fleet));
-        findings.extend(lost_files(context, &fleet));
-    }
     if checks_all {
-        let known = fleet::known_domus(context, &host_state);
-        let left_out = fleet::unmanaged_domains(context.system, &host_state, &known);
-        findings.extend(left_out.iter().map(Finding::of_unmanaged_domain));
-        findings.extend(stray_replicas(context, host_state, &names)?);
+        findings.extend(findings_beyond_checked_domus(
+            context,
+            &facts,
+            host_state,
+            whole_fleet.as_ref(),
+            &names,
+        )?);
     }
     findings.extend(settings::findings(context.system));
     Ok((here.host, findings, domu_count))
+}
+
+/// The domUs that have a config with a DRBD resource here, or a domain.
+fn names_in_configs_and_xen(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
+    let owners = host_state.resource_owners(context.system).into_iter();
+    let running = host_state
+        .domains
+        .iter()
+        .filter_map(|domain| domain.name.parse().ok());
+    owners.map(|(_, domu)| domu).chain(running).collect()
+}
+
+/// The findings about other domUs than the `checked` ones, and about the files of the hosts. They
+/// are looked for only if no domUs were named. `whole_fleet` is `None` with `--peer`.
+fn findings_beyond_checked_domus(
+    context: Context<'_>,
+    facts: &HostFacts<'_>,
+    host_state: HostState,
+    whole_fleet: Option<&Fleet>,
+    checked: &[DomuName],
+) -> CommandResult<Vec<Finding>> {
+    let mut found = Vec::new();
+    if let Some(fleet) = whole_fleet {
+        found.extend(dependents(facts, &host_state, fleet));
+        found.extend(lost_files(context, fleet));
+    }
+    let known = fleet::known_domus(context, &host_state);
+    let left_out = fleet::unmanaged_domains(context.system, &host_state, &known);
+    found.extend(left_out.iter().map(Finding::of_unmanaged_domain));
+    found.extend(stray_replicas(context, host_state, checked)?);
+    Ok(found)
 }
 
 /// The deadline of the evacuation. `None`: this host is not evacuated at its shutdown.
@@ -257,6 +284,8 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
         print(context, &host, &found, domu_count, args.verbose);
     }
     let has_warnings = found.iter().any(|f| f.level() == Level::Warning);
+    // An error ends `check` with the code of a refused migration. A warning counts only with
+    // `--exit-code`, which promises the code 1.
     Ok(if health::has_faults(&found) {
         Exit::Refused
     } else if health::has_unreachable_peer(&found) {
@@ -351,6 +380,7 @@ fn for_each_migration(
     }
 }
 
+/// Sends this host's list of domUs to its standbys.
 fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
     let cause = SyncCause::Operator {
         domus: domus.iter().map(|checked| checked.domu.clone()).collect(),
@@ -363,7 +393,7 @@ fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
 
 /// Brings the configs and marks of the checked domUs up to date, also on a peer that takes no
 /// lists.
-fn sync(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
+fn sync_configs_and_marks(context: Context<'_>, here: &mut Inventory, asked: &mut [HostAnswer]) {
     let Some(health_here) = &mut here.health else {
         return;
     };
@@ -407,9 +437,10 @@ fn domus_to_check(
     domus.retain(|domu| {
         let runs = host_state.domains.iter().any(|d| d.name == domu.as_str());
         let table = &host_state.table;
-        (runs && table.faulty_line(domu).is_none())
-            || table.entry(domu).is_some()
-            || host_state.status_file.state_entry(domu).is_some()
+        let has_entry =
+            table.entry(domu).is_some() || host_state.status_file.state_entry(domu).is_some();
+        // A domU whose line in the table is faulty is reported with the faults of the table.
+        has_entry || (runs && table.faulty_line(domu).is_none())
     });
     Ok(domus)
 }
@@ -475,6 +506,7 @@ fn ask_peers(
             .state_entries
             .iter()
             .filter(|entry| entry.state == MigrationState::Passed)
+            // The peer may also have passed on domUs that this host has not migrated.
             .filter(|entry| host_of_state_entry(host_state, &entry.domu).is_some())
             .map(|entry| entry.host.clone())
             .collect()
@@ -541,6 +573,8 @@ fn request_scopes(here: &Inventory) -> Vec<InventoryScope> {
     parts.into_iter().map(scope).collect()
 }
 
+/// The state of the key's file. `KeyState::Mode` is also that of a good key: `core::health` judges
+/// the mode.
 fn inspect_migration_key(context: Context<'_>, this_host: &HostName) -> Key {
     let system = context.system;
     let path = ssh::key_path(this_host);

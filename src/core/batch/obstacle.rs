@@ -18,9 +18,15 @@ pub(crate) fn is_temporary(
         return false;
     }
     match objection.check {
+        // Another command works on the domU, and will end.
         Check::Busy => true,
-        Check::Drbd | Check::DualPrimary | Check::Interrupted => drbd_recovers(source, target),
+        Check::Drbd | Check::DualPrimary => drbd_recovers(source, target),
+        // The checks report an interrupted migration alone, so it may hide an objection of DRBD.
+        Check::Interrupted => drbd_recovers(source, target),
+        // The domU does not run, but will after its reboot.
         Check::Domu => is_rebooting(source),
+        // The other checks are about how the hosts and the domU are set up, or what the target has
+        // room for. Waiting is not expected to change that.
         _ => false,
     }
 }

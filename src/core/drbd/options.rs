@@ -52,12 +52,18 @@ impl ResourceSnapshot {
     /// crash.
     ///
     /// Fencing towards a third host that is not connected would refuse the promotion, so a
-    /// Secondary turns it off for that connection.
+    /// Secondary turns it off for that connection. That holds only for `resource-only`. With
+    /// `resource-and-stonith`, the migration is refused until that host has been outdated.
     pub(crate) fn changes_to_migrate(&self, partner: &HostName) -> Option<Vec<OptionChange>> {
-        let partner = self.configured.peer_on(partner);
+        let partner_in_file = self.configured.peer_on(partner);
         self.option_changes(|connection, current| {
-            let is_third = connection.is_some()
-                && partner.is_some_and(|partner| partner.name.as_deref() != connection);
+            let is_third = match (connection, partner_in_file) {
+                (Some(name), Some(partner)) => partner.name.as_deref() != Some(name),
+                // The options of the whole resource are those towards the partner too.
+                (None, _) => false,
+                // drbd.conf does not name the partner, so any connection may lead to it.
+                (Some(_), None) => false,
+            };
             let mut wanted = current.clone();
             if !is_third {
                 wanted.two_primaries = true;
@@ -94,14 +100,15 @@ impl ResourceSnapshot {
             current: current.clone(),
             wanted: wanted(connection.map(String::as_str), current),
         };
-        let mut changes: Vec<OptionChange> = self
-            .connections
-            .iter()
-            .map(|(name, current)| change(Some(name), current))
-            .collect();
-        if changes.is_empty() {
-            changes.push(change(None, of_resource));
-        }
+        // `connections` is filled only if DRBD 9 has the resource on more than two hosts.
+        let mut changes: Vec<OptionChange> = if self.connections.is_empty() {
+            vec![change(None, of_resource)]
+        } else {
+            self.connections
+                .iter()
+                .map(|(name, current)| change(Some(name), current))
+                .collect()
+        };
         if self.has_lost_its_fencing() {
             for change in &mut changes {
                 change.wanted.fencing = change.current.fencing.clone();
@@ -116,8 +123,9 @@ impl ResourceSnapshot {
     /// be promoted without its peer.
     fn has_lost_its_fencing(&self) -> bool {
         let replica = &self.replica;
-        !replica.peers.iter().any(Peer::is_named)
-            && replica.volumes.iter().any(|volume| volume.disk.is_lost())
+        // Only DRBD 9 has names for its peers.
+        let is_drbd_8 = !replica.peers.iter().any(Peer::is_named);
+        is_drbd_8 && replica.volumes.iter().any(|volume| volume.disk.is_lost())
     }
 }
 

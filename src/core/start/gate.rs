@@ -138,7 +138,7 @@ type Replicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 
 /// Whether the domU may be started here. The error is never [`Decision::Claim`].
 pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
-    let permit = check_all_but_locked_answers(facts)?;
+    let permit = check_all_but_shared_answers(facts)?;
     if facts.needs_answers() {
         shared::check_answers(facts).map_err(Decision::Wait)?;
     }
@@ -147,21 +147,24 @@ pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
 
 /// Checks everything but [`shared::check_answers`]: what the other hosts of a shared resource say
 /// of the domU, its disks and their links. Those answers count only under the domU's lock.
-fn check_all_but_locked_answers(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     let local_result = check_this_host(facts);
-    // A `stop` is reported in place of any other result, unless that shows that the domU may be
-    // running, or is a fault.
-    let finds_no_domu = local_result
-        .as_ref()
-        .err()
-        .is_none_or(Decision::finds_no_domu);
-    if finds_no_domu && let Some(decision_by_stop) = elsewhere::stopped_on_purpose(facts) {
+    let may_be_down = match &local_result {
+        Ok(_) => true,
+        Err(decision) => decision.finds_no_domu(),
+    };
+    // For a domU that is down, a `stop` is the reason to report, even if it would have to wait
+    // anyway. But a `stop` must not hide a fault, or a sign that the domU runs.
+    if may_be_down && let Some(decision_by_stop) = elsewhere::stopped_on_purpose(facts) {
         return Err(decision_by_stop);
     }
     let permit = local_result?;
+    // DRBD allows the start. Another host's answer may still forbid it, and a visitor may need its
+    // home to confirm the visit.
     if let Some(decision) = elsewhere::objection(facts).or_else(|| visit::objection(facts)) {
         return Err(decision);
     }
+    // The domU belongs here, but a disk may not hold its current data.
     let wrong_disk = doubts::objection(facts)
         .or_else(|| shared::other_disk_elsewhere(facts))
         .or_else(|| shared::disk_replaced_elsewhere(facts))
@@ -177,7 +180,7 @@ fn check_all_but_locked_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
 
 /// Decides like `may_start`, for a caller that holds no lock, and only shows or records the result.
 pub fn decide(facts: &StartFacts<'_>) -> Decision {
-    match check_all_but_locked_answers(facts) {
+    match check_all_but_shared_answers(facts) {
         Ok(permit) => Decision::Claim(permit.evidence),
         Err(decision) => decision,
     }
@@ -271,6 +274,8 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         }
     }
 
+    // The proofs do not cover a disk for one host, such as a thin volume, that lies on a shared
+    // resource. After a split brain it may have old data. Any other obstacle is reported first.
     if obstacles.is_empty()
         && let Err(obstacle) = shared::check_below_one_host_disks(facts)
     {
@@ -308,13 +313,19 @@ fn join_obstacles(obstacles: Vec<Note>) -> Note {
 
 /// Refuses if the state file has the domU on another host, or in a migration.
 fn check_state_file(facts: &StartFacts<'_>, own_replicas: &Replicas<'_>) -> Result<(), Decision> {
+    // A cold move is itself the migration that the state file has.
     if facts.cause.is_cold_move() {
         return check_disks_in_use(facts);
     }
     let Some(entry) = facts.state_entry else {
         return Ok(());
     };
-    if facts.cause.is_failover() || has_ended_elsewhere(facts, entry, own_replicas) {
+    // The host in the entry may be the dead one. `core::failover` judges the entry instead.
+    if facts.cause.is_failover() {
+        return Ok(());
+    }
+    // `Hotplug` is a start by `xl create`.
+    if facts.cause == StartCause::Hotplug && has_ended_elsewhere(facts, entry, own_replicas) {
         return Ok(());
     }
     if entry.state.is_in_flight() {
@@ -362,9 +373,6 @@ fn has_ended_elsewhere(
     entry: &StateEntry,
     own_replicas: &Replicas<'_>,
 ) -> bool {
-    if facts.cause != StartCause::Hotplug {
-        return false;
-    }
     own_replicas.iter().all(|(name, replica)| {
         let (Some(replica), Some(file)) = (*replica, facts.resource_config(name)) else {
             return false;
@@ -393,40 +401,18 @@ fn migrated_reason(
     replicas: &Replicas<'_>,
 ) -> NoStartReason {
     let (domu, host) = (facts.domu, &entry.host);
-    let is_away = entry.state == MigrationState::Away;
     let is_stopped = replicas.iter().all(|(_, replica)| {
         replica.is_some_and(|replica| is_unused_by_peers(facts, replica, host))
     });
-    let replicas_up = || replicas.iter().filter_map(|(_, replica)| *replica);
-    let all_links: Vec<DrbdLink<'_>> = replicas_up()
-        .flat_map(|replica| links(replica, facts.resource_config(&replica.resource)))
-        .collect();
-    let primary = all_links.iter().find(|link| link.is_primary());
-    let is_any_down = replicas_up().count() < replicas.len();
-    let is_cut_off = is_any_down
-        || all_links
-            .iter()
-            .any(|link| !link.is_connected() && link.may_lead_to(host));
-    let evidence = if is_stopped && is_away {
-        let advice = facts.how_to_start_after_end_on(host);
+    let evidence = if is_stopped {
+        let advice = match entry.state {
+            MigrationState::Away => facts.how_to_start_after_end_on(host),
+            // This host has passed the domU on, and is not its home.
+            _ => Advice::recover(domu),
+        };
         Note::new(msg!("stopped on {}", host), [advice])
-    } else if is_stopped {
-        Note::new(msg!("stopped on {}", host), [Advice::recover(domu)])
-    } else if is_away && is_cut_off && primary.is_none() {
-        // A disconnected peer may be dead, so failover is offered.
-        Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
-    } else if let Some(third) = all_links.iter().find(|link| link.is_trying_to_connect())
-        && !is_cut_off
-        && primary.is_none()
-    {
-        let what = msg!(
-            "on {}, where it is stopped; {} is not connected",
-            host,
-            third.display_name()
-        );
-        Note::new(what, [Advice::failover_if_dead(third.display_name(), domu)])
     } else {
-        msg!("on {}", primary.and_then(DrbdLink::host).unwrap_or(host)).into()
+        where_it_may_run(facts, entry, replicas)
     };
     NoStartReason {
         evidence,
@@ -435,8 +421,50 @@ fn migrated_reason(
     }
 }
 
+/// The evidence for a migrated domU of which DRBD does not prove that it is stopped.
+fn where_it_may_run(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Replicas<'_>) -> Note {
+    let (domu, host) = (facts.domu, &entry.host);
+    let all_links: Vec<DrbdLink<'_>> = replicas
+        .iter()
+        .filter_map(|(_, replica)| *replica)
+        .flat_map(|replica| links(replica, facts.resource_config(&replica.resource)))
+        .collect();
+    // A Primary peer shows where it runs, which need not be the host in the entry.
+    if let Some(primary) = all_links.iter().find(|link| link.is_primary()) {
+        return msg!("on {}", primary.host().unwrap_or(host)).into();
+    }
+    let is_any_down = replicas.iter().any(|(_, replica)| replica.is_none());
+    let is_cut_off = is_any_down
+        || all_links
+            .iter()
+            .any(|link| !link.is_connected() && link.may_lead_to(host));
+    if is_cut_off {
+        // That host may be dead, so the domU's home offers a failover.
+        return match entry.state {
+            MigrationState::Away => {
+                Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
+            }
+            _ => msg!("on {}", host).into(),
+        };
+    }
+    // That host is connected and not Primary, so the domU does not run there. But a third host
+    // that cannot be seen may have it.
+    if let Some(third) = all_links.iter().find(|link| link.is_trying_to_connect()) {
+        let what = msg!(
+            "on {}, where it is stopped; {} is not connected",
+            host,
+            third.display_name()
+        );
+        return Note::new(what, [Advice::failover_if_dead(third.display_name(), domu)]);
+    }
+    msg!("on {}", host).into()
+}
+
 /// Whether no other host uses this resource of a domU that was sent to `host`. Each peer must be a
 /// connected Secondary, or an unreachable third host that has no disk or counts as dead.
+///
+/// At least one peer must be connected, and the kernel must show all that drbd.conf has. Otherwise
+/// a host that uses the resource could go unseen.
 fn is_unused_by_peers(facts: &StartFacts<'_>, replica: &Replica, host: &HostName) -> bool {
     let file = facts.resource_config(&replica.resource);
     let cannot_run_domu = |link: &DrbdLink<'_>| {

@@ -76,6 +76,7 @@ impl<'a> Throttle<'a> {
             .map_err(|why| file_error(&self.domu, &why))?;
         let scheduler = record.scheduler;
         self.record = Some(record);
+        // If `set_cap` fails, it is not known which cap is in force.
         self.last_set = None;
         scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(xen_error)?;
         self.last_set = Some(cap);
@@ -104,9 +105,9 @@ impl<'a> Throttle<'a> {
         Ok(())
     }
 
-    /// Cleans up once the domain has its own cap back. The record on file is removed if the guest
-    /// is seen, so that a later cap of the operator is not taken for ours. What fails here is left
-    /// to `xen-migrate`, which reports it.
+    /// Has [`lift_leftover_cap`] remove the record on file, so that a later cap of the operator is
+    /// not taken for ours. If that fails, or our cap has not been lifted, the record is left to
+    /// `xen-migrate`, which tries again and reports a failure.
     pub(crate) fn finish(self) {
         if self.record.is_none() {
             let _ = lift_leftover_cap(self.system, &self.domu);
@@ -140,19 +141,14 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
         return Ok(false);
     };
     let mut was_left = false;
-    // Whether a domain was seen whose cap is final, so that the record is no longer needed.
-    let mut is_guest_seen = false;
+    // The record is needed until a domain is found that will not get our cap later.
+    let mut is_any_cap_final = false;
     for domain in xen::domains(system, Toolstack::Xl).map_err(xen_error)? {
         let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away_name();
         if !is_of_domu || domain.state.dying {
             continue;
         }
-        // A paused domain may still be under construction after a reboot, and gets its cap last
-        // (`libxl__build_post`). So it counts as seen only if it has the id in the record, or has
-        // our cap already.
-        is_guest_seen |= domain.state.is_executing() || domain.state.is_suspended();
-        let is_paused = domain.state.paused && domain.state.shutdown.is_none();
-        is_guest_seen |= is_paused && record.id == domain.id;
+        let mut had_our_cap = false;
         // The scheduler is read again, because the domain may have been moved to another CPU pool.
         if let Some((scheduler, cap)) =
             scheduler::scheduler_and_cap(system, domain.id).map_err(xen_error)?
@@ -160,11 +156,17 @@ pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<
         {
             scheduler::set_cap(system, scheduler, domain.id, record.original_cap)
                 .map_err(xen_error)?;
-            was_left = true;
-            is_guest_seen |= is_paused;
+            had_our_cap = true;
         }
+        was_left |= had_our_cap;
+        // A paused domain may still be under construction after a reboot, and gets its cap last
+        // (`libxl__build_post`). It is past that if it is the one that was slowed, or had our cap.
+        let is_paused = domain.state.paused && domain.state.shutdown.is_none();
+        let is_paused_and_built = is_paused && (record.id == domain.id || had_our_cap);
+        is_any_cap_final |=
+            domain.state.is_executing() || domain.state.is_suspended() || is_paused_and_built;
     }
-    if is_guest_seen {
+    if is_any_cap_final {
         caps::remove(system, domu).map_err(|why| file_error(domu, &why))?;
     }
     Ok(was_left)

@@ -12,6 +12,7 @@ use crate::core::protocol::hex;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskAtPath;
 use crate::core::xen::Toolstack;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};
 use crate::peer::{RemoteHost, ssh};
@@ -133,27 +134,22 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
         }
         match found {
             Ok(top) if top.has_drbd() => {
+                // Without DRBD's state the disk cannot be inspected.
                 let Some(drbd) = &*drbd else { continue };
                 disk.exists = true;
                 disk.stack = top.stack(&drbd.conf.resources);
-                // The mappings are checked only for a disk that several hosts can use, and not
-                // while DRBD has suspended its I/O.
+                // Another host may have changed a logical volume that several can use, so its
+                // mapping is compared with LVM's metadata. Reading that would hang while DRBD has
+                // suspended its I/O.
                 if let Some(stack) = &disk.stack
                     && stack.exclusive.is_none()
                     && !drbd.is_suspended(stack)
                 {
                     disk.mapping_fault = mappings.first_fault(&top);
                 }
-                for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
-                    let is_listed = details
-                        .replicas
-                        .iter()
-                        .any(|listed| listed.replica.resource == *name);
-                    if !is_listed {
-                        details.replicas.extend(drbd.replica_without_options(name));
-                    }
-                }
+                add_replicas_below(&disk, drbd, details);
             }
+            // A disk outside DRBD.
             Ok(_) => {
                 disk.exists = true;
                 disk.is_swap = block_layers::is_swap(system, path);
@@ -163,6 +159,19 @@ fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
             Err(_) => continue,
         }
         details.disks.insert(path.clone(), disk);
+    }
+}
+
+/// Adds the replica of each resource below `disk`, unless an earlier disk has added it.
+fn add_replicas_below(disk: &DiskAtPath, drbd: &DrbdState, details: &mut Details) {
+    for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
+        let is_listed = details
+            .replicas
+            .iter()
+            .any(|listed| listed.replica.resource == *name);
+        if !is_listed {
+            details.replicas.extend(drbd.replica_without_options(name));
+        }
     }
 }
 
@@ -292,7 +301,8 @@ impl Inquiries {
 }
 
 impl InquiryAnswers {
-    /// Adds the answers to the two snapshots of a migration.
+    /// Adds the answers to the two snapshots of a migration. The source was asked only about the
+    /// guest's CPUID, its local disks and root's ssh, and the target about all that the domU needs.
     pub(crate) fn add_to_snapshots(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
         if let Some(details) = self.0.get(&source.host) {
             source.needs.cpuid = details.domus.get(&source.domu).cloned();
