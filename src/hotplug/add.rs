@@ -73,12 +73,13 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let is_worth_waiting = matches!(decision, AttachDecision::Refuse(_))
         && hotplug::is_connecting(&resource.replica)
         && !name.ends_with("--incoming");
-    // The hosts that were declared dead must still be silent. They are probed before the wait for
-    // DRBD, so that the probe counts towards it: the other volumes are waiting for the lock of this
-    // resource.
+    // The hosts that were declared dead must still be silent, over ssh and over DRBD. They are
+    // probed before the wait for DRBD, so that the probe counts towards it: the other volumes are
+    // waiting for the lock of this resource.
     if relies_on_declaration {
         check_still_silent(system, &dead_peers)?;
     }
+    // A connection can end a refusal as well as a declaration, so decide again after the wait.
     if is_worth_waiting || relies_on_declaration {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
             system.sleep_uninterrupted(Duration::from_millis(500));
@@ -88,17 +89,39 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         dead_peers = resource.dead_peers();
         decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
     }
+    carry_out(
+        context,
+        decision,
+        &mut resource,
+        backend,
+        name,
+        minor,
+        &dead_peers,
+    )
+}
+
+/// Promotes the resource as decided, and gives the device to the backend.
+fn carry_out(
+    context: Context<'_>,
+    decision: AttachDecision,
+    resource: &mut LockedResource<'_>,
+    backend: &Backend,
+    name: &str,
+    minor: u32,
+    dead_peers: &[DeadPeer],
+) -> Result<(), Message> {
+    let system = context.system;
     match decision {
         AttachDecision::Refuse(why) => Err(why),
         AttachDecision::PromoteBesidePrimary => {
-            promote::as_second_primary(&mut resource, backend, minor)
+            promote::as_second_primary(resource, backend, minor)
         }
         AttachDecision::PromoteWithoutPeers => {
             resource.promote(Duration::ZERO)?;
             store::connect(system, &backend.path, minor)
         }
         AttachDecision::Claim(proof) => {
-            promote::claim(context, &mut resource, backend, minor, proof, &dead_peers)?;
+            promote::claim(context, resource, backend, minor, proof, dead_peers)?;
             // xl prints what its scripts print, so these warnings reach the person who starts the
             // guest. They are left out under xend, which may be waiting for this very call.
             if let Ok(domu) = name.parse()
@@ -114,7 +137,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
             store::connect(system, &backend.path, minor)?;
             // After pygrub, the guest itself still needs its reservation.
             if backend.domid != 0 {
-                reservation::end(&resource, minor);
+                reservation::end(resource, minor);
             }
             Ok(())
         }
@@ -155,7 +178,8 @@ struct NewDisk<'a> {
     name: &'a str,
     resource: &'a LockedResource<'a>,
     minor: u32,
-    /// All backends of this host, once they have been listed.
+    /// All backends of this host. `attach_reason` lists them if the decision depends on them, and
+    /// otherwise leaves this empty.
     backends: Vec<BackendWithState>,
     /// The `xl` that has called this script, if any.
     xl: Option<XlProcess>,
@@ -203,6 +227,8 @@ impl<'a> NewDisk<'a> {
         }
         let boot_state = autostart_files::try_boot_state(system);
         let (replica, resource_config) = (&self.resource.replica, &self.resource.configured);
+        // Only a new start is checked for old data. For the other reasons the resource is in use
+        // already, here or on the source of a migration.
         let old_data = match reason {
             AttachReason::Start => {
                 disk_doubts::old_data_doubt_of(system, &domu, replica, resource_config, &[])
@@ -243,13 +269,17 @@ impl<'a> NewDisk<'a> {
         if self.is_used_by_same_guest()? {
             return Ok(AttachReason::InUseBySameGuest);
         }
+        // This program has claimed the resource for this very domU, and is creating it.
         if self.resource.domu_being_started().as_ref() == Some(domu) && self.is_only_primary() {
             return Ok(AttachReason::Claimed);
         }
         if self.is_arrival(entry) {
             return Ok(AttachReason::Arrival);
         }
+        // What remains is a new user of the device. It must not take it from a guest that is about
+        // to attach it, and so has no backend yet.
         self.check_not_reserved()?;
+        // Unless the resource is Primary here alone, even a running domain is treated as a start.
         if self.is_only_primary() && self.domain_is_running() {
             return Ok(AttachReason::RunningDomain);
         }
@@ -276,7 +306,8 @@ impl<'a> NewDisk<'a> {
             MigrationState::Here | MigrationState::Visiting => true,
             // A host without a key sends a domU back, and cannot correct the state file here.
             MigrationState::Away | MigrationState::Passed => self.is_secondary_elsewhere(),
-            _ => false,
+            // During a migration, the disk may have been detached because the guest has left.
+            MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => false,
         };
         is_reserved && self.is_only_primary() && is_in_place
     }

@@ -31,7 +31,8 @@ pub struct XlTransport<'a> {
     pub to: &'a HostName,
     pub domu: &'a DomuName,
     pub checks: &'a ReceiveChecks,
-    /// The shared resources of the domU.
+    /// The shared resources of the domU, which `send-stream` checks on this host before the
+    /// handover. `checks` is what the target does.
     pub shared: &'a [&'a ResourceName],
     /// The abilities of the target. `None`: it has an older version.
     pub abilities: Option<WireAbilities>,
@@ -61,8 +62,8 @@ impl XlTransport<'_> {
         let has_frames = options.compress != Some(Compression::Never);
 
         let mut words = Vec::new();
-        // The stream passes through this program only if there is something to do with it.
-        // Otherwise xl writes straight to ssh.
+        // The stream passes through this program only if there is something to do with it, or to
+        // check before the handover. Otherwise xl writes straight to ssh.
         let needs_send_stream = has_frames
             || options.limit().is_some()
             || pause_limit.is_some()

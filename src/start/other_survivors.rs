@@ -90,9 +90,12 @@ impl<'a> OtherSurvivors<'a> {
 
     fn resync_connected_peers(&self, promoted: PromotionMethod) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
+        // Asked first, because `renew_rewritten_uuids` may begin another generation.
         let has_own_generation = self.has_begun_own_generation(promoted);
         self.renew_rewritten_uuids();
         let replica = self.read_replica()?;
+        // A resync overwrites the peers with the data here. That is safe only if it is the newest,
+        // and no other host may be writing.
         if !replica.is_up_to_date() || replica.peer_is_primary() {
             return Ok(());
         }
@@ -147,6 +150,7 @@ impl<'a> OtherSurvivors<'a> {
             .peers_in_sync()
             .find(|peer| peer.out_of_sync_kib() == 0);
         match peer {
+            // While a peer is Primary the resource is in use, so no connection is interrupted.
             Some(peer) if is_consistent && !replica.peer_is_primary() => {
                 self.reconnect(peer)?;
                 self.read_replica()
@@ -210,7 +214,8 @@ impl<'a> OtherSurvivors<'a> {
     }
 }
 
-/// Whether the peer is a connected Secondary that DRBD has not begun to resync.
+/// Whether the peer is a connected Secondary whose disk is UpToDate or Consistent. Only such a disk
+/// can have fallen behind without DRBD showing it.
 fn is_secondary_with_usable_disk(peer: &Peer) -> bool {
     peer.connection == Connection::Connected
         && peer.role == Role::Secondary

@@ -9,6 +9,13 @@
 //! The question can be answered from DRBD here alone, or after asking the other hosts. A third host
 //! can stand in only once they were asked, so their answers usually shorten the list. They lengthen
 //! it only by the domUs on hosts that DRBD is not connected to.
+//!
+//! A host that has sent no inventory is one of these:
+//!
+//! * *silent*: it has not reacted, or no request to it was planned. It may be down.
+//! * *unasked*: it was to be asked, but there is no migration key. Nothing shows whether it is
+//!   about to go down too.
+//! * It has reacted, but with an error or by refusing the login. So it is up, at least for now.
 
 use super::hosts::{AnswerStatus, Fleet, NoAnswer, NoAnswerKind};
 use super::links::{DrbdLink, links};
@@ -46,18 +53,18 @@ pub(crate) enum Dependency {
     Unknown,
 }
 
-/// How certain a dependency is, the most certain first. An *unasked* host could not be asked, as
-/// without a migration key, so nothing shows whether it is about to go down too.
+/// How certain a dependency is, the most certain first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Certainty {
     Certain,
-    /// The dependency exists if an unasked host with a disk goes down.
+    /// The dependency exists if an unasked host with a disk goes down. A possible user that is up
+    /// but could not be inspected has this certainty too, so that this host stays up for it.
     IfUnaskedHostGoes,
     /// The dependency exists if an unasked tiebreaker goes down. A tiebreaker need not be a Dom0,
     /// so this is no reason for this host to stay up.
     IfUnaskedTiebreakerGoes,
-    /// The dependency exists only if a silent host is up. That host may be dead, so this is no
-    /// reason for this host to stay up.
+    /// The dependency exists only if a possible user that has given no sign of life is up. That
+    /// host may be dead, so this is no reason for this host to stay up.
     IfSilentHostIsUp,
 }
 
@@ -89,10 +96,22 @@ struct RemoteUse<'a> {
     file: Option<&'a ResourceConfig>,
     /// The link to the host on which the resource is in use.
     user_link: &'a DrbdLink<'a>,
-    /// The replica on that host, if the link does not show it.
+    /// The replica on that host by its own answer, which `unconnected_dependent` adds. `None`: the
+    /// user is known from the link or from the plan, and its disk is judged by the link.
     user_replica: Option<&'a Replica>,
     /// The links to all other hosts of the resource.
     third_links: Vec<&'a DrbdLink<'a>>,
+}
+
+/// The third hosts of a [`RemoteUse`], by whether its user can rely on them.
+#[derive(Default)]
+struct ThirdHostsOfUse<'a> {
+    /// These can stand in for this host.
+    staying: Vec<&'a DrbdLink<'a>>,
+    /// These can stand in if they stay up, which is unknown.
+    unasked: Vec<&'a DrbdLink<'a>>,
+    /// The names of those that cannot, each with the reason.
+    absent: Vec<(String, Absence)>,
 }
 
 impl DependencyFacts<'_> {
@@ -158,22 +177,24 @@ impl DependencyFacts<'_> {
     }
 
     /// The possible dependency of a host that is not connected and could not be inspected. `None`
-    /// for a tiebreaker, and for a host that counts as dead. A host that has reacted at all is up.
+    /// for a tiebreaker, and for a host that counts as dead.
     fn unconfirmed_user(&self, name: &ResourceName, link: &DrbdLink<'_>) -> Option<Dependent> {
         let mut dead = self.fleet?.here.dead_hosts.iter();
         if link.is_diskless || dead.any(|dead| link.leads_to(&dead.host)) {
             return None;
         }
-        let is_up =
-            !self.is_silent(link) && !self.is_unasked_without_key(link) && link.host().is_some();
+        // Only a reaction shows that the host is up. None can come if no request could be sent,
+        // for lack of a key or of one definite host name.
+        let may_be_down =
+            self.is_silent(link) || self.is_unasked_without_key(link) || link.host().is_none();
         Some(Dependent {
             name: self.name_of(name, link),
             host: link.display_name(),
             need: Dependency::Unknown,
-            certainty: if is_up {
-                Certainty::IfUnaskedHostGoes
-            } else {
+            certainty: if may_be_down {
                 Certainty::IfSilentHostIsUp
+            } else {
+                Certainty::IfUnaskedHostGoes
             },
             unavailable_thirds: Vec::new(),
         })
@@ -206,40 +227,34 @@ impl DependencyFacts<'_> {
 
     /// The domU that uses this resource on another host, if it cannot do without this host.
     fn dependent(&self, remote_use: &RemoteUse<'_>) -> Option<Dependent> {
-        let (mut staying, mut unasked, mut absent) = (Vec::new(), Vec::new(), Vec::new());
-        for third in &remote_use.third_links {
-            match self.absence(remote_use, third) {
-                Some(absence) => absent.push((third.display_name(), absence)),
-                None if self.is_unasked_without_key(third) => unasked.push(*third),
-                None => staying.push(*third),
+        let thirds = self.third_hosts(remote_use);
+        let (need, certainty) = remote_use.most_certain_need(&thirds)?;
+        let mut unavailable_thirds = thirds.absent;
+        // The unasked hosts are named only if their answers could end the dependency.
+        if certainty != Certainty::Certain {
+            for link in &thirds.unasked {
+                unavailable_thirds.push((link.display_name(), Absence::NoKey));
             }
-        }
-        // If the third hosts that are known to stay are enough, there is no dependency.
-        let mut need = remote_use.need_despite(&staying)?;
-        let mut certainty = Certainty::IfUnaskedTiebreakerGoes;
-        // It is more certain if it remains although the unasked tiebreakers stay.
-        staying.extend(unasked.iter().filter(|link| link.is_diskless));
-        if let Some(remaining_need) = remote_use.need_despite(&staying) {
-            (need, certainty) = (remaining_need, Certainty::IfUnaskedHostGoes);
-        }
-        // It is certain if it remains although the unasked hosts with a disk stay as well.
-        staying.extend(unasked.iter().filter(|link| !link.is_diskless));
-        if let Some(remaining_need) = remote_use.need_despite(&staying) {
-            (need, certainty) = (remaining_need, Certainty::Certain);
-        } else {
-            absent.extend(
-                unasked
-                    .iter()
-                    .map(|link| (link.display_name(), Absence::NoKey)),
-            );
         }
         Some(Dependent {
             name: self.name_of(&remote_use.replica.resource, remote_use.user_link),
             host: remote_use.user_link.display_name(),
             need,
             certainty,
-            unavailable_thirds: absent,
+            unavailable_thirds,
         })
+    }
+
+    fn third_hosts<'a>(&self, remote_use: &RemoteUse<'a>) -> ThirdHostsOfUse<'a> {
+        let mut thirds = ThirdHostsOfUse::default();
+        for &third in &remote_use.third_links {
+            match self.absence(remote_use, third) {
+                Some(absence) => thirds.absent.push((third.display_name(), absence)),
+                None if self.is_unasked_without_key(third) => thirds.unasked.push(third),
+                None => thirds.staying.push(third),
+            }
+        }
+        thirds
     }
 
     /// Why the user of the resource cannot rely on that third host. `None` if nothing shows that.
@@ -270,10 +285,12 @@ impl DependencyFacts<'_> {
         {
             return Some(Absence::MayGoDown(inventory.host.clone()));
         }
+        // If the user is silent, nothing confirms that it reaches the third host as this one does.
+        if self.is_silent(remote_use.user_link) {
+            return Some(Absence::NoAnswer);
+        }
         // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
-        let is_unknown = self.is_silent(remote_use.user_link)
-            || (!third.is_diskless && self.has_no_usable_answer(third));
-        is_unknown.then_some(Absence::NoAnswer)
+        (!third.is_diskless && self.has_no_usable_answer(third)).then_some(Absence::NoAnswer)
     }
 
     fn inventory_of(&self, link: &DrbdLink<'_>) -> Option<&Inventory> {
@@ -281,8 +298,7 @@ impl DependencyFacts<'_> {
         inventories.find(|inventory| link.leads_to(&inventory.host))
     }
 
-    /// Whether the link's host was not asked, or did not react. A host that refuses the login is
-    /// up.
+    /// Whether the link's host has not reacted, or no request to it was planned.
     fn is_silent(&self, link: &DrbdLink<'_>) -> bool {
         let Some(fleet) = self.fleet else { return true };
         link.host().is_some_and(|host| {
@@ -308,6 +324,7 @@ impl DependencyFacts<'_> {
     }
 
     /// The name to report: the domU that has the resource in its config, or else the resource.
+    /// A shared resource belongs to no single domU, and is reported as `DRBD name`.
     fn name_of(&self, name: &ResourceName, user: &DrbdLink<'_>) -> String {
         let here = self.fleet.map(|fleet| &fleet.here);
         let inventories = self.inventory_of(user).into_iter().chain(here);
@@ -349,6 +366,23 @@ fn may_serve_others(replica: &Replica, file: Option<&ResourceConfig>) -> bool {
 }
 
 impl RemoteUse<'_> {
+    /// What the user needs this host for, if anything. The more of the unasked hosts can stay up
+    /// without ending that need, the more certain it is.
+    fn most_certain_need(&self, thirds: &ThirdHostsOfUse<'_>) -> Option<(Dependency, Certainty)> {
+        let mut staying = thirds.staying.clone();
+        // If the third hosts that are known to stay are enough, there is no dependency.
+        let despite_known = self.need_despite(&staying)?;
+        staying.extend(thirds.unasked.iter().filter(|link| link.is_diskless));
+        let despite_tiebreakers = self.need_despite(&staying);
+        staying.extend(thirds.unasked.iter().filter(|link| !link.is_diskless));
+        let despite_all = self.need_despite(&staying);
+        Some(match (despite_all, despite_tiebreakers) {
+            (Some(need), _) => (need, Certainty::Certain),
+            (None, Some(need)) => (need, Certainty::IfUnaskedHostGoes),
+            (None, None) => (despite_known, Certainty::IfUnaskedTiebreakerGoes),
+        })
+    }
+
     /// Why the host that uses the resource still needs this one, if these third hosts stay up.
     fn need_despite(&self, staying: &[&DrbdLink<'_>]) -> Option<Dependency> {
         let has_other_disk = staying.iter().any(|link| !link.is_diskless);
@@ -361,10 +395,11 @@ impl RemoteUse<'_> {
         None
     }
 
-    /// The dependency of a user whose own disk is not UpToDate, while the one here is.
+    /// The dependency of a user whose own disk is not UpToDate, while the one here has data for it.
     fn need_of_data(&self) -> Option<Dependency> {
         if let Some(user_replica) = self.user_replica {
-            // The user is not connected, so its own answer tells the state of its disk.
+            // The user is not connected, so its own answer tells the state of its disk. The disk
+            // here counts even if its data is old, as long as a domU could start from it.
             let has_data = !self
                 .replica
                 .volumes
@@ -397,8 +432,9 @@ impl RemoteUse<'_> {
         for third in &self.third_links {
             votes.add(third.is_diskless, staying.contains(third));
         }
+        // The user's own vote is that of its disk, and counts only while that is UpToDate. A user
+        // without a disk is no tiebreaker for itself.
         if !self.user_link.is_diskless {
-            // The user's own disk has a vote only while it is UpToDate.
             let is_up_to_date = match self.user_replica {
                 Some(user_replica) => user_replica.is_up_to_date(),
                 None => self.user_link.is_up_to_date(),

@@ -7,6 +7,9 @@
 //! A disk is *exclusive* if no other domU may use it at the same time, so that its DRBD roles tell
 //! where the domU runs. The others are *shareable*: shared resources, and disks that are only read.
 //!
+//! A migration is *in flight* until the state file has its end. It is *unfinished* until DRBD's
+//! options have been restored as well.
+//!
 //! The end of the file recognises the domains that an interrupted migration leaves, and adds some
 //! related questions to the snapshots themselves.
 
@@ -114,7 +117,8 @@ pub enum Activity {
 }
 
 impl<'a> DomuOnHost<'a> {
-    /// The domU as a snapshot shows it.
+    /// The domU as a snapshot shows it. What only an inventory has, such as `awaits_autostart`,
+    /// stays empty; `listing.rs` builds the view from inventories.
     pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
         let activity = if snapshot.locked_by.is_some() {
             Activity::Working
@@ -184,6 +188,8 @@ impl<'a> DomuOnHost<'a> {
             return;
         };
         for disk in &mut self.disks {
+            // The migration has changed this resource, and every StandAlone link certainly leads
+            // to a host other than that of the migration.
             let mut standalone = disk.links.iter().filter(|link| link.is_standalone());
             disk.is_disconnected_for_move = entry.resources_to_restore.contains(disk.name())
                 && disk.replica.is_standalone()
@@ -195,6 +201,7 @@ impl<'a> DomuOnHost<'a> {
     /// Marks the disks that the domU only reads. A domU that writes to none of its disks gets no
     /// such mark, because their roles have to show where it is.
     pub(super) fn mark_read_only(&mut self, read_only: &[&ResourceName]) {
+        // A disk on a shared resource is taken as written: `read_only` has only own resources.
         let is_written =
             |disk: &DiskOnHost<'_>| disk.is_shared() || !read_only.contains(&disk.name());
         let writes_to_any = self.disks.iter().any(is_written);
@@ -304,12 +311,14 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// The state entry of a finished migration, such as away or visiting, if the domU runs nowhere.
+    /// An unfinished one is left to `recover`.
     pub(crate) fn entry_of_ended_visit(&self) -> Option<&'a StateEntry> {
         self.state_entry
             .filter(|entry| !entry.is_unfinished() && self.seems_stopped_everywhere())
     }
 
-    /// The home by the state file, if drbd.conf no longer names it.
+    /// The home by the state file, if it [is retired](Self::is_retired). `None` also while a
+    /// migration is unfinished, which `recover` has to end first.
     pub(crate) fn retired_home(&self) -> Option<&'a HostName> {
         let entry = self.state_entry.filter(|entry| !entry.is_unfinished())?;
         let home = entry.home_for(self.host);
@@ -321,13 +330,18 @@ impl<'a> DomuOnHost<'a> {
     pub(crate) fn entry_recoverable_without_peer(&self) -> Option<&'a StateEntry> {
         let entry = self.state_entry?;
         let is_here = match entry.state {
+            // Only the cleanup is left.
             MigrationState::Here => true,
+            // The domU has arrived. There is something to end only if options are to be restored.
             MigrationState::Visiting => entry.is_unfinished(),
+            // The domU belongs on another host.
             MigrationState::Away | MigrationState::Passed => false,
+            // The entry does not tell how the migration has ended, but a running domain does.
             MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => {
                 self.running_domain().is_some()
             }
         };
+        // A domain such as `web--incoming` shows that more than the entry has to be cleaned up.
         let has_leftover_domain = self
             .domains
             .iter()
@@ -416,10 +430,13 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// Whether no domain is here, and the exclusive disks are Secondary on all hosts. A domU that
-    /// is only on shared resources may still run on another host.
+    /// is only on shared resources may still run on another host. Why the domU is down plays no
+    /// part: it may also be off.
     pub(crate) fn seems_stopped_everywhere(&self) -> bool {
         self.domains.is_empty()
             && !self.disks.is_empty()
+            // A guest that reboots has no domain for a moment, and without an exclusive disk no
+            // role would show it.
             && !(self.is_only_on_shared_resources() && self.is_rebooting())
             && self
                 .exclusive_disks()
@@ -444,6 +461,8 @@ impl<'a> DomuOnHost<'a> {
 }
 
 impl<'a> DiskOnHost<'a> {
+    /// An exclusive disk with only what DRBD shows of it. [`DomuOnHost`] corrects its `sharing`,
+    /// and `add_inventory_facts` in `listing.rs` adds what an inventory knows.
     pub fn new(replica: &'a Replica, configured: Option<&'a ResourceConfig>) -> DiskOnHost<'a> {
         DiskOnHost {
             replica,
@@ -488,7 +507,7 @@ impl<'a> DiskOnHost<'a> {
     }
 
     /// Whether `host` may have a replica of this disk. The name is not enough: two pairs of hosts
-    /// may each have an `r0`.
+    /// may each have an `r0`. Without any link, nothing is known that would rule a host out.
     pub(crate) fn may_be_on(&self, host: &HostName) -> bool {
         self.links.is_empty() || self.links.iter().any(|link| link.may_lead_to(host))
     }
@@ -654,6 +673,8 @@ impl ResourceSnapshot {
         links
     }
 
+    /// Whether the resource is up, but not connected to that host. The kernel may have no
+    /// connection for it at all.
     fn is_cut_off_from(&self, host: &HostName) -> bool {
         let links = self.links_towards(host);
         self.replica.is_up() && (links.is_empty() || !links.iter().all(DrbdLink::is_connected))

@@ -49,7 +49,8 @@ pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
 impl HostFacts<'_> {
     /// Plans the migration of all domUs that run here, each to one of the hosts that it may go to.
     pub(crate) fn plan_migrate_all(&self, rules: PlanRules) -> BatchPlan {
-        // Only a `migrate ALL` that a person has typed counts as emptying the host.
+        // With `empties_source`, a target is refused if it has just been emptied and may reboot. A
+        // typed `migrate ALL` can afford that, because it fails without harm. An evacuation cannot.
         let empties_source = !rules.is_shutdown;
         let is_reverse = false;
         let mut planner = Planner::new(rules);

@@ -36,6 +36,7 @@ pub(crate) fn plan(
     let mut steps = vec![Step::here(Action::WriteStateEntry(leaving))];
     let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.own_transport;
     // The resources that a step promotes before the transfer: none if migrate2 does it later.
+    // Otherwise those that neither `block-drbd` nor DRBD itself promotes when the disk is attached.
     let promoted_now = if uses_migrate2 {
         Vec::new()
     } else {
@@ -52,15 +53,15 @@ pub(crate) fn plan(
     }
     let allow = dual_primary_here.into_iter().map(Action::AllowTwoPrimaries);
     steps.extend(allow.map(Step::here));
-    let mut checks = ReceiveChecks::default();
-    if let Some(there) = there {
-        if uses_migrate2 {
-            checks = receive_checks(here, there);
-        } else {
-            let promote = promoted_now.into_iter().map(Action::Promote);
-            steps.extend(promote.map(Step::there));
-        }
+    // The target can be promoted only now that both hosts allow two Primaries.
+    if there.is_some() {
+        let promote = promoted_now.into_iter().map(Action::Promote);
+        steps.extend(promote.map(Step::there));
     }
+    let checks = match there {
+        Some(there) if uses_migrate2 => receive_checks(here, there),
+        _ => ReceiveChecks::default(),
+    };
     steps.push(Step::here(Action::SendDomu(checks)));
     steps
 }
@@ -92,6 +93,7 @@ fn steps_to_prepare_target(
     });
     let mut steps = vec![Step::there(Action::ExpectIncoming {
         dual_primary_resources: in_state_entry,
+        // The migration names a home only if that is not the source.
         home: migration.home.clone().or_else(|| Some(here.host.clone())),
     })];
     for resource in dual_primary_there {
@@ -142,7 +144,8 @@ pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<Resourc
 }
 
 /// Whether the options have to change for the migration: two Primaries are not allowed yet, fencing
-/// is not set, or a third host is away. Never with DRBD 8.3, which cannot change them at run time.
+/// is not set, or a third host is unreachable, which [`Action::AllowTwoPrimaries`] disconnects.
+/// Never with DRBD 8.3, which cannot change them at run time.
 fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
     let has_migration_options =
         |options: &Options| options.two_primaries && options.fencing.prevents_lone_promotion();

@@ -88,14 +88,19 @@ pub fn decide_attach(facts: &AttachFacts<'_>) -> AttachDecision {
         AttachReason::InUseBySameGuest | AttachReason::Reboot if is_primary => {
             AttachDecision::AlreadyPrimary
         }
+        // Only a connection to the source, which is Primary, shows that all its writes are here.
         AttachReason::Arrival if has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
         AttachReason::Arrival => AttachDecision::Refuse(no_primary_peer_message(replica)),
+        // The start has passed the gate already, or no guest starts at all.
         AttachReason::Claimed | AttachReason::RunningDomain if is_only_primary => {
             AttachDecision::AlreadyPrimary
         }
-        // The remaining rules hold for any reason that was not decided above.
+        // The remaining rules hold for any reason that was not decided above. A disk that guests
+        // share may be Primary for another guest, here or on a peer. That is no sign that this one
+        // runs, which its own disk checks.
         _ if facts.is_shared && is_only_primary => AttachDecision::AlreadyPrimary,
         _ if may_share && has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
+        // No other host can be running the guest from this resource.
         _ if has_no_peers(facts) => AttachDecision::PromoteWithoutPeers,
         _ => decide_new_start(facts),
     }
@@ -109,7 +114,8 @@ fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
         && shown.all(|peer| peer.connection == Connection::StandAlone)
 }
 
-/// Asks the gate about a new start of a domU, of which only this one disk is known.
+/// Asks the gate about a new start of a domU, of which only this one disk is known. The facts that
+/// `block-drbd` does not gather, such as the answers of other hosts, are left empty.
 fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
     let name = &facts.resource_config.resource;
     let disk = DiskSnapshot {
@@ -147,6 +153,7 @@ fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
         // The permit has a proof for each resource that is to be claimed, so at most one here.
         Ok(permit) => match permit.proofs() {
             [(_, proof)] if facts.replica.role != Role::Primary => AttachDecision::Claim(*proof),
+            // The gate has accepted a resource that is Primary already, so nothing is promoted.
             _ => AttachDecision::AlreadyPrimary,
         },
     }
@@ -214,7 +221,8 @@ pub enum DiskAccessMode {
 }
 
 impl DiskAccessMode {
-    /// Whether a disk may be attached in this mode while it is in use in the other one.
+    /// Whether a disk may be attached in this mode while it is in use in the other one. `w!` is
+    /// the new user's order to share the disk, so it overrides any mode of the present user.
     pub(crate) fn is_compatible_with(self, other: DiskAccessMode) -> bool {
         self == DiskAccessMode::SharedWrite
             || (self == DiskAccessMode::Read && other == DiskAccessMode::Read)

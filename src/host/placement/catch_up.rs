@@ -17,9 +17,12 @@ use crate::host::store::domu_notes;
 ///
 /// `started` adds the domUs that have just been started here, although another host had their
 /// takeover. `before` is this host as it was before those starts.
+///
+/// If a domU or this host cannot be inspected, the takeovers concerned stay as they are.
 pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, started: &[DomuName]) {
     let system = context.system;
     let mut domus: Vec<DomuName> = domu_notes::takeovers(system).into_keys().collect();
+    // `started` is left out first, so that no domU is listed twice.
     domus.retain(|domu| !before.has_domain(domu) && !started.contains(domu));
     domus.extend_from_slice(started);
     if domus.is_empty() {
@@ -33,6 +36,7 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
     let host_state = host_state.prefetch_for_many_domus(system);
     let inspect = |domu| host_state.snapshot(system, domu, &[], SnapshotPurpose::General);
     let snapshots_here: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
+    // The request names only the domUs, and none of their resources.
     let wanted: Vec<_> = snapshots_here
         .iter()
         .map(|snapshot| (snapshot.domu.clone(), vec![]))
@@ -78,6 +82,8 @@ fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
         .exclusive_disk_links()
         .filter(|link| link.is_primary());
     for host in primaries.filter_map(DrbdLink::host) {
+        // The list of that host is not consulted. So the takeover ends only if it names that host
+        // as the home.
         let event = PlacementEvent::RunsOnUnasked {
             host,
             has_entry: false,
