@@ -6,7 +6,7 @@ use crate::core::lock_holder;
 use crate::host::context::Context;
 use crate::host::store::shutdown_mark;
 use crate::msg;
-use crate::system::{LockError, LockGuard, SleepEnd};
+use crate::system::{LockError, LockGuard, LockHolder, SleepEnd};
 use std::time::Duration;
 
 /// How long a shutdown waits for a holder of the lock that is not an evacuation itself.
@@ -14,8 +14,9 @@ const SHUTDOWN_LOCK_WAIT: Duration = Duration::from_secs(10);
 
 /// Takes the lock, or refuses if another command holds it.
 ///
-/// `migrate --shutdown --deadline` waits instead of refusing. It waits for another evacuation to
-/// end, but only briefly for any other command, which may hang.
+/// The service that evacuates this host runs `migrate --shutdown --deadline`. Nobody would repeat
+/// that command, so it waits for the lock, unless a signal interrupts it. It waits for another
+/// evacuation to end, but only briefly for any other command, which may hang.
 ///
 /// Returns `None` if the command goes on without the lock: in a dry run, after that brief wait, and
 /// at a shutdown if the lock cannot be created. That is safe, because each domU has its own lock.
@@ -42,16 +43,13 @@ pub(super) fn take<'a>(
             Err(LockError::Io(why)) => {
                 return Err(Failure::new(Exit::Failed, msg!("Cannot lock: {}", why)));
             }
+            Err(LockError::Held(holder)) if !may_wait => return Err(locked_by(&holder)),
             Err(LockError::Held(holder)) => {
-                if may_wait
-                    && !holder.evacuates_for_shutdown()
-                    && context.system.clock() >= brief_wait_end
-                {
+                if !holder.evacuates_for_shutdown() && context.system.clock() >= brief_wait_end {
                     return Ok(None);
                 }
-                if !may_wait || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
-                    let text = msg!("Locked by {}.\nNo changes made.", holder);
-                    return Err(Failure::new(Exit::Refused, text));
+                if context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+                    return Err(locked_by(&holder));
                 }
                 if !has_announced_wait {
                     has_announced_wait = true;
@@ -60,4 +58,9 @@ pub(super) fn take<'a>(
             }
         }
     }
+}
+
+fn locked_by(holder: &LockHolder) -> Failure {
+    let text = msg!("Locked by {}.\nNo changes made.", holder);
+    Failure::new(Exit::Refused, text)
 }

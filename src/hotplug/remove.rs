@@ -32,6 +32,8 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     if !resource.is_primary() {
         return Ok(());
     }
+    // If a peer's disk has failed, a later start needs proof that the guest went on running here,
+    // and so left the newest data here. A read by pygrub is no such proof.
     if backend.domid != DOM0_ID {
         outlived_disks::record_failed_peer_disk(
             system,
@@ -67,6 +69,8 @@ fn reason_to_reserve(
     let system = resource.system;
     // The disk was attached to Dom0 for pygrub, and the guest itself comes next.
     if backend.domid == DOM0_ID {
+        // pygrub also runs in the middle of a reboot. The reservation must then remain one for a
+        // reboot, or `block-drbd add` could take the guest's return for a new start.
         if reservation::is_for_reboot(resource, minor) {
             return Some(ReservedFor::Reboot);
         }
@@ -81,11 +85,14 @@ fn reason_to_reserve(
     let Ok(domains) = xen::domains(system, Toolstack::Xl) else {
         return Some(ReservedFor::Reboot);
     };
+    // xl detaches the disks before it destroys a domain, so one that reboots is still listed.
     let domain = domains.iter().find(|domain| domain.id == backend.domid)?;
     // The stub domain `web-dm` ends for the same reason as its guest `web`, so both are checked.
     let guest_name = domain.name.strip_suffix("-dm");
     let guest = domains.iter().find(|d| Some(d.name.as_str()) == guest_name);
     let mut ended = [domain].into_iter().chain(guest);
+    // The reason for the shutdown does not show every restart. One by `on_poweroff="restart"` is
+    // only in the log of the `xl` that has called this script.
     let restarts = ended.any(|domain| may_restart(domain.state.shutdown))
         || XlProcess::parent(system).is_some_and(|xl| xl.is_restarting(system));
     restarts.then_some(ReservedFor::Reboot)

@@ -1,7 +1,9 @@
 //! [`Session`] is what every migration and every recovery works with. It holds the domU's lock,
-//! takes snapshots of both hosts, and does steps on either. [`Session::settle`] is the loop that
-//! inspects, decides and acts until nothing is left to do. Each of its decisions is a
-//! [`Settlement`]: where the domU is, the next steps, and the cleanup that is still pending.
+//! takes snapshots of both hosts, and does steps on either. [`Session::settle`], in `settle.rs`,
+//! inspects, decides and acts until nothing is left to do. Its last decision is a [`Settlement`],
+//! which [`Session::report`] prints: where the domU is, and the cleanup that is still pending.
+
+mod settle;
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
@@ -10,15 +12,14 @@ use crate::core::command::OwnCommand;
 use crate::core::exit::{Exit, Failure, failed};
 use crate::core::fleet::{Domu, Problem};
 use crate::core::message::Message;
-use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::recover_afterwards;
-use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
+use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::precheck::recover_if_it_does_not_arrive;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::migration::{Migration, describe_unfinished};
-use crate::core::names::{DomuName, HostName, ResourceName, join, unique};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
-use crate::core::status_file::{Moment, StateEntry};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::status_file::StateEntry;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{
@@ -26,38 +27,17 @@ use crate::host::observe::inspect::{
 };
 use crate::host::peers::signs_of_life;
 use crate::host::store::domu_lock;
-use crate::migration::placement;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost, ssh};
-use crate::system::{LockError, LockGuard, LockHolder, LockHolderState, SleepEnd, System, To};
+use crate::system::{LockError, LockGuard, LockHolder, LockHolderState, System, To};
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
-
-/// How long a wait may last before it is announced.
-const ANNOUNCE_WAIT_AFTER: Duration = Duration::from_secs(2);
-
-/// How long to wait for a migration that is still moving, and for a peer that does not answer while
-/// DRBD is connected to it.
-const WAIT_LIMIT: Duration = Duration::from_secs(60);
 
 /// How long to wait for a peer that does not answer and that DRBD is not connected to either.
 const DEAD_PEER_LIMIT: Duration = Duration::from_secs(15);
 
 /// How long ssh tries to connect.
 const SSH_LIMIT: Duration = Duration::from_secs(10);
-
-/// How long a domU may take to become healthy on the target: its disks connect only once it runs.
-const STARTUP_LIMIT: Duration = Duration::from_secs(30);
-
-/// How long to wait for a domain that has no name. `xl list` shows `(null)` for a second or two
-/// while a domain is built or torn down.
-const NAMELESS_DOMAIN_LIMIT: Duration = Duration::from_secs(10);
-
-/// More rounds of steps than any recovery needs. Going on beyond that is a bug.
-const MAX_ROUNDS: u32 = 20;
-
-/// After so many rounds of steps have failed in a row, [`Session::settle`] gives up.
-const MAX_FAILED_ROUNDS: u32 = 3;
 
 /// The result of [`Session::settle`]: its last decision, and the error of a step that failed.
 pub(crate) type SettlementAndError = (Settlement, Option<Message>);
@@ -249,6 +229,8 @@ impl<'a> Session<'a> {
             &mut dyn FnMut(),
         ) -> Result<DomuSnapshot, PeerError>,
     ) -> Result<BothSnapshots, Failure> {
+        // The peer is taken out for the time of the request, because `inspect_here` borrows all of
+        // `self`.
         let Some(peer) = self.peer.take() else {
             return Ok((self.inspect_here()?, None));
         };
@@ -260,6 +242,7 @@ impl<'a> Session<'a> {
         });
         self.peer = Some(peer);
         self.note_reachability(&there);
+        // `here` is only missing if `request` has not called its last argument.
         let here = here.unwrap_or_else(|| self.inspect_here())?;
         Ok((here, Some(there)))
     }
@@ -267,6 +250,8 @@ impl<'a> Session<'a> {
     /// Says that the peer may take time to answer. If DRBD has lost it, ssh may get no answer
     /// either.
     fn warn_if_drbd_lost_peer(&self, peer: &HostName) {
+        // A resource that is down or StandAlone does not try to connect, so it tells nothing about
+        // the peer.
         let is_lost = |resource: &ResourceSnapshot| {
             resource.replica.is_up()
                 && !is_connected(resource, peer)
@@ -280,34 +265,6 @@ impl<'a> Session<'a> {
                 (DEAD_PEER_LIMIT + SSH_LIMIT).as_secs()
             ));
         }
-    }
-
-    /// Writes the state file here after `xl` has reported success, and asks the target to clean up
-    /// its own side. That saves an inspection of both hosts and a round of steps. Returns the
-    /// snapshots of both hosts; `None` if they still have to be taken.
-    fn finish_on_target(
-        &mut self,
-        migration: &Migration,
-    ) -> Result<Option<BothSnapshots>, Failure> {
-        let Some(peer) = self
-            .peer
-            .as_ref()
-            .filter(|_| migration.transfer == Transfer::Live)
-        else {
-            return Ok(None);
-        };
-        if let Some(entry) = migration.entry_when_success_reported(&self.domu) {
-            let step = Step::here(Action::WriteStateEntry(entry));
-            if self.execute(&migration.to, &[step]).is_err() {
-                return Ok(None);
-            }
-        }
-        self.context.step(msg!(
-            "  {}: disabling dual-primary mode, saving that the domU has arrived",
-            peer.host
-        ));
-        self.inspect_here_while(RemoteHost::finish_migration)
-            .map(Some)
     }
 
     /// Remembers whether the peer could be reached. If it has answered, that also ends a
@@ -387,166 +344,6 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
-    /// or to wait for. `success_reported`: `xl` has said that the target reported success.
-    pub(crate) fn settle(
-        &mut self,
-        migration: &Migration,
-        success_reported: bool,
-    ) -> Result<SettlementAndError, Failure> {
-        let mut is_placement_saved = false;
-        let (settlement, step_error) =
-            self.inspect_and_act(migration, success_reported, &mut is_placement_saved)?;
-        if matches!(settlement.outcome, Outcome::Arrived(_)) && !is_placement_saved {
-            placement::record_unconfirmed_arrival(self, migration);
-        }
-        Ok((settlement, step_error))
-    }
-
-    /// The loop of [`Session::settle`]. It sets `is_placement_saved` once it is known where the
-    /// domU runs, and its takeover, if it has one, was moved to that host.
-    fn inspect_and_act(
-        &mut self,
-        migration: &Migration,
-        success_reported: bool,
-        is_placement_saved: &mut bool,
-    ) -> Result<SettlementAndError, Failure> {
-        let system = self.context.system;
-        let start = system.clock();
-        // After SIGINT or SIGTERM the outcome is still needed, and a domU that is on the target
-        // needs its time there. So a signal from before this loop only shortens the wait for a peer
-        // that does not answer.
-        let stopped_before = self.context.should_stop();
-        let mut migration = migration.clone();
-        let (mut rounds, mut failures, mut last_error) = (0, 0, None);
-        let mut announced_wait = Message::default();
-        let mut first_snapshots = if success_reported {
-            self.finish_on_target(&migration)?
-        } else {
-            None
-        };
-        loop {
-            // Inspect both hosts.
-            let (here, there) = match first_snapshots.take() {
-                Some(observed) => observed,
-                None => (self.inspect_here()?, self.inspect_peer()),
-            };
-            self.last_peer_snapshot = there.clone().and_then(Result::ok);
-            let waited = system.clock().saturating_sub(start);
-            // A domain without a name may be this domU, so nothing is decided while there is one.
-            let peer_has_nameless =
-                matches!(&there, Some(Ok(there)) if there.nameless_domain_count > 0);
-            if waited < NAMELESS_DOMAIN_LIMIT
-                && (peer_has_nameless || here.nameless_domain_count > 0)
-            {
-                system.sleep_uninterrupted(Duration::from_secs(1));
-                continue;
-            }
-
-            // Decide.
-            migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
-            let migrated_away = here.domain_named(DomainNameKind::MigratedAway);
-            migration.was_suspended |=
-                migrated_away.is_some_and(|snapshot| snapshot.domain.state.is_suspended());
-            migration.now = Moment::from(system.now());
-            let settlement = decide(&here, there.as_ref(), &migration, success_reported);
-            if !*is_placement_saved && let Some(Ok(there)) = &there {
-                *is_placement_saved =
-                    placement::record_outcome(self, &settlement.outcome, &here, there);
-            }
-            let is_peer_silent = matches!(&there, Some(Err(error)) if error.is_transient());
-            if is_peer_silent {
-                // A step has probably failed because the peer is silent, and only the silence is
-                // reported.
-                last_error = None;
-            }
-            let silent_peer = is_peer_silent.then_some(&migration.to);
-            let wait = reason_to_wait(&settlement, &here, silent_peer, stopped_before);
-
-            // Do the steps, and then inspect again at once unless there is a reason to wait.
-            if !settlement.steps.is_empty() {
-                rounds += 1;
-                if rounds > MAX_ROUNDS {
-                    return Ok((settlement, Some(no_progress(&migration.to))));
-                }
-                match self.execute(&migration.to, &settlement.steps) {
-                    Ok(())
-                        if settlement.needs_no_reinspection()
-                            && self.is_connected_after(&settlement, &here) =>
-                    {
-                        return Ok((settlement, None));
-                    }
-                    Ok(()) => {
-                        (last_error, failures) = (None, 0);
-                        self.note_done(&settlement.steps, &mut migration);
-                    }
-                    Err(why) => {
-                        self.context.step(msg!("  {}: failed: {}", self.us, why));
-                        (last_error, failures) = (Some(why), failures + 1);
-                        if failures >= MAX_FAILED_ROUNDS {
-                            return Ok((settlement, last_error));
-                        }
-                        system.sleep_uninterrupted(Duration::from_secs(2));
-                    }
-                }
-                if wait.is_none() {
-                    continue;
-                }
-            }
-
-            // End if there is nothing to wait for, or the time is up. Otherwise wait a second.
-            let Some((what, limit)) = wait.filter(|(_, limit)| waited < *limit) else {
-                // If a step failed and nothing is left to do, it was done, and only its answer was
-                // lost.
-                let is_over = settlement.is_over() && settlement.steps.is_empty();
-                return Ok((settlement, last_error.filter(|_| !is_over)));
-            };
-            let is_wait_announced =
-                what == announced_wait || (is_peer_silent && self.has_warned_of_lost_peer.get());
-            if waited >= ANNOUNCE_WAIT_AFTER && !is_wait_announced {
-                self.context
-                    .warn(msg!("Waiting up to {} s: {}", limit.as_secs(), what));
-                announced_wait = what;
-            }
-            if stopped_before {
-                system.sleep_uninterrupted(Duration::from_secs(1));
-            } else if self.context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
-                return Ok((settlement, last_error));
-            }
-        }
-    }
-
-    /// Whether DRBD is still connected after the last steps. If all of them were on this host, the
-    /// snapshot before them is recent enough.
-    fn is_connected_after(&self, settlement: &Settlement, here: &DomuSnapshot) -> bool {
-        if settlement.steps.iter().all(|step| step.side == Side::Here) {
-            here.replicas.iter().all(|r| r.replica.is_connected())
-        } else {
-            self.is_replicating()
-        }
-    }
-
-    /// Notes in `migration` the steps that are tried only once, and gives DRBD time to connect.
-    fn note_done(&self, steps: &[Step], migration: &mut Migration) {
-        let before = migration.reconnected_resources.len();
-        for step in steps {
-            match &step.action {
-                Action::Connect(resource) => migration.reconnected_resources.push(resource.clone()),
-                Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
-                Action::Resume { .. } => migration.has_tried_resume = true,
-                _ => {}
-            }
-        }
-        if migration.reconnected_resources.len() > before {
-            // DRBD needs a moment for its handshake, or to find a split brain.
-            let connected = join(unique(&migration.reconnected_resources[before..]), ", ");
-            self.context
-                .warn(msg!("Waiting 5 s for DRBD to connect {} ...", connected));
-            let system = self.context.system;
-            system.sleep_uninterrupted(Duration::from_secs(5));
-        }
-    }
-
     /// Whether all resources of the domU are connected, as seen on this host. DRBD notices a cut
     /// link only after some seconds.
     pub(crate) fn is_replicating(&self) -> bool {
@@ -587,8 +384,9 @@ impl<'a> Session<'a> {
                 Some(location_text) => context.err(location_text),
                 None => context.out(msg!("{} is running on {}.", domu, us)),
             },
-            Outcome::Arrived(Some(state)) | Outcome::Stayed(Some(state)) => {
-                context.out(state.clone());
+            // The domU does not simply run there, and the outcome has a sentence that says so.
+            Outcome::Arrived(Some(sentence)) | Outcome::Stayed(Some(sentence)) => {
+                context.out(sentence.clone());
             }
             Outcome::ArrivedWithProblems(what) => {
                 exit = Exit::Undecided;
@@ -596,6 +394,7 @@ impl<'a> Session<'a> {
             }
             Outcome::InProgress(what) | Outcome::RunsNowhere(what) | Outcome::Undecided(what) => {
                 exit = Exit::Undecided;
+                // With an unreachable peer, it may be enough to run `recover` when it is back.
                 context.err(if self.peer_unreachable.get() {
                     what.clone()
                 } else {
@@ -642,79 +441,6 @@ impl<'a> Session<'a> {
     }
 }
 
-/// The decision from both snapshots. If anything is left to do and the peer could not be inspected,
-/// the first advice says how to reach it.
-fn decide(
-    here: &DomuSnapshot,
-    there: Option<&Result<DomuSnapshot, PeerError>>,
-    migration: &Migration,
-    success_reported: bool,
-) -> Settlement {
-    let error = there.and_then(|there| there.as_ref().err());
-    let reason = error.map(PeerError::message).unwrap_or_default();
-    let peer = match there {
-        Some(Ok(there)) => PeerView::Inspected(there),
-        Some(Err(_)) => PeerView::Unavailable(&reason),
-        None => PeerView::NoMigrationKey,
-    };
-    let mut settlement = settle(here, peer, migration, success_reported);
-    if let Some(advice) = error.and_then(|error| error.advice.clone())
-        && !(settlement.pending.is_empty() && settlement.advice.is_empty())
-    {
-        settlement.advice.insert(0, advice);
-    }
-    let fault = error.map(|error| error.fault);
-    if matches!(fault, Some(PeerFault::Unreachable(_))) && settlement.needs_later_recover {
-        // The plain advice to run `recover` is replaced by one that says when.
-        settlement.needs_later_recover = false;
-        let when = msg!("{} is reachable again", migration.to);
-        settlement
-            .advice
-            .push(Advice::recover(&here.domu).when(when));
-    }
-    settlement
-}
-
-/// What still needs time, and how long to wait for it. `silent_peer` is the peer if it does not
-/// answer at the moment, and `stopped` says that this process was asked to stop.
-fn reason_to_wait(
-    settlement: &Settlement,
-    here: &DomuSnapshot,
-    silent_peer: Option<&HostName>,
-    stopped: bool,
-) -> Option<(Message, Duration)> {
-    match &settlement.outcome {
-        Outcome::InProgress(what) if settlement.steps.is_empty() => {
-            Some((what.clone(), WAIT_LIMIT))
-        }
-        Outcome::ArrivedWithProblems(what) => Some((what.clone(), STARTUP_LIMIT)),
-        _ if settlement.is_over() => None,
-        _ => {
-            let silent_peer = silent_peer?;
-            let is_alive = here
-                .replicas
-                .iter()
-                .any(|resource| is_connected(resource, silent_peer));
-            let limit = if is_alive && !stopped {
-                WAIT_LIMIT
-            } else {
-                DEAD_PEER_LIMIT
-            };
-            Some((msg!("{} does not answer", silent_peer), limit))
-        }
-    }
-}
-
-/// The message for a cleanup that makes no progress. What this host cannot finish, the peer's
-/// `recover` may.
-fn no_progress(peer: &HostName) -> Message {
-    msg!(
-        "no progress after {} attempts. Please report this, and run recover on {}",
-        MAX_ROUNDS,
-        peer
-    )
-}
-
 /// Prints a problem in the form that `status` uses.
 pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
     let what = msg!("{}: {}", domu, note.what);
@@ -750,6 +476,7 @@ pub(crate) fn locked_failure(domu: &DomuName, holder: &LockHolder) -> Failure {
     if holder.state != LockHolderState::Exited {
         return failure.with_advice(Advice::Do(msg!("Try again later.")));
     }
+    // The command has ended, but a program that it has started still holds the lock.
     let recover = OwnCommand::Recover(domu).to_string();
     let lock = domu_lock::lock_name(domu);
     let fuser = format!("fuser -v /run/xen-migrate/{lock}.lock");

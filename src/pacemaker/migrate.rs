@@ -36,6 +36,8 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
         .map_err(|why| failed(why.to_string()))?;
     let attempt = || {
         let flags = MigrateFlags {
+            // The cluster has decided that the domU leaves, so a long pause of the guest does not
+            // cancel the migration.
             never_cancel: true,
             ..MigrateFlags::default()
         };
@@ -120,7 +122,8 @@ pub(super) fn migrate_from(
     if read_state_entry(context, domu)?.is_some_and(|entry| entry.is_unfinished()) {
         recover::end_interrupted_migration(context, domu)?;
     }
-    // If the source is lost, the entry stays for [`recover_in_background`].
+    // The cluster knows where the domU runs, so the entry of a finished migration is not needed.
+    // If the source is lost, the entry is still unfinished, and stays for `recover_in_background`.
     if read_state_entry(context, domu)?.is_some_and(|entry| !entry.is_unfinished()) {
         remove_state_entry(context, domu)?;
     }

@@ -53,9 +53,11 @@ pub(crate) enum FailoverObstacle {
     /// The entry has `--ignore disks`, which no list has told the standby.
     IgnoreDisksUnknown {
         standby: HostName,
-        /// The host that can send the list.
+        /// The host with that entry. `None` if it has `xm`, and so cannot send the list.
         sender: Option<HostName>,
     },
+    /// `failover ALL` would leave the domU down, because the survivors think that it is off, or
+    /// may be.
     MarkedAsStopped,
     /// The domU has left its home without a migration, so the home would take it for stopped.
     /// The host is that home.
@@ -66,7 +68,8 @@ pub(crate) enum FailoverObstacle {
     // The config that would boot.
     NoConfig {
         standby: HostName,
-        /// A host that can send the config.
+        /// A host that can send the config. `None` if no host has one, or `xm` is in the way: a
+        /// config is only sent between hosts with `xl`.
         sender: Option<HostName>,
     },
     /// The config lacks these resources, which the domU uses.
@@ -94,7 +97,7 @@ pub(crate) struct MemoryShortage {
 
 impl FailoverObstacle {
     /// Whether the risk follows from a state of DRBD or of the domU that is usually reported as a
-    /// problem of its own.
+    /// problem of its own. The risk is not reported for a domU that has a problem already.
     pub(super) fn follows_from_other_problem(&self) -> bool {
         if let FailoverObstacle::NoQuorum { absent, .. } = self {
             return !absent.is_empty();
@@ -111,13 +114,13 @@ impl FailoverObstacle {
     }
 
     /// Whether the obstacle is only that this host is absent, so that it ends when the host is
-    /// back.
-    pub(super) fn is_absence_of(&self, silent: &HostName) -> bool {
+    /// back. A host that does not answer is reported anyway, so such a risk is left out.
+    pub(super) fn is_absence_of(&self, absent_host: &HostName) -> bool {
         match self {
             FailoverObstacle::NoAnswer(host) | FailoverObstacle::NotReplicated(host) => {
-                host.same_host(silent)
+                host.same_host(absent_host)
             }
-            FailoverObstacle::NoQuorum { absent, .. } => has_host(absent, silent),
+            FailoverObstacle::NoQuorum { absent, .. } => has_host(absent, absent_host),
             _ => false,
         }
     }
@@ -193,6 +196,7 @@ impl FailoverRisk {
 
     fn advice(&self) -> Option<Advice> {
         Some(match &self.obstacle {
+            // These usually follow from another problem, which is reported by itself.
             FailoverObstacle::NoStandby
             | FailoverObstacle::NoAnswer(_)
             | FailoverObstacle::NotPromoted(..)
@@ -214,7 +218,7 @@ impl FailoverRisk {
                 sender: Some(sender),
                 ..
             } => OwnCommand::CheckSync.as_fix().on(sender),
-            FailoverObstacle::IgnoreDisksUnknown { .. } => {
+            FailoverObstacle::IgnoreDisksUnknown { sender: None, .. } => {
                 Advice::Do(msg!("With xm, only a failover by name starts it."))
             }
             FailoverObstacle::NoQemu(host) => {
@@ -231,9 +235,10 @@ impl FailoverRisk {
                 sender: Some(sender),
                 ..
             } => OwnCommand::CheckSync.as_fix().on(sender),
-            FailoverObstacle::NoConfig { standby, .. } => {
-                Advice::Do(msg!("Put its config into /etc/xen on {}.", standby))
-            }
+            FailoverObstacle::NoConfig {
+                standby,
+                sender: None,
+            } => Advice::Do(msg!("Put its config into /etc/xen on {}.", standby)),
             FailoverObstacle::ConfigLacksResources(host, _)
             | FailoverObstacle::ConfigVolumeDiffers(host, _)
             | FailoverObstacle::CannotBoot(host, _) => Advice::Do(msg!("Correct it on {}.", host)),

@@ -24,6 +24,8 @@ pub enum Decision {
     /// contradict that.
     Migrated(NoStartReason),
     /// A disk of the domU is Primary on another host. `is_healthy`: it is not Primary here as well.
+    ///
+    /// This variant also stands for a domU with [`NoStartReason::is_stopped_on_purpose`].
     Ignored(NoStartReason),
     /// DRBD proves that no other host runs the domU, so it may be started.
     #[serde(deserialize_with = "from_text")]
@@ -38,11 +40,13 @@ pub enum Decision {
 pub struct NoStartReason {
     #[serde(with = "as_lines")]
     pub evidence: Note,
-    /// As far as this host knows, the domU runs, and nothing needs to be repaired.
+    /// As far as this host knows, the domU runs or is meant to be down, and nothing needs to be
+    /// repaired.
     #[serde(rename = "well")]
     pub is_healthy: bool,
-    /// Somebody has stopped it, so it is left alone although it runs nowhere. This is a flag and
-    /// not a variant of [`Decision`], because older versions read the boot state, too.
+    /// The domU is left alone even if it runs nowhere: it is off, was shut down at its home, or is
+    /// a visitor that its home does not want started here. This is a flag of [`Decision::Ignored`]
+    /// and not a variant, because older versions read the boot state, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "stopped")]
     pub is_stopped_on_purpose: bool,
@@ -54,10 +58,12 @@ impl Decision {
         Decision::Wait(reason.into())
     }
 
-    /// Whether nothing shows that the domU runs on any host.
+    /// Whether the gate reports that the domU is off, if it is, in place of this decision. A sign
+    /// that the domU runs somewhere must not be hidden in that way, nor must a fault.
     pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
+            // If DRBD contradicts the state file, the entry is no sign that the domU runs.
             Decision::Migrated(no_start) => !no_start.is_healthy,
             Decision::Fault(_) | Decision::Exists(_) | Decision::Ignored(_) => false,
         }
@@ -75,7 +81,8 @@ impl Decision {
         }
     }
 
-    /// Whether the domU runs somewhere, as far as this host knows, and needs no admin.
+    /// Whether the domU needs no admin: as far as this host knows, it runs somewhere or is meant to
+    /// be down.
     pub fn is_healthy(&self) -> bool {
         match self {
             Decision::Exists(no_start)
@@ -85,6 +92,7 @@ impl Decision {
         }
     }
 
+    /// Replaces the evidence. `Fault` and `Claim` have no advice, so they take only the text.
     pub(crate) fn set_evidence(&mut self, note: Note) {
         match self {
             Decision::Exists(no_start)

@@ -64,7 +64,8 @@ impl Layer {
             || self.lower.iter().any(|layer| layer.has_minor(minor))
     }
 
-    /// Whether this is a file on a network file system.
+    /// Whether this is a file on a network file system. The type alone does not tell: a `fuse.`
+    /// file system may also be on a device of this host, which is then the layer below it.
     pub(crate) fn is_on_network(&self) -> bool {
         let LayerKind::File { file_system, .. } = &self.kind else {
             return false;
@@ -129,8 +130,10 @@ impl Layer {
             .iter()
             .map(|layer| layer.extent(configured))
             .collect();
+        // Sorted, so that the name is the same on all hosts.
         lower.sort_by(|a, b| a.name.cmp(&b.name));
         let name = match self.lvm_uuid() {
+            // The layers below a logical volume change when it gets a snapshot. Its name must not.
             Some(uuid) => uuid.to_string(),
             None => {
                 let names = lower.iter().map(|layer| &layer.name);
@@ -167,10 +170,15 @@ impl Layer {
                 let is_layered = lower.any(|layer| layer.volume_group() == Some(group));
                 is_layered.then_some(ExclusiveReason::LvmPool)
             }
+            // A device such as md or bcache on top of DRBD. One without DRBD below it counts as
+            // `PartlyOutside` instead.
             LayerKind::Other(name) if self.has_drbd() => {
                 Some(ExclusiveReason::Device { name: name.clone() })
             }
-            _ => None,
+            LayerKind::Other(_)
+            | LayerKind::Drbd { .. }
+            | LayerKind::Partition { .. }
+            | LayerKind::Loop => None,
         }
     }
 }

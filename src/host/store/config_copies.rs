@@ -102,8 +102,9 @@ fn save(
     domu_notes::set_received_config(system, domu, Some(received))
 }
 
-/// Renames the copy, so that no domU starts from it. It is not removed, because the home may have
-/// lost its config by accident.
+/// Renames the copy, so that no domU starts from it. This is for a copy that is obsolete, as when
+/// the domU's home no longer has a config. The text is kept, because the home may have lost its
+/// file by accident.
 pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let path = copy_path(domu);
     match system.read(Path::new(&path)) {
@@ -115,8 +116,8 @@ pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> 
     domu_notes::set_received_config(system, domu, None)
 }
 
-/// The file with the last config that a peer has sent. That is the offer, or else the copy: the
-/// operator may have written a config after the copy had arrived.
+/// The file with the last config that a peer has sent, for `check --replace-config`. Usually that
+/// is the offer. It is the copy if it has arrived before the operator wrote a config here.
 pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<String> {
     let mut paths = [offer_path(domu), copy_path(domu)].into_iter();
     paths.find(|path| system.access(Path::new(path)).is_ok())

@@ -204,9 +204,11 @@ pub struct Objection {
     pub advice: Advice,
     /// The target could not be inspected.
     pub unreachable: bool,
-    /// A cold move to the same host would pass all checks.
+    /// A cold move to the same host would pass all checks. `note_if_cold_works` sets this
+    /// afterwards, for the callers that advise `--cold`.
     pub can_move_cold: bool,
-    /// The domU would run on the target, but its clients could not reach it.
+    /// The domU would run on the target, but its clients could not reach it. The planner of a
+    /// batch counts that as a drawback of the target.
     pub is_lost_uplink: bool,
     /// The migration would fail, so `--ignore` does not apply.
     is_unignorable: bool,
@@ -290,6 +292,8 @@ pub(crate) fn all_objections(
             if let Some(there) = there {
                 checks.check_config_differences(there);
             }
+            // `there` is missing if this host has no key. In a `reverse` the source is the peer,
+            // which may lack a key although both hosts could be inspected.
             if there.is_none() || here.capabilities().is_keyless() {
                 checks.check_disks_without_key();
             }
@@ -419,6 +423,7 @@ pub(crate) fn no_config_objection(
 /// The objection that `migrate2` on the host that has the domU would not send it to `us`.
 /// This is for `reverse`, so `there` is the source, and `us` the target.
 pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
+    // For a migration in flight, the objection is `Check::Interrupted`.
     if there.has_unfinished_migration() || there.may_be_fetched_by(us) {
         return None;
     }
@@ -433,9 +438,11 @@ pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Obj
     Some(Objection::new(Check::Host, what, advice))
 }
 
-/// Whether `there` could not send the domU back. Without a migration key a host can still do that
-/// over root's own ssh, or with xend, but not with disks that only `migrate2` would promote or
-/// check.
+/// Whether `there` could not send the domU back, for lack of a migration key.
+///
+/// A host without a key sends over root's own ssh, or with xend, so `migrate2` takes no part. That
+/// is not enough for a disk that neither `block-drbd` nor DRBD itself promotes, nor for a shared
+/// resource, which `migrate2` has to check.
 pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     let needs_migrate2 = here
         .disks

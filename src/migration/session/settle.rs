@@ -1,0 +1,370 @@
+//! Settles a migration: inspects both hosts, decides, and acts, until nothing is left to do.
+//!
+//! The decisions are made in [`crate::core::migration::outcome`]. This file repeats them, and knows
+//! how long to wait and when to give up. An *attempt* is one execution of the steps of a decision.
+//! A peer is *silent* if its inspection has failed in a way that may pass, as with a lost
+//! connection. A peer that denies the key is not silent, and waiting for it would not help.
+
+use super::{BothSnapshots, DEAD_PEER_LIMIT, Session, SettlementAndError};
+use crate::core::action::{Action, Side, Step};
+use crate::core::advice::Advice;
+use crate::core::exit::Failure;
+use crate::core::message::Message;
+use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
+use crate::core::migration::split_brain::is_connected;
+use crate::core::migration::{Migration, Transfer};
+use crate::core::names::{HostName, join, unique};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::status_file::Moment;
+use crate::migration::placement;
+use crate::msg;
+use crate::peer::{PeerError, PeerFault, RemoteHost};
+use crate::system::SleepEnd;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+/// How long a wait may last before it is announced.
+const ANNOUNCE_WAIT_AFTER: Duration = Duration::from_secs(2);
+
+/// How long to wait for a migration that is still moving, and for a peer that is silent while DRBD
+/// is connected to it.
+const WAIT_LIMIT: Duration = Duration::from_secs(60);
+
+/// How long a domU may take to become healthy on the target: its disks connect only once it runs.
+const STARTUP_LIMIT: Duration = Duration::from_secs(30);
+
+/// How long to wait for a domain that has no name. `xl list` shows `(null)` for a second or two
+/// while a domain is built or torn down.
+const NAMELESS_DOMAIN_LIMIT: Duration = Duration::from_secs(10);
+
+/// More attempts than any recovery needs. Going on beyond that is a bug.
+const MAX_ATTEMPTS: u32 = 20;
+
+/// After so many attempts have failed in a row, [`Session::settle`] gives up.
+const MAX_FAILED_ATTEMPTS: u32 = 3;
+
+impl Session<'_> {
+    /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
+    /// or to wait for. `success_reported`: `xl` has said that the target reported success.
+    pub(crate) fn settle(
+        &mut self,
+        migration: &Migration,
+        success_reported: bool,
+    ) -> Result<SettlementAndError, Failure> {
+        let mut settle_loop = SettleLoop::new(self, migration, success_reported);
+        let settlement = settle_loop.run()?;
+        let (is_placement_saved, step_error) =
+            (settle_loop.is_placement_saved, settle_loop.step_error);
+        if matches!(settlement.outcome, Outcome::Arrived(_)) && !is_placement_saved {
+            placement::record_unconfirmed_arrival(self, migration);
+        }
+        Ok((settlement, step_error))
+    }
+
+    /// Writes the state file here after `xl` has reported success, and asks the target to clean up
+    /// its own side. That saves an inspection of both hosts and a round of steps. Returns the
+    /// snapshots of both hosts; `None` if they still have to be taken.
+    fn finish_on_target(
+        &mut self,
+        migration: &Migration,
+    ) -> Result<Option<BothSnapshots>, Failure> {
+        // A cold move has no dual-primary mode to end, and without a key the target cannot be
+        // asked.
+        let Some(peer) = self
+            .peer
+            .as_ref()
+            .filter(|_| migration.transfer == Transfer::Live)
+        else {
+            return Ok(None);
+        };
+        if let Some(entry) = migration.entry_when_success_reported(&self.domu) {
+            let step = Step::here(Action::WriteStateEntry(entry));
+            if self.execute(&migration.to, &[step]).is_err() {
+                // This is only a shortcut. The loop will find out what is left to do.
+                return Ok(None);
+            }
+        }
+        self.context.step(msg!(
+            "  {}: disabling dual-primary mode, saving that the domU has arrived",
+            peer.host
+        ));
+        self.inspect_here_while(RemoteHost::finish_migration)
+            .map(Some)
+    }
+
+    /// Whether DRBD is still connected after the last steps. If all of them were on this host, the
+    /// snapshot before them is recent enough.
+    fn is_connected_after(&self, settlement: &Settlement, here: &DomuSnapshot) -> bool {
+        if settlement.steps.iter().all(|step| step.side == Side::Here) {
+            here.replicas.iter().all(|r| r.replica.is_connected())
+        } else {
+            self.is_replicating()
+        }
+    }
+
+    /// Notes in `migration` the steps that are tried only once, and gives DRBD time to connect.
+    fn note_done(&self, steps: &[Step], migration: &mut Migration) {
+        let before = migration.reconnected_resources.len();
+        for step in steps {
+            match &step.action {
+                Action::Connect(resource) => migration.reconnected_resources.push(resource.clone()),
+                Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
+                Action::Resume { .. } => migration.has_tried_resume = true,
+                _ => {}
+            }
+        }
+        if migration.reconnected_resources.len() > before {
+            // DRBD needs a moment for its handshake, or to find a split brain.
+            let connected = join(unique(&migration.reconnected_resources[before..]), ", ");
+            self.context
+                .warn(msg!("Waiting 5 s for DRBD to connect {} ...", connected));
+            let system = self.context.system;
+            system.sleep_uninterrupted(Duration::from_secs(5));
+        }
+    }
+}
+
+/// The loop of [`Session::settle`], with what it remembers from one inspection to the next.
+struct SettleLoop<'s, 'a> {
+    session: &'s mut Session<'a>,
+    /// The migration, with what the loop has seen and tried so far.
+    migration: Migration,
+    success_reported: bool,
+    /// When the loop began. All limits count from then.
+    start: Duration,
+    /// SIGINT or SIGTERM came before the loop. The outcome is still needed, and a domU that is on
+    /// the target needs its time there. So that signal only shortens the wait for a silent peer.
+    was_signalled_before: bool,
+    /// It is known where the domU runs, and its takeover, if it has one, was moved to that host.
+    is_placement_saved: bool,
+    attempts: u32,
+    failures_in_a_row: u32,
+    /// The error to report if the loop ends now.
+    step_error: Option<Message>,
+    /// The last reason to wait that was printed.
+    announced_wait: Message,
+}
+
+impl<'s, 'a> SettleLoop<'s, 'a> {
+    fn new(session: &'s mut Session<'a>, migration: &Migration, success_reported: bool) -> Self {
+        let context = session.context;
+        SettleLoop {
+            session,
+            migration: migration.clone(),
+            success_reported,
+            start: context.system.clock(),
+            was_signalled_before: context.should_stop(),
+            is_placement_saved: false,
+            attempts: 0,
+            failures_in_a_row: 0,
+            step_error: None,
+            announced_wait: Message::default(),
+        }
+    }
+
+    /// Runs the loop, and returns its last decision.
+    fn run(&mut self) -> Result<Settlement, Failure> {
+        let system = self.session.context.system;
+        let mut first_snapshots = if self.success_reported {
+            self.session.finish_on_target(&self.migration)?
+        } else {
+            None
+        };
+        loop {
+            let (here, there) = match first_snapshots.take() {
+                Some(snapshots) => snapshots,
+                None => (self.session.inspect_here()?, self.session.inspect_peer()),
+            };
+            self.session.last_peer_snapshot = there.clone().and_then(Result::ok);
+            let waited = system.clock().saturating_sub(self.start);
+            // A domain without a name may be this domU, so nothing is decided while there is one.
+            let peer_has_nameless =
+                matches!(&there, Some(Ok(there)) if there.nameless_domain_count > 0);
+            if waited < NAMELESS_DOMAIN_LIMIT
+                && (peer_has_nameless || here.nameless_domain_count > 0)
+            {
+                system.sleep_uninterrupted(Duration::from_secs(1));
+                continue;
+            }
+
+            let settlement = self.decide_and_save_placement(&here, there.as_ref(), waited);
+            let is_peer_silent = matches!(&there, Some(Err(error)) if error.is_transient());
+            if is_peer_silent {
+                // If a step has failed, that is probably why. So only the silence is reported.
+                self.step_error = None;
+            }
+            let wait = self.reason_to_wait(&settlement, &here, is_peer_silent);
+
+            if !settlement.steps.is_empty() {
+                if self.attempt_steps(&settlement, &here).is_break() {
+                    return Ok(settlement);
+                }
+                if wait.is_none() {
+                    continue;
+                }
+            }
+
+            // End if there is nothing to wait for, or the time is up.
+            let Some((what, limit)) = wait.filter(|(_, limit)| waited < *limit) else {
+                if settlement.is_over() && settlement.steps.is_empty() {
+                    // Nothing is left to do. So a step that has failed was done after all, and only
+                    // its answer was lost.
+                    self.step_error = None;
+                }
+                return Ok(settlement);
+            };
+            if waited >= ANNOUNCE_WAIT_AFTER {
+                self.announce_wait(what, limit, is_peer_silent);
+            }
+            if self.was_signalled_before {
+                system.sleep_uninterrupted(Duration::from_secs(1));
+            } else if self.session.context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+                return Ok(settlement);
+            }
+        }
+    }
+
+    /// Decides from the snapshots. The first decision that says where the domU runs is saved, if
+    /// the peer has answered.
+    fn decide_and_save_placement(
+        &mut self,
+        here: &DomuSnapshot,
+        there: Option<&Result<DomuSnapshot, PeerError>>,
+        waited: Duration,
+    ) -> Settlement {
+        self.migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
+        // A suspended domain proves that the domU has written nothing here since the handover.
+        // That is remembered, because a step may destroy the domain.
+        let migrated_away = here.domain_named(DomainNameKind::MigratedAway);
+        self.migration.was_suspended |=
+            migrated_away.is_some_and(|snapshot| snapshot.domain.state.is_suspended());
+        self.migration.now = Moment::from(self.session.context.system.now());
+        let settlement = decide(here, there, &self.migration, self.success_reported);
+        if !self.is_placement_saved
+            && let Some(Ok(there)) = there
+        {
+            self.is_placement_saved =
+                placement::record_outcome(self.session, &settlement.outcome, here, there);
+        }
+        settlement
+    }
+
+    /// What still needs time, and how long to wait for it.
+    fn reason_to_wait(
+        &self,
+        settlement: &Settlement,
+        here: &DomuSnapshot,
+        is_peer_silent: bool,
+    ) -> Option<(Message, Duration)> {
+        if let Outcome::InProgress(what) = &settlement.outcome
+            && settlement.steps.is_empty()
+        {
+            return Some((what.clone(), WAIT_LIMIT));
+        }
+        if let Outcome::ArrivedWithProblems(what) = &settlement.outcome {
+            return Some((what.clone(), STARTUP_LIMIT));
+        }
+        // Otherwise only a silent peer is waited for, and only while something is open.
+        if settlement.is_over() || !is_peer_silent {
+            return None;
+        }
+        let peer = &self.migration.to;
+        let mut replicas = here.replicas.iter();
+        let is_alive = replicas.any(|resource| is_connected(resource, peer));
+        let limit = if is_alive && !self.was_signalled_before {
+            WAIT_LIMIT
+        } else {
+            DEAD_PEER_LIMIT
+        };
+        Some((msg!("{} does not answer", peer), limit))
+    }
+
+    /// Does the steps of the decision. `Break` ends the loop: all is done, or it gives up with
+    /// `step_error`.
+    fn attempt_steps(&mut self, settlement: &Settlement, here: &DomuSnapshot) -> ControlFlow<()> {
+        let session = &*self.session;
+        self.attempts += 1;
+        if self.attempts > MAX_ATTEMPTS {
+            self.step_error = Some(no_progress(&self.migration.to));
+            return ControlFlow::Break(());
+        }
+        match session.execute(&self.migration.to, &settlement.steps) {
+            Ok(()) => {
+                self.step_error = None;
+                self.failures_in_a_row = 0;
+                if settlement.needs_no_reinspection()
+                    && session.is_connected_after(settlement, here)
+                {
+                    return ControlFlow::Break(());
+                }
+                session.note_done(&settlement.steps, &mut self.migration);
+            }
+            Err(why) => {
+                let context = session.context;
+                context.step(msg!("  {}: failed: {}", session.us, why));
+                self.step_error = Some(why);
+                self.failures_in_a_row += 1;
+                if self.failures_in_a_row >= MAX_FAILED_ATTEMPTS {
+                    return ControlFlow::Break(());
+                }
+                context.system.sleep_uninterrupted(Duration::from_secs(2));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Prints the reason to wait, unless the person knows it already: from the last such line, or
+    /// from the warning that DRBD has lost the peer.
+    fn announce_wait(&mut self, what: Message, limit: Duration, is_peer_silent: bool) {
+        let is_known = what == self.announced_wait
+            || (is_peer_silent && self.session.has_warned_of_lost_peer.get());
+        if !is_known {
+            let text = msg!("Waiting up to {} s: {}", limit.as_secs(), what);
+            self.session.context.warn(text);
+            self.announced_wait = what;
+        }
+    }
+}
+
+/// The decision from both snapshots. If anything is left to do and the peer could not be inspected,
+/// the first advice says how to reach it.
+fn decide(
+    here: &DomuSnapshot,
+    there: Option<&Result<DomuSnapshot, PeerError>>,
+    migration: &Migration,
+    success_reported: bool,
+) -> Settlement {
+    let error = there.and_then(|there| there.as_ref().err());
+    let reason = error.map(PeerError::message).unwrap_or_default();
+    let peer = match there {
+        Some(Ok(there)) => PeerView::Inspected(there),
+        Some(Err(_)) => PeerView::Unavailable(&reason),
+        None => PeerView::NoMigrationKey,
+    };
+    let mut settlement = settle(here, peer, migration, success_reported);
+    if let Some(advice) = error.and_then(|error| error.advice.clone())
+        && !(settlement.pending.is_empty() && settlement.advice.is_empty())
+    {
+        settlement.advice.insert(0, advice);
+    }
+    let fault = error.map(|error| error.fault);
+    if matches!(fault, Some(PeerFault::Unreachable(_))) && settlement.needs_later_recover {
+        // The plain advice to run `recover` is replaced by one that says when.
+        settlement.needs_later_recover = false;
+        let when = msg!("{} is reachable again", migration.to);
+        settlement
+            .advice
+            .push(Advice::recover(&here.domu).when(when));
+    }
+    settlement
+}
+
+/// The message for a cleanup that makes no progress. What this host cannot finish, the peer's
+/// `recover` may.
+fn no_progress(peer: &HostName) -> Message {
+    msg!(
+        "no progress after {} attempts. Please report this, and run recover on {}",
+        MAX_ATTEMPTS,
+        peer
+    )
+}
