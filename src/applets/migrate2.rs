@@ -51,16 +51,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
     let asked = context.environment.ssh_original_command.as_deref();
     let request = match protocol::parse(asked) {
         Ok(request) => request,
-        Err(bad) => {
-            let from = peer_address(context).unwrap_or_default();
-            system.log(&format!("migrate2: refused: {bad} (from {from})"));
-            if bad == BadRequest::Missing {
-                // Without a request, no peer waits for an answer in JSON.
-                print_refusal(context.console, &bad.to_string());
-                return Exit::Refused.code();
-            }
-            return refuse(context.console, &bad.to_string());
-        }
+        Err(bad) => return refuse_bad_request(context, &bad),
     };
     // All messages go to standard error, because standard output has only the answer. A peer
     // can ask for a tag on each line, which tells it where the line was meant to go.
@@ -98,12 +89,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
         signs_of_life::record(system, peer, "it has sent a request");
     }
     let who = peer.as_ref().map_or("?", HostName::as_str);
-    let shown = protocol::without_config(&request.to_string());
-    let shown: String = shown.chars().take(protocol::MAX_REQUEST_BYTES).collect();
-    // A request that brings a list is not logged here, but later, and only if the list has changed.
-    if request.kind != RequestKind::TakeList {
-        system.log(&format!("migrate2: {who} asks: {shown}"));
-    }
+    log_request(context, who, &request);
     let context = Context {
         asked_by: peer.as_ref(),
         ..context
@@ -125,7 +111,31 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
     }
 }
 
-/// Answers a request of `context.asked_by`.
+/// Logs and refuses a request that cannot be parsed. Returns the exit code.
+fn refuse_bad_request(context: Context<'_>, bad: &BadRequest) -> i32 {
+    let system = context.system;
+    let from = peer_address(context).unwrap_or_default();
+    system.log(&format!("migrate2: refused: {bad} (from {from})"));
+    if *bad == BadRequest::Missing {
+        // Without a request, no peer waits for an answer in JSON.
+        print_refusal(context.console, &bad.to_string());
+        return Exit::Refused.code();
+    }
+    refuse(context.console, &bad.to_string())
+}
+
+fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
+    let system = context.system;
+    let shown = protocol::without_config(&request.to_string());
+    let shown: String = shown.chars().take(protocol::MAX_REQUEST_BYTES).collect();
+    // A request that brings a list is not logged here, but later, and only if the list has changed.
+    if request.kind != RequestKind::TakeList {
+        system.log(&format!("migrate2: {who} asks: {shown}"));
+    }
+}
+
+/// Answers a request of `context.asked_by`. Only `Receive` may come from an unknown peer, because a
+/// plain `xl migrate` sends it without a name.
 fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message> {
     let system = context.system;
     Ok(match (request, context.asked_by) {
@@ -319,7 +329,8 @@ fn snapshot_before_reverse(
         .state_entry
         .as_ref()
         .is_some_and(|entry| entry.is_visiting_from(peer));
-    // If this host has no key, the peer has to make the checks, and needs the full snapshot.
+    // Without a migration key this host cannot inspect the peer. The peer then checks the migration
+    // itself, for which it needs the full snapshot.
     if is_visitor && here.running_domain().is_some() && !here.capabilities().is_keyless() {
         return Ok(here);
     }
@@ -364,7 +375,7 @@ fn finish_arrival(
             record_arrival(context, &snapshot.host, snapshot.state_entry.as_ref());
         }
         // Update the snapshot by hand. The action has checked that the options of drbd.conf are in
-        // force, so they need not be read again.
+        // force, so they need not be read again. Those of each connection are out of date now.
         if let Action::RestoreOptions(name) = &action {
             let mut replicas = snapshot.replicas.iter_mut();
             if let Some(resource) = replicas.find(|r| r.replica.resource == *name) {
@@ -404,6 +415,7 @@ fn inspect_several(
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
     let host_state = match domus {
+        // A peer that boots sends one such request for each of its domUs.
         [_] => with_cached_configs(context, host_state),
         _ => host_state.prefetch_for_many_domus(context.system),
     };
@@ -452,27 +464,12 @@ fn run_actions(
         let permitted = host_state_if_permitted(context, peer, domu, action, reusable_state.take());
         // A refusal tells the peer that nothing has changed, so only the first action can be
         // refused. For a later one the same error is reported as a failure.
-        if done.is_empty()
-            && let Err(why) = &permitted
-        {
+        let is_first = done.is_empty();
+        if is_first && let Err(why) = &permitted {
             return Err(why.clone());
         }
         let ended = permitted.and_then(|host_state| {
-            let action_context = ActionContext {
-                domu: domu.clone(),
-                peer: peer.clone(),
-                toolstack: context.toolstack,
-                drbd: keeps_domains_and_roles(action).then(|| host_state.drbd.clone()),
-                replicas: vec![],
-            };
-            actions::perform_action(system, &action_context, action)?;
-            if *action == Action::RecordArrival {
-                record_arrival(
-                    context,
-                    &host_state.host,
-                    host_state.status_file.state_entry(domu),
-                );
-            }
+            perform_for_peer(context, peer, domu, action, &host_state)?;
             reusable_state = keeps_domains_and_roles(action).then_some(host_state);
             Ok(())
         });
@@ -483,6 +480,30 @@ fn run_actions(
         done.extend(action.to_request_word());
     }
     Ok(Answer::done(done, None))
+}
+
+/// Does an action that `host_state` permits. An arrival also goes into the history.
+fn perform_for_peer(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+    action: &Action,
+    host_state: &HostState,
+) -> Result<(), Message> {
+    // `drbd` and `replicas` only save time: the action reads what it is not given.
+    let action_context = ActionContext {
+        domu: domu.clone(),
+        peer: peer.clone(),
+        toolstack: context.toolstack,
+        drbd: keeps_domains_and_roles(action).then(|| host_state.drbd.clone()),
+        replicas: vec![],
+    };
+    actions::perform_action(context.system, &action_context, action)?;
+    if *action == Action::RecordArrival {
+        let entry_before = host_state.status_file.state_entry(domu);
+        record_arrival(context, &host_state.host, entry_before);
+    }
+    Ok(())
 }
 
 /// Whether the state file has no resource of the domU whose options are still to be restored.
@@ -514,6 +535,7 @@ fn log_action(
 
 /// Adds the domU's arrival to the history. `expected` is its state entry from before the arrival.
 fn record_arrival(context: Context<'_>, us: &HostName, expected: Option<&StateEntry>) {
+    // With any other entry no migration was under way, and the action has only cleaned up.
     let Some(entry) = expected.filter(|entry| entry.state.is_in_flight()) else {
         return;
     };
@@ -579,6 +601,8 @@ fn minimal_snapshot_suffices(
     match (action, entry) {
         // A promotion always needs the options in force.
         (Action::Promote(_), _) => false,
+        // `permit` looks at the disks only to tell whether a resource belongs to the migration of
+        // an entry. It does not ask that for the action that begins one, nor without an entry.
         (Action::ExpectIncoming { .. }, _) | (_, None) => true,
         // A resource that the entry lists is known to be the domU's without a look at its disks.
         (_, Some(entry)) => resources

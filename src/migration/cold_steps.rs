@@ -50,6 +50,7 @@ pub(crate) fn shut_down_for_move(
     if here.running_domain().is_none() {
         return Err(msg!("{} is not running on {}", domu, here.host));
     }
+    // `reverse --evacuated` must not take this move for one of an earlier shutdown of this host.
     shutdown_list::unlist_before_migration(context, domu);
     let now = Moment::from(context.system.now());
     let is_reverse = true;
@@ -60,6 +61,7 @@ pub(crate) fn shut_down_for_move(
         Some(migration.entry_when_leaving(domu, with_absent_thirds)),
     )?;
     disconnect_for_move(context, domu, to, with_absent_thirds)?;
+    // A guest's shutdown cannot be called off, and the domU can only be started again after it.
     shut_down(context, here, timeout, OnSignal::KeepWaiting)
 }
 
@@ -122,8 +124,9 @@ pub(crate) fn start_and_end_move(
     }
 }
 
-/// Starts the domU again on the source, after a failure. Only one host can start it, even if the
-/// target is still at work. Unlike `start_and_end_move`, it leaves the move in the state file.
+/// Starts the domU again on the source, after a failure. The target may still be trying to start
+/// it, but DRBD lets only one of them claim the disks. Unlike `start_and_end_move`, it leaves the
+/// move in the state file, because the caller goes on to settle it with the target.
 pub(super) fn start_again(
     context: Context<'_>,
     domu: &DomuName,
@@ -160,6 +163,7 @@ fn act(
     peer: &HostName,
     action: &Action,
 ) -> Result<(), Message> {
+    // Nothing is known of DRBD here, so the action reads what it needs.
     let action_context = ActionContext {
         domu: domu.clone(),
         peer: peer.clone(),

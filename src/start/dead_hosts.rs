@@ -15,8 +15,9 @@ use std::time::Duration;
 /// How long DRBD gets to find a peer. It tries every ten seconds (`connect-int`).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Waits until each of these resources has a connected peer, for at most [`CONNECT_TIMEOUT`]. A
-/// signal ends the wait too.
+/// Gives DRBD the time to connect to a host that was declared dead and is up again. `resources` are
+/// disks of the domU that is to start. The wait ends when each has a connected peer, after
+/// [`CONNECT_TIMEOUT`], or at a signal.
 pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[&ResourceName]) {
     let until = system.clock() + CONNECT_TIMEOUT;
     let mut replicas = drbd.replicas.clone();
@@ -35,14 +36,16 @@ pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[
 }
 
 /// Checks after the promotion, in the metadata, that no dead host has been connected meanwhile.
-/// Since the decision, it may have come back, taken the guest, and been cut off again. `drbd` is
-/// the state at the decision.
+/// Since the decision, it may have come back, taken the guest, and been cut off again. `drbd` and
+/// the UUIDs in `peers` are from the decision.
 pub(super) fn check_still_absent(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
     peers: &[DeadPeer],
 ) -> Result<(), Message> {
+    // The decision has relied only on the declarations that counted then. Each must count with the
+    // present UUIDs, too.
     let relied_on = |peer: &&DeadPeer| peer.resource == *name && peer.check_still_counts().is_ok();
     for peer in peers.iter().filter(relied_on) {
         let with_current_uuids = DeadPeer {

@@ -65,8 +65,9 @@ impl<'a> DeadHosts<'a> {
     /// Refuses if a host that must be dead may be up, by what this host sees.
     pub(super) fn check(&self) -> Result<(), FailoverRefusal> {
         let fleet = self.facts.fleet;
+        // A `--dead` that names a live host is refused, even if no disk has to be forced.
         for host in self.facts.named_dead {
-            check_silent(fleet, host)?;
+            check_no_answer_or_connection(fleet, host)?;
         }
         // If all peers are connected, DRBD itself shows that none of them is Primary.
         if self.forced_disks.is_empty() {
@@ -74,8 +75,9 @@ impl<'a> DeadHosts<'a> {
         }
         self.check_none_is_only_cut_off()?;
         self.check_none_responds()?;
+        // A forced start also relies on the death of a host that was only implied.
         for host in &self.hosts {
-            check_silent(fleet, host)?;
+            check_no_answer_or_connection(fleet, host)?;
         }
         // Every silent host may be running the domU, so each must be declared dead.
         if let Some(host) = self
@@ -107,6 +109,7 @@ impl<'a> DeadHosts<'a> {
     /// gives an invalid answer, is up.
     fn check_none_responds(&self) -> Result<(), FailoverRefusal> {
         for (host, no_answer) in self.facts.fleet.unanswered_hosts() {
+            // A host that is connected for all forced disks need not be dead: DRBD shows its role.
             let is_connected = self
                 .forced_disks
                 .iter()
@@ -124,7 +127,8 @@ impl<'a> DeadHosts<'a> {
     /// Refuses if a host that must be dead could not be asked at all, because drbd.conf does not
     /// name it. There are two rules:
     ///
-    /// * If a disk has lost several connections, each must lead to a host with a name.
+    /// * If a disk has lost several connections, each must lead to a host with a name. A single
+    ///   lost connection needs none: it is taken to lead to a host that is declared dead.
     /// * A `floating` resource has only addresses, so at least one of the hosts that are declared
     ///   dead must exist. Otherwise a mistyped name would pass for a silent host.
     fn check_all_could_be_asked(&self) -> Result<(), FailoverRefusal> {
@@ -140,6 +144,7 @@ impl<'a> DeadHosts<'a> {
         };
         let names_an_existing_host = self.hosts.iter().any(exists);
         for disk in &self.forced_disks {
+            // A link without `peer` is only in drbd.conf, and not a connection of the kernel.
             let lost: Vec<_> = disk
                 .links
                 .iter()
@@ -229,13 +234,13 @@ pub(crate) fn witness_doubts<'a>(
 /// Refuses `failover ALL` if the host is up. That command names the host, so [`witness_doubts`] are
 /// only warnings.
 pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
-    check_silent(fleet, dead)?;
+    check_no_answer_or_connection(fleet, dead)?;
     check_no_witness_reaches(fleet, dead)
 }
 
 /// Refuses if the host has answered, or DRBD is connected to it. Any DRBD connection counts, also
 /// that of another domU: the replication network may be up while that of ssh is down.
-fn check_silent(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
+fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
     if fleet.has_answered(host) {
         return Err(FailoverRefusal::HostAnswers(host.clone()));
     }

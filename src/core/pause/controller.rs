@@ -95,7 +95,8 @@ pub(crate) struct PauseController {
     percent: Option<u32>,
     /// The least percent of its speed that the guest may be given.
     least_percent: u32,
-    /// The guest is known to miss the limit by itself.
+    /// The rounds have proved that the guest misses the limit by itself. That is not doubted again,
+    /// whatever later rounds show.
     needs_cap: bool,
     /// False once it has turned out that the guest cannot be given a cap.
     can_be_capped: bool,
@@ -103,7 +104,8 @@ pub(crate) struct PauseController {
     cap_change_time: Duration,
     /// The warning of a long pause has been given.
     has_warned: bool,
-    /// The last round during which the guest is known to have run.
+    /// The rounds up to this one need no suspend check: they have ended, or the guest was seen to
+    /// run in them. It begins at 1, because the first round is never the last copy.
     last_running_round: usize,
     /// When the caller was last told to check whether the guest is suspended already.
     last_check_at: Duration,
@@ -181,6 +183,7 @@ impl PauseController {
 
     /// Notes that the guest has this share of its speed from now on. `None`: it has no cap.
     pub(crate) fn note_cap_change(&mut self, now: Duration, share: Option<f64>) {
+        // The caller has begun the change right after the newest event.
         let took = now.saturating_sub(self.now);
         if self.cap_change_time.is_zero() || took < self.cap_change_time {
             self.cap_change_time = took;
@@ -207,10 +210,13 @@ impl PauseController {
     /// it is returned again when the limit has passed once more.
     pub(crate) fn take_suspend_check(&mut self) -> bool {
         let elapsed = self.rounds.all.last().map_or(0.0, |round| round.elapsed);
-        let needs_check = self.seems_live()
-            && self.rounds.all.len() > self.last_running_round
+        let may_be_last_copy = self.seems_live() && self.rounds.all.len() > self.last_running_round;
+        let since_last_check = self.now.saturating_sub(self.last_check_at);
+        // A check is of use only if a last copy of this length would be cancelled. The same length
+        // must pass between two checks.
+        let needs_check = may_be_last_copy
             && self.must_cancel_after(Duration::from_secs_f64(elapsed))
-            && self.must_cancel_after(self.now.saturating_sub(self.last_check_at));
+            && self.must_cancel_after(since_last_check);
         if needs_check {
             self.last_check_at = self.now;
             self.checked_round = Some(self.rounds.all.len());
@@ -242,8 +248,10 @@ impl PauseController {
     }
 
     /// Handles a batch of the round `number`, counted from 1. `bytes` is the size of that round so
-    /// far, and `end` the position in the stream at which the batch ends.
+    /// far, and `end` the position in the stream at which the batch ends. `is_last`: the batch ends
+    /// its round.
     fn on_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
+        // Xen is known to make only the live rounds and the last copy.
         if number == 0 || number > LIVE_ROUNDS + 1 {
             return self.stop_following();
         }
@@ -260,6 +268,8 @@ impl PauseController {
         if is_new_round {
             self.phase = CopyPhase::Live;
         }
+        // The cap of a round that is held back is left to `end_round`. After the live rounds there
+        // is none to choose.
         if self.phase != CopyPhase::Live {
             return;
         }
@@ -275,17 +285,19 @@ impl PauseController {
             return;
         };
         let wanted = self.wanted_percent(forecast, AIM);
-        let must_fall = self
-            .wanted_percent(forecast, TOLERATED_PART)
-            .is_some_and(|most| self.percent.is_none_or(|current| most < current));
+        if is_new_round {
+            return self.slow_to(wanted);
+        }
         // In the middle of a round the cap is only lowered, by `LEAST_CHANGE` at least. The length
         // of the round is not known well enough to raise it.
-        if is_new_round {
-            self.slow_to(wanted);
-        } else if must_fall && !forecast.is_too_late_to_lower() {
+        let must_fall = self
+            .wanted_percent(forecast, TOLERATED_PART)
+            .is_some_and(|tolerated| self.percent.is_none_or(|current| tolerated < current));
+        // It is too late once the guest has probably changed all the pages that it works on.
+        if must_fall && !forecast.is_too_late_to_lower() {
             let lower = |current| (f64::from(current) / LEAST_CHANGE).round() as u32;
-            let most = self.percent.map_or(100, lower);
-            self.slow_to(wanted.map(|wanted| wanted.min(most)));
+            let one_step_lower = self.percent.map_or(100, lower);
+            self.slow_to(wanted.map(|wanted| wanted.min(one_step_lower)));
         }
     }
 
@@ -309,7 +321,9 @@ impl PauseController {
     fn on_tick(&mut self) {
         match self.phase {
             CopyPhase::Held { sent } if self.has_target_received(sent) => self.end_round(),
+            // The guest needs its full speed to suspend.
             CopyPhase::Live if self.has_fallen_silent() => self.percent = None,
+            // This comes before the limit: a last copy that has arrived is not cancelled.
             CopyPhase::LastCopy { end: Some(end), .. } if self.has_last_copy_arrived(end) => {
                 self.phase = CopyPhase::Over;
             }
@@ -358,8 +372,10 @@ impl PauseController {
     /// Lets a round end that was held back, and chooses the cap for the next.
     fn end_round(&mut self) {
         self.last_moved_at = self.now;
-        // Even if this was the last copy, nothing is gained by cancelling it now.
-        (self.last_running_round, self.checked_round) = (self.rounds.all.len(), None);
+        // This round needs no suspend check any more. Even if it was the last copy, nothing is
+        // gained by cancelling it now.
+        self.last_running_round = self.rounds.all.len();
+        self.checked_round = None;
         if self.rounds.is_last_live(self.rounds.all.len()) {
             return self.before_suspend();
         }
@@ -413,6 +429,7 @@ impl PauseController {
             |part| forecast.percent_for(limit, part, self.cap_change_time.as_secs_f64());
         let wanted = percent_for(part_of_limit);
         Some(match self.percent {
+            // A steep raise gets a more careful aim, which must not turn it into a fall.
             Some(current) if wanted > STEEP_RAISE_FACTOR * current => {
                 percent_for(AIM_WHEN_RAISED).max(current)
             }

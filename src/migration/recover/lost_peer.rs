@@ -26,7 +26,7 @@ pub(super) enum PeerLoss {
 }
 
 /// Ends the migration if its other host is lost, and returns in which way that host is lost.
-/// `None`: nothing was done. A retired host counts only in a recovery of everything.
+/// `None`: nothing was done.
 pub(super) fn end_migration(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -34,10 +34,15 @@ pub(super) fn end_migration(
 ) -> CommandResult<Option<PeerLoss>> {
     let (context, system) = (session.context, session.context.system);
     let domu_here = DomuOnHost::of(here);
+    // This host can decide alone only if the domU clearly belongs here, and the migration has left
+    // no domain such as `web--incoming`.
     let Some(entry) = domu_here.entry_recoverable_without_peer() else {
         return Ok(None);
     };
     let peer = &entry.host;
+    // A retired host is given up only if the operator has asked for the recovery, and not on behalf
+    // of another command. It will never clean up its side, so any entry with it is ended. A dead
+    // host may come back, so an entry that only waits for its cleanup stays.
     let loss = if scope == RecoveryScope::Everything && domu_here.is_retired(peer) {
         PeerLoss::Retired
     } else if entry.is_unfinished() && counts_as_dead(context, here, peer) {
