@@ -28,7 +28,7 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::observe::inspect;
 use crate::host::start_facts::WantedStart;
-use crate::host::store::autostart_files::{self, FOLDER};
+use crate::host::store::autostart_files::{self, FOLDER, PlannedStart};
 use crate::host::store::maintenance;
 use crate::messages::layout;
 use crate::msg;
@@ -54,10 +54,13 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     let mut input = StatusInput::inspect(system);
     drop_returned_takeovers(context, &mut input.boot_state);
     let other_starters = ConflictingServices::inspect(system);
-    if !as_json {
-        input.changed = changes(context, &input, |_| true).unwrap_or_default();
-    }
-    let (code, text, fix) = input.daemon_state(context);
+    // The JSON has only the saved decisions.
+    let changed = if as_json {
+        BTreeMap::new()
+    } else {
+        changes(context, &input, |_| true).unwrap_or_default()
+    };
+    let DaemonReport { code, text, fix } = input.daemon_report(context, &changed);
     if as_json {
         console.say(
             To::Machine,
@@ -65,7 +68,7 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
         );
         return Ok(code);
     }
-    let mut advice = input.print_domus(context, colors);
+    let mut advice = input.print_domus(context, &changed, colors);
     if let Some(mark) = maintenance::description(system) {
         console.print_message(To::Err, &msg!("This host is {}.", mark));
     }
@@ -136,17 +139,19 @@ struct ChangedDomu {
     runs_here: bool,
 }
 
+type ChangesByFile = BTreeMap<String, ChangedDomu>;
+
 /// The domUs whose state has changed since their last check, by config file. Those that wait are
-/// left out while the daemon checks them. `is_wanted` selects among the files. `None`: nothing has
-/// changed, or this host could not be inspected.
+/// left out while the daemon checks them. `is_wanted` selects among the files. `None`: this host
+/// could not be inspected.
 fn changes(
     context: Context<'_>,
     input: &StatusInput,
     is_wanted: impl Fn(&str) -> bool,
-) -> Option<BTreeMap<String, ChangedDomu>> {
+) -> Option<ChangesByFile> {
     let (system, boot_state) = (context.system, &input.boot_state);
     if boot_state.domus.is_empty() {
-        return None;
+        return Some(BTreeMap::new());
     }
     let is_watched = input.daemon.is_some() || input.round_holder.is_some();
     let host_state = inspect::host_state(system, context.toolstack).ok()?;
@@ -163,16 +168,7 @@ fn changes(
         let wanted = WantedStart::with_saved_trust_quorum(&planned, StartCause::Boot, boot_state);
         let mut decision =
             wanted.preview_decision(system, &host_state, boot_state, &PeerAnswers::default());
-        // Ask the other hosts where this one cannot decide alone: whether the config still names
-        // the wrong disks, which host has the right data of a disk outside DRBD, and where a domU
-        // on a shared resource runs.
-        let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
-        let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
-        let may_run_elsewhere =
-            is_shared_only(&planned.disks) && !matches!(decision, Decision::Exists(_));
-        let is_doubtful_start =
-            (was_fault || has_local_disk) && matches!(decision, Decision::Claim(_));
-        if may_run_elsewhere || is_doubtful_start {
+        if needs_other_hosts(&planned, last, &decision) {
             let answers = inquiry.ask(system, &host_state, &planned);
             decision = wanted.preview_decision(system, &host_state, boot_state, &answers);
         }
@@ -182,7 +178,7 @@ fn changes(
         }
     }
     if names.is_empty() {
-        return None;
+        return Some(BTreeMap::new());
     }
     let status = LocalStatus::of(context, host_state, &names).ok()?;
     let mut changes = BTreeMap::new();
@@ -198,15 +194,30 @@ fn changes(
     Some(changes)
 }
 
+/// Whether the decision that this host has made `alone` may change with the answers of the others.
+fn needs_other_hosts(planned: &PlannedStart, last: &DecisionEntry, alone: &Decision) -> bool {
+    // The roles of a shared resource do not show where a domU runs.
+    if is_shared_only(&planned.disks) && !matches!(alone, Decision::Exists(_)) {
+        return true;
+    }
+    // Only the others can tell whether a faulty config still names the wrong disks, and which host
+    // has the right data of a disk outside DRBD. Either would prevent a start.
+    let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
+    let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
+    matches!(alone, Decision::Claim(_)) && (was_fault || has_local_disk)
+}
+
 /// Whether a decision that is made now says the same as the last one in the boot state.
 fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
     let decided = StartOutcome::Decided(now.clone());
     match (&last.outcome, now) {
+        // It was started, and is still here.
         (StartOutcome::Started(_) | StartOutcome::Forced(_), Decision::Exists(evidence)) => {
             evidence.is_healthy
         }
         // Compare these in full, because their evidence names the host that has the domU.
         (outcome, Decision::Ignored(_) | Decision::Migrated(_)) => *outcome == decided,
+        // A final result holds while the column STATE is the same, even if its evidence differs.
         (outcome, _) if last.is_final() => outcome.state_cell() == decided.state_cell(),
         (outcome, _) => *outcome == decided,
     }
@@ -237,8 +248,10 @@ impl CurrentStatus {
     fn of_changed(change: &ChangedDomu) -> CurrentStatus {
         let result = StartOutcome::Decided(change.decision.clone());
         let mut status = CurrentStatus::of(change.domu.as_str(), &result);
-        // Nobody waits for it any more, so the state is that of `xen-migrate status`.
+        // `Claim` and `Wait` would be shown as "waiting", but nobody waits for this domU any more.
+        // So they get the state of `xen-migrate status`.
         match (&change.decision, &change.state) {
+            // It is down, and could be started.
             (Decision::Claim(_), state) => {
                 let start = how_to_start(DownDomu::on_this_host(
                     &change.domu,
@@ -247,12 +260,19 @@ impl CurrentStatus {
                 status.diagnostic.note = Note::new(Message::default(), [start]);
                 status.state = state.cell();
             }
+            // This table is about this host, so these two states also say that it is not here.
             (Decision::Wait(_), DomuState::Unknown) => status.state.text = msg!("not here"),
             (Decision::Wait(_), DomuState::Running) if !change.runs_here => {
                 status.state.text = msg!("running on peer");
             }
             (Decision::Wait(_), state) => status.state = state.cell(),
-            _ => {}
+            (
+                Decision::Fault(_)
+                | Decision::Exists(_)
+                | Decision::Migrated(_)
+                | Decision::Ignored(_),
+                _,
+            ) => {}
         }
         status
     }
@@ -265,11 +285,24 @@ fn first_line(context: Context<'_>, reason: &Message) -> TableCell {
     TableCell::plain(text.lines().next().unwrap_or_default())
 }
 
-/// Everything that `status` shows.
+/// What `status` says about the daemon.
+struct DaemonReport {
+    /// The exit code of `status`.
+    code: i32,
+    text: Message,
+    /// The command that gets the daemon to work again.
+    fix: Option<String>,
+}
+
+impl DaemonReport {
+    fn new(code: i32, text: Message, fix: Option<String>) -> DaemonReport {
+        DaemonReport { code, text, fix }
+    }
+}
+
+/// The boot state, and the processes that work on it.
 struct StatusInput {
     boot_state: BootState,
-    /// The result of [`changes`]. It stays empty for `--json`.
-    changed: BTreeMap<String, ChangedDomu>,
     /// The process that holds the daemon's lock.
     daemon: Option<LockHolder>,
     /// The process that holds the lock for a round.
@@ -303,7 +336,6 @@ impl StatusInput {
             .filter(|due| daemon.is_some() && is_late(*due, now, round_state));
         StatusInput {
             boot_state,
-            changed: BTreeMap::new(),
             daemon,
             round_holder,
             missed_check,
@@ -341,7 +373,12 @@ impl StatusInput {
     }
 
     /// Prints the table of domUs, and returns the advice about them.
-    fn print_domus(&self, context: Context<'_>, colors: bool) -> Vec<Advice> {
+    fn print_domus(
+        &self,
+        context: Context<'_>,
+        changed: &ChangesByFile,
+        colors: bool,
+    ) -> Vec<Advice> {
         let heads = [msg!("DOMU"), msg!("STATE"), msg!("SINCE"), msg!("REASON")];
         let mut rows = vec![heads.map(TableCell::plain).to_vec()];
         let mut advice = Vec::new();
@@ -350,7 +387,7 @@ impl StatusInput {
                 continue;
             };
             let name = domu.name(file);
-            let (status, since) = match self.changed.get(file) {
+            let (status, since) = match changed.get(file) {
                 Some(change) => (CurrentStatus::of_changed(change), "-".to_string()),
                 None => (
                     CurrentStatus::of(name, &last.outcome),
@@ -374,91 +411,106 @@ impl StatusInput {
         advice
     }
 
-    /// The exit code, the state of the daemon, and the command that fixes it.
-    fn daemon_state(&self, context: Context<'_>) -> (i32, Message, Option<String>) {
+    /// The state of the daemon. After any read error, the exit code is that for "unknown".
+    fn daemon_report(&self, context: Context<'_>, changed: &ChangesByFile) -> DaemonReport {
+        let mut report = match &self.daemon {
+            Some(daemon) if daemon.state != LockHolderState::Unknown => {
+                self.report_with_daemon(context, daemon)
+            }
+            _ => self.report_without_daemon(context, changed),
+        };
+        if !self.read_errors.is_empty() {
+            report.code = EXIT_UNKNOWN;
+        }
+        report
+    }
+
+    /// The report if the daemon's process exists.
+    fn report_with_daemon(&self, context: Context<'_>, daemon: &LockHolder) -> DaemonReport {
         let boot_state = &self.boot_state;
-        let time =
-            |at: Option<Moment>| at.map_or("-".to_string(), |at| context.console.format_time(at));
+        let pid = daemon.pid.unwrap_or_default();
+        if daemon.state == LockHolderState::Suspended {
+            let text = msg!("daemon: suspended (pid {})", pid);
+            let code = if self.missed_check.is_some() {
+                EXIT_DEAD
+            } else {
+                EXIT_OK
+            };
+            return DaemonReport::new(code, text, Some(format!("kill -CONT {pid}")));
+        }
+        if let Some(due) = self.missed_check {
+            let text = msg!(
+                "daemon: not responding since {}",
+                context.console.format_time(due)
+            );
+            let restart = OwnCommand::Autostart("restart").to_string();
+            return DaemonReport::new(EXIT_DEAD, text, Some(restart));
+        }
+        let text = match boot_state.next_check {
+            None => msg!(
+                "daemon: waiting for {} (pid {}), checking now",
+                boot_state.describe_pending_work(),
+                pid
+            ),
+            Some(at) => msg!(
+                "daemon: waiting for {} (pid {}), next check {}",
+                boot_state.describe_pending_work(),
+                pid,
+                context.console.format_time(at)
+            ),
+        };
+        DaemonReport::new(EXIT_OK, text, None)
+    }
+
+    /// The report if no daemon is known to exist: whether there should be one.
+    fn report_without_daemon(&self, context: Context<'_>, changed: &ChangesByFile) -> DaemonReport {
+        let boot_state = &self.boot_state;
         let start = Some(OwnCommand::Autostart("start").to_string());
-        let is_known = |who: &&LockHolder| who.state != LockHolderState::Unknown;
-        let (code, text, fix) = match (self.daemon.as_ref().filter(is_known), &self.round_holder) {
-            (Some(daemon), _) => {
-                let pid = daemon.pid.unwrap_or_default();
-                if daemon.state == LockHolderState::Suspended {
-                    let text = msg!("daemon: suspended (pid {})", pid);
-                    let code = if self.missed_check.is_some() {
-                        EXIT_DEAD
-                    } else {
-                        EXIT_OK
-                    };
-                    (code, text, Some(format!("kill -CONT {pid}")))
-                } else if self.missed_check.is_some() {
-                    let text = msg!("daemon: not responding since {}", time(self.missed_check));
-                    (
-                        EXIT_DEAD,
-                        text,
-                        Some(OwnCommand::Autostart("restart").to_string()),
-                    )
-                } else if boot_state.next_check.is_none() {
-                    let text = msg!(
-                        "daemon: waiting for {} (pid {}), checking now",
-                        boot_state.describe_pending_work(),
-                        pid
-                    );
-                    (EXIT_OK, text, None)
-                } else {
-                    let text = msg!(
-                        "daemon: waiting for {} (pid {}), next check {}",
-                        boot_state.describe_pending_work(),
-                        pid,
-                        time(boot_state.next_check)
-                    );
-                    (EXIT_OK, text, None)
+        // Without the boot state and the locks, that cannot be told.
+        if !self.read_errors.is_empty() {
+            return DaemonReport::new(EXIT_UNKNOWN, msg!("daemon: unknown"), start);
+        }
+        // A `start` is running its round. It may take minutes, and starts a daemon at its end if
+        // that is needed.
+        if let Some(who) = &self.round_holder {
+            return DaemonReport::new(EXIT_OK, msg!("starting domUs now: {}", who), None);
+        }
+        // No round has written the boot state yet.
+        if boot_state.version == 0 {
+            return match autostart_files::config_file_names(context.system) {
+                Ok(files) if files.is_empty() => {
+                    let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
+                    DaemonReport::new(EXIT_NOT_RUNNING, text, None)
                 }
+                _ => DaemonReport::new(EXIT_NOT_RUNNING, msg!("Not run since boot."), start),
+            };
+        }
+        if !boot_state.has_pending_work() {
+            return DaemonReport::new(EXIT_OK, self.finished_message(changed), None);
+        }
+        // Work is left, so the daemon has crashed unless an admin has stopped it.
+        match boot_state.daemon_stopped_at {
+            Some(at) => {
+                let text = msg!("daemon: stopped at {}", context.console.format_time(at));
+                DaemonReport::new(EXIT_NOT_RUNNING, text, start)
             }
-            // Without the boot state it is not known whether a daemon should be running.
-            _ if !self.read_errors.is_empty() => (EXIT_UNKNOWN, msg!("daemon: unknown"), start),
-            // A `start` is running its round. It may take minutes, and starts a daemon at its end
-            // if that is needed.
-            (None, Some(who)) => (EXIT_OK, msg!("starting domUs now: {}", who), None),
-            // No round has written the boot state yet.
-            _ if boot_state.version == 0 => {
-                match autostart_files::config_file_names(context.system) {
-                    Ok(files) if files.is_empty() => {
-                        let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
-                        (EXIT_NOT_RUNNING, text, None)
-                    }
-                    _ => (EXIT_NOT_RUNNING, msg!("Not run since boot."), start),
-                }
-            }
-            _ if boot_state.wants_a_daemon() => {
+            None => {
                 let text = msg!(
                     "daemon: CRASHED, still waiting for {}",
                     boot_state.describe_pending_work()
                 );
-                (EXIT_DEAD, text, start)
+                DaemonReport::new(EXIT_DEAD, text, start)
             }
-            _ if boot_state.has_pending_work() => {
-                let text = msg!("daemon: stopped at {}", time(boot_state.daemon_stopped_at));
-                (EXIT_NOT_RUNNING, text, start)
-            }
-            _ => (EXIT_OK, self.finished_message(), None),
-        };
-        let code = if self.read_errors.is_empty() {
-            code
-        } else {
-            EXIT_UNKNOWN
-        };
-        (code, text, fix)
+        }
     }
 
     /// The line for a daemon that has finished, with the domUs that need an admin.
-    fn finished_message(&self) -> Message {
-        let is_well = |file: &String, domu: &DomuDecisions| match self
-            .changed
+    fn finished_message(&self, changed: &ChangesByFile) -> Message {
+        let is_well = |file: &String, domu: &DomuDecisions| match changed
             .get(file)
             .map(|change| &change.decision)
         {
+            // It is not here. That may be on purpose, as it has changed since its last check.
             Some(Decision::Claim(_) | Decision::Wait(_)) => true,
             Some(now) => now.is_healthy(),
             None => domu.entries.last().is_none_or(|e| e.outcome.is_healthy()),

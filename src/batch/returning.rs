@@ -4,6 +4,8 @@
 //! A domU that has left may have been passed on since, so the search follows its [`Trail`]: each
 //! host's state file names the next host to ask. The result is [`Candidates`], in which each domU
 //! is planned, needs nothing done, or is listed with the objection that keeps it from returning.
+//! Of those lists, `no_route` counts among the blocked domUs of the plan, while `skipped` does not
+//! keep the other domUs from migrating.
 
 use crate::batch::candidates::{Candidates, blocked_by};
 use crate::batch::run::BatchRun;
@@ -31,16 +33,18 @@ struct DomuSearch {
     /// The last host that has answered without having the domU. At first, the one it was sent to.
     last_host: HostName,
     /// The first host that could not be asked.
-    first_silent_host: Option<(HostName, Objection)>,
+    first_failed_host: Option<(HostName, Objection)>,
 }
 
 impl DomuSearch {
     /// Records why the domU was not found, when there is no host left to ask.
     fn give_up(self, us: &HostName, candidates: &mut Candidates) {
         let domu = &self.domu;
-        if let Some((host, objection)) = self.first_silent_host {
+        if let Some((host, objection)) = self.first_failed_host {
+            // It may still be on that host.
             candidates.no_route.push(blocked_by(domu, &host, objection));
         } else {
+            // All hosts of the trail have answered, and none has it: there is nothing to migrate.
             let what = msg!("no longer on {}", self.last_host);
             let objection = Objection::new(Check::Host, what, reverse_advice(domu));
             candidates.skipped.push(blocked_by(domu, us, objection));
@@ -78,7 +82,7 @@ impl BatchRun<'_> {
                             TrailSources::StateFiles,
                         ),
                         last_host: entry.host.clone(),
-                        first_silent_host: None,
+                        first_failed_host: None,
                     });
                 }
                 // The state file says that it is away, and yet it has a domain here.
@@ -142,7 +146,7 @@ impl BatchRun<'_> {
                         search.last_host = host;
                     }
                     Err(objection) => {
-                        search.first_silent_host.get_or_insert((host, objection));
+                        search.first_failed_host.get_or_insert((host, objection));
                     }
                 }
                 searches.push(search);
@@ -239,7 +243,7 @@ impl BatchRun<'_> {
 
     /// Whether the domU of this snapshot, which has no domain here, runs on another host.
     fn whereabouts(&self, snapshot: &DomuSnapshot) -> AbsentDomu {
-        let is_connected = snapshot.all_replicas().all(|r| r.replica.is_connected());
+        // `replicas` are the domU's own resources. A host is Primary for them to run it.
         if snapshot
             .replicas
             .iter()
@@ -247,9 +251,11 @@ impl BatchRun<'_> {
         {
             return AbsentDomu::RunsElsewhere;
         }
-        if !is_connected {
+        // A host that is not connected may be Primary without DRBD here showing it.
+        if !snapshot.all_replicas().all(|r| r.replica.is_connected()) {
             return AbsentDomu::Unknown;
         }
+        // It cannot run without its own resources, and no peer is Primary for them.
         if !snapshot.is_shared_only() {
             return AbsentDomu::RunsNowhere;
         }

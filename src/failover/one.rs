@@ -69,6 +69,15 @@ enum AttemptEnd {
     NeedsConfirmation(Vec<HostName>),
 }
 
+/// What a successful start leaves to report and to clean up.
+struct StartedDomu {
+    /// Empty if there is nothing to warn of.
+    warning: Message,
+    /// The state entry that was written for the start. Only the domU's home writes one.
+    entry: Option<StateEntry>,
+    unrestored: Vec<ResourceName>,
+}
+
 /// Fails one domU over. No lock is held while the operator answers, so all checks are repeated
 /// afterwards.
 pub(super) fn run(
@@ -78,6 +87,7 @@ pub(super) fn run(
     cause: StartCause,
 ) -> CommandResult {
     let mut end = attempt_failover(context, domu, args, cause, CheckPass::First)?;
+    // There is nothing to start, but the operator may still declare the domU's absent hosts dead.
     if matches!(end, AttemptEnd::AlreadyRunning) && cause == StartCause::Failover {
         return whole_host::declare_dead_for_running_domu(context, args, domu);
     }
@@ -101,6 +111,7 @@ pub(super) fn run(
     }
     Ok(match end {
         AttemptEnd::Done(exit) => exit,
+        // `NeedsConfirmation` does not get here, because only the first pass asks for it.
         AttemptEnd::AlreadyRunning | AttemptEnd::NeedsConfirmation(_) => Exit::Done,
     })
 }
@@ -139,6 +150,7 @@ fn attempt_failover(
     let wanted = WantedStart {
         planned: &planned,
         cause,
+        // `--trust-quorum` is an option of `xen-drbd-auto start` only.
         trust_quorum: false,
     };
     let inquiry =
@@ -178,48 +190,26 @@ fn attempt_failover(
         return Ok(AttemptEnd::NeedsConfirmation(plan.dead_hosts));
     }
 
-    // Start the domU, with a record in the history.
     let reason = Some(args.reason.trim());
     let context = Context { reason, ..context };
-    let mut recording = HistoryRecorder::begin(context, Operation::Failover, domu).with_target(&us);
-    if let Some(dead) = plan.returns_from.as_ref().or(plan.dead_hosts.first()) {
-        recording = recording.with_source(dead);
-    }
-    let now = Moment::from(system.now());
-    // At its home, the domU gets the state entry of one that returns.
-    let entry = plan
-        .returns_from
-        .as_ref()
-        .map(|host| StateEntry::new(domu, MigrationState::Returning, host, now));
     let checked = CheckedFailover {
         check: &check,
         snapshot: &snapshot,
         plan: &plan,
     };
-    let StartResult {
-        outcome,
-        resources_to_restore: unrestored,
-        ..
-    } = start::start(context, &session, args, checked, entry.as_ref(), queued)?;
-    let StartOutcome::Started(warning) = &outcome else {
-        recording.end(Exit::Failed);
-        let mut failure = single::not_started(domu, Exit::Failed, outcome.evidence().to_message());
-        if let Some(entry) = &entry {
-            restore_state_entry(&session, &here, entry, &unrestored)?;
-            if !unrestored.is_empty() {
-                failure = failure.with_advice(Advice::recover(domu));
-            }
-        }
-        return Err(failure);
-    };
+    let StartedDomu {
+        warning,
+        entry,
+        unrestored,
+    } = start_with_history(context, &session, args, checked, &us, &here, queued)?;
 
     // The domU runs. The rest records that, and cleans up.
-    recording.end(Exit::Done);
     reconnect_third_hosts(&session, &snapshot, &unrestored);
     if old_data.iter().any(DiskDoubt::is_old_data) {
         abandoned::accept_old_data_on_all_hosts(context, &in_fleet);
     }
     record_placement(context, &in_fleet, &planned, &plan);
+    // Later starts need not wait for the dead hosts. Pacemaker has its own rules for absent hosts.
     if !cause.is_for_cluster() && has_unconnected_peer {
         save_declaration(context, &us, &declaration_for(domu, &plan));
     }
@@ -227,7 +217,7 @@ fn attempt_failover(
         Some(entry) => update_state_file_at_home(&mut session, &fleet, entry, &unrestored)?,
         None => update_state_file_away_from_home(&session, &here, &plan)?,
     };
-    print_success(context, &us, domu, warning, reminder);
+    print_success(context, &us, domu, &warning, reminder);
     // This releases the domU's lock.
     drop(session);
     if cause != StartCause::Failover {
@@ -235,6 +225,54 @@ fn attempt_failover(
     }
     let exit = finish_single_failover(context, &us, domu, &snapshot, &plan);
     Ok(AttemptEnd::Done(exit))
+}
+
+/// Starts the domU, and records the attempt in the history. If the start fails, the state entry is
+/// put back as `here` has it.
+fn start_with_history(
+    context: Context<'_>,
+    session: &Session<'_>,
+    args: &FailoverArgs,
+    checked: CheckedFailover<'_>,
+    us: &HostName,
+    here: &DomuSnapshot,
+    queued: Option<QueuedStart<'_>>,
+) -> CommandResult<StartedDomu> {
+    let (domu, plan) = (&session.domu, checked.plan);
+    let mut recording = HistoryRecorder::begin(context, Operation::Failover, domu).with_target(us);
+    if let Some(dead) = plan.returns_from.as_ref().or(plan.dead_hosts.first()) {
+        recording = recording.with_source(dead);
+    }
+    let now = Moment::from(context.system.now());
+    // At its home, the domU gets the state entry of one that returns. That names the host which had
+    // it, until `recover` has removed what is left there.
+    let entry = plan
+        .returns_from
+        .as_ref()
+        .map(|host| StateEntry::new(domu, MigrationState::Returning, host, now));
+    let StartResult {
+        outcome,
+        resources_to_restore: unrestored,
+        ..
+    } = start::start(context, session, args, checked, entry.as_ref(), queued)?;
+    let StartOutcome::Started(warning) = outcome else {
+        recording.end(Exit::Failed);
+        let mut failure = single::not_started(domu, Exit::Failed, outcome.evidence().to_message());
+        if let Some(entry) = &entry {
+            restore_state_entry(session, here, entry, &unrestored)?;
+            if !unrestored.is_empty() {
+                failure = failure.with_advice(Advice::recover(domu));
+            }
+        }
+        return Err(failure);
+    };
+
+    recording.end(Exit::Done);
+    Ok(StartedDomu {
+        warning,
+        entry,
+        unrestored,
+    })
 }
 
 /// The last steps of `failover DOMU`: declares the hosts dead for other domUs too, and compares the
@@ -477,6 +515,7 @@ fn update_state_file_away_from_home(
 ) -> CommandResult<Option<Message>> {
     if let Some(entry) = &before.state_entry {
         match entry.state {
+            // It was passed on from here, and is back.
             MigrationState::Passed => {
                 start::update_state_entry(
                     session,
@@ -484,9 +523,11 @@ fn update_state_file_away_from_home(
                     Action::WriteStateEntry(entry.as_visiting_again()),
                 )?;
             }
+            // Whichever way it was migrating, it has ended up here.
             MigrationState::Arriving | MigrationState::Leaving => {
                 start::update_state_entry(session, entry, Action::RecordArrival)?;
             }
+            // Only the cleanup is left, and the other host will not answer for it.
             MigrationState::Here | MigrationState::Visiting
                 if entry.is_unfinished() && has_host(&plan.dead_hosts, &entry.host) =>
             {
@@ -495,7 +536,10 @@ fn update_state_file_away_from_home(
                     start::update_state_entry(session, entry, step.action)?;
                 }
             }
-            _ => {}
+            // The entry is right, or its other host is not dead and can take part in `recover`.
+            MigrationState::Here | MigrationState::Visiting => {}
+            // Only a home has these.
+            MigrationState::Away | MigrationState::Returning => {}
         }
     }
     if plan.forced_resources.is_empty() || plan.dead_hosts.is_empty() {
@@ -520,6 +564,7 @@ fn remove_visitor_entries_on_peers(
     let mut is_entry_host_clean = false;
     let in_fleet = fleet.domu(&entry.domu);
     for there in in_fleet.on_other_answering_hosts() {
+        // A visitor is ours if the entry names this host, or has it as the domU's home.
         let is_our_visitor = there.state_entry.is_some_and(|state_entry| {
             matches!(
                 state_entry.state,
@@ -528,6 +573,7 @@ fn remove_visitor_entries_on_peers(
         });
         if is_our_visitor {
             session.connect_peer(there.host);
+            // This action also removes the entry of a visit.
             let steps = [Step::there(Action::CancelIncoming)];
             if let Err(why) = session.execute(there.host, &steps) {
                 session.context.err(msg!("  failed: {}", why));

@@ -17,6 +17,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
     let here = facts.domu.here();
     // The first of the hosts is this one.
     let others = &facts.domu.hosts[1..];
+    // A domain on any host is reported first: it is the likely cause of what `check_host` finds.
     for there in others {
         if let Some(remote) = there.domains.first() {
             return Err(FailoverRefusal::DomainElsewhere {
@@ -36,6 +37,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
 /// Checks another host that has no domain of the domU.
 fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), FailoverRefusal> {
     for disk in there.disks.iter() {
+        // Other guests may use a shared or read-only disk, so its role says nothing of this domU.
         if !disk.is_shared() && !is_only_read(facts.local, disk.name()) {
             check_disk(facts.domu.here(), there, disk)?;
         }
@@ -55,6 +57,7 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
     if there.activity == Activity::Working {
         return Err(FailoverRefusal::BusyElsewhere(there.host.clone()));
     }
+    // What the host could not read may hide the domU, unless the host has nothing to do with it.
     if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
         let host = there.host.clone();
         return Err(FailoverRefusal::ReadErrorsElsewhere(
@@ -69,9 +72,10 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
 /// migration to or from a dead one has to start the domU itself. Only if its disk has failed may
 /// this host do so instead.
 fn is_abandoned(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>, entry: &StateEntry) -> bool {
-    !facts.fleet.has_answered(&entry.host)
-        && there.activity == Activity::Idle
-        && there.disks.iter().any(DiskOnHost::has_failed)
+    let is_partner_silent = !facts.fleet.has_answered(&entry.host);
+    // A process that still works on the domU, or waits for its memory, may yet start it there.
+    let is_idle = there.activity == Activity::Idle;
+    is_partner_silent && is_idle && there.disks.iter().any(DiskOnHost::has_failed)
 }
 
 /// Whether the domU only reads this disk. Other guests may use it too, so the start does not claim

@@ -1,4 +1,4 @@
-//! A migration between two hosts while a third replica or a tiebreaker is away (DRBD 9).
+//! A migration between two hosts while a third replica or a tiebreaker is absent (DRBD 9).
 //!
 //! The domU runs on the source, so moving it starts no second instance, whatever the absent host
 //! does. Two things are in the way all the same:
@@ -13,7 +13,7 @@
 //! have started the domU.
 //!
 //! The **partner** of a host is the other end of the migration. A third host is **lost** to a host
-//! whose DRBD tries in vain to reach it. It is **away**, or **absent**, if both ends have lost it.
+//! whose DRBD tries in vain to reach it. It is **absent** if both ends have lost it.
 
 use crate::core::contact::Ability;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
@@ -23,7 +23,8 @@ use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
 
 impl ResourceSnapshot {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads
-    /// to `partner`.
+    /// to `partner`, because then any of them may. Also empty with DRBD 8, whose only connection
+    /// has no name and leads to the partner.
     pub(crate) fn links_to_thirds(&self, partner: &HostName) -> Vec<DrbdLink<'_>> {
         let towards = self.links_towards(partner);
         let mut links = self.links();
@@ -54,7 +55,7 @@ impl ResourceSnapshot {
         thirds
     }
 
-    /// Changes this snapshot to what it will be once the third hosts that are away are
+    /// Changes this snapshot to what it will be once the third hosts that it has lost are
     /// disconnected.
     pub(crate) fn disconnect_absent_thirds(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
@@ -113,6 +114,7 @@ pub(crate) fn replicas_without_absent(
         let is_same_host =
             |other: &&Peer| DrbdLink::of(other, Some(&on_target.configured)).hosts == link.hosts;
         let mut lost_by_target = on_target.lost_thirds(source).into_iter();
+        // Only the target is promoted, so only its fencing matters.
         if let Some(peer_of_target) = lost_by_target.find(is_same_host)
             && on_target.can_go_without(peer_of_target)
         {
@@ -124,7 +126,7 @@ pub(crate) fn replicas_without_absent(
 }
 
 /// The resources for which a cold move disconnects the third hosts: those of which every third host
-/// with a disk is away. One that is connected could pass the data on to an absent one.
+/// with a disk is absent. One that is connected could pass the data on to an absent one.
 pub(crate) fn resources_to_disconnect(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
@@ -174,21 +176,28 @@ pub(crate) fn has_lost_needed_peer(
     now: &Replica,
     to: &HostName,
 ) -> bool {
-    let thirds = before.links_to_thirds(to);
-    let is_needed = |peer: &Peer| {
-        let is_this = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
-        let options = before.configured.options_of(&peer.name);
-        let Some(third) = thirds.iter().find(is_this) else {
-            // It is not known to be a third host, so it counts as the target.
-            return true;
-        };
-        // A third host that was not connected before has not been lost during the migration.
-        third.is_connected()
-            && options.is_none_or(|options| options.fencing.prevents_lone_promotion())
-    };
-    let mut lost = now
-        .peers
+    // Without any connection, the one to the target is gone too.
+    if now.peers.is_empty() {
+        return true;
+    }
+    now.peers
         .iter()
-        .filter(|peer| peer.connection != Connection::Connected);
-    now.peers.is_empty() || lost.any(is_needed)
+        .filter(|peer| peer.connection != Connection::Connected)
+        .any(|peer| is_needed(before, peer, to))
+}
+
+/// Whether a migration to `to`, which began in the state `before`, needs this peer.
+fn is_needed(before: &ResourceSnapshot, peer: &Peer, to: &HostName) -> bool {
+    let thirds = before.links_to_thirds(to);
+    let is_its_link = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
+    let Some(third) = thirds.iter().find(is_its_link) else {
+        // It is not known to be a third host, so it counts as the target.
+        return true;
+    };
+    // The migration has begun without it.
+    if !third.is_connected() {
+        return false;
+    }
+    let options = before.configured.options_of(&peer.name);
+    options.is_none_or(|options| options.fencing.prevents_lone_promotion())
 }
