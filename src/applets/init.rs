@@ -47,6 +47,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let us = host_state.host.clone();
     let host_state = host_state.prefetch_for_many_domus(system);
     let mut lines: Vec<String> = Vec::new();
+    // The hosts in the new entries. Those of restored entries have been peers before.
     let mut peers: Vec<HostName> = Vec::new();
     // Entries that this host has lost, and that its standbys still know, come first.
     let restoration = restore::plan_restoration(system, &host_state, &fleet);
@@ -123,18 +124,28 @@ fn hosts_for_new_entry(
 ) -> CommandResult<Option<Vec<HostName>>> {
     let (system, console) = (context.system, context.console);
     let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General)?;
+    // It has an entry already, or the state file knows it, as it does a visitor.
+    if snapshot.table_hosts.is_some() || snapshot.state_entry.is_some() {
+        return Ok(None);
+    }
+    // An entry needs a host that the domU can go to.
     let hosts = snapshot.hosts_with_all_disks();
+    if hosts.is_empty() {
+        return Ok(None);
+    }
+    // A domU that is in use on another host is left to `init` there. DRBD shows that for the
+    // domU's own resources, and the answers of the fleet for shared ones too.
     let is_primary_on_peer = snapshot
         .replicas
         .iter()
         .any(|resource| resource.replica.peer_is_primary());
     let is_elsewhere = is_primary_on_peer
         || (snapshot.domains.is_empty() && fleet.domu(domu).current_host().is_some());
-    let is_recorded = snapshot.table_hosts.is_some() || snapshot.state_entry.is_some();
-    if is_recorded || hosts.is_empty() || is_elsewhere {
+    if is_elsewhere {
         return Ok(None);
     }
     let runs_here = snapshot.running_domain().is_some();
+    // A domU has only one home.
     if let Some(home) = peer_with_entry(fleet, domu) {
         if runs_here {
             let text = msg!("{} is visiting; its home is {}.", domu, home);
@@ -161,6 +172,8 @@ fn hosts_for_new_entry(
     if runs_here {
         return Ok(Some(hosts));
     }
+    // A standby has the disks and the config too, so they do not show that the home is here.
+    //
     // On a shared resource DRBD cannot tell whether a host that has not answered runs the domU.
     let may_run_elsewhere =
         snapshot.is_shared_only() && !hosts.iter().all(|host| fleet.has_answered(host));

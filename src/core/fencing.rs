@@ -159,6 +159,7 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     if !lost.is_up_to_date {
         return Answer(Unknown);
     }
+    // If the peer itself says that its data is bad, that is proof enough without the cluster.
     match lost.peer_data {
         Some(DataState::Outdated) => return Answer(PeerOutdated),
         Some(DataState::Inconsistent) => return Answer(PeerInconsistent),
@@ -167,7 +168,8 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     let is_peer_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
     if !lost.is_primary {
         // DRBD asks because it is about to promote. There is no need to wait: a promotion that is
-        // refused can be tried again.
+        // refused can be tried again. A note about this host means that the peer has gone on
+        // without it, so the peer has the newer data even if it is down now.
         return Answer(if is_peer_down && !lost.is_noted_outdated_here {
             PeerFenced
         } else {
@@ -199,13 +201,17 @@ fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
         ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
         // Without a cluster there is nothing to wait for, and suspended writes are resumed.
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
+        // Writes that are not suspended go on with any answer.
         ClusterView::NoCluster => Answer(Unknown),
+        // Without a quorum here, the other hosts may start the domU. So this one never goes on.
         ClusterView::Unknown if has_waited_too_long => Answer(Unknown),
         ClusterView::Unknown => Wait,
+        // The note could not be written, or has not spread in time, and the peer may be up.
         ClusterView::Quorum(_) if lost.waited >= NOTE_DEADLINE => Answer(Unknown),
         ClusterView::Quorum(peer) => {
             // The peer may be up. This host goes on without it only when the others have had time
-            // to notice the lost link, and after that time to get the note.
+            // to notice the lost link, and after that time to get the note. An `Unclear` peer is
+            // given the longest wait, because it may be about to be fenced.
             let may_outdate_peer = has_waited_too_long
                 || (peer == PeerInCluster::Online && lost.waited >= TIME_TO_NOTICE);
             match lost.outdated_note_age {

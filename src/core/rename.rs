@@ -41,13 +41,13 @@ impl HostRename<'_> {
                 [advice],
             ));
         }
-        // drbd.conf must have the new name, unless the renamed host shares no resource with this
-        // one. The key of a renamed peer is still under its old name, so in drbd.conf it would be
-        // a keyless host. If there is none, the renamed peer has no disk in drbd.conf.
-        let shares_no_resource = !new.same_host(this_host) && keyless.is_empty();
+        // drbd.conf must have the new name if this host was renamed, or a peer with a disk in it.
+        // Such a peer would be a keyless host, because its key is still under its old name.
+        let needs_new_name = new.same_host(this_host) || !keyless.is_empty();
+        let lacks_new_name = !configured.is_empty() && !has_host(configured, new);
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
-        } else if !configured.is_empty() && !has_host(configured, new) && !shares_no_resource {
+        } else if needs_new_name && lacks_new_name {
             msg!("drbd.conf has no host {}.", new)
         } else {
             return None;

@@ -134,8 +134,8 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
-    /// The hosts that count as dead here. It covers only those of the domU's disks that a third
-    /// host has as well.
+    /// The hosts that count as dead here. Of the domU's disks, each declaration lists only those
+    /// that a third host has as well. Empty if there is no such disk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
     /// For the same disks: pairs of a resource and an absent host, where the metadata shows that
@@ -386,6 +386,7 @@ impl DomuSnapshot {
 
     /// Whether nothing was left out that the checks before a migration need.
     pub(crate) fn is_complete(&self) -> bool {
+        // Other users matter only on the host that the domU would leave.
         let are_other_users_known =
             self.resources_used_by_others.known().is_some() || self.domains.is_empty();
         self.disks.known().is_some() && self.config.known().is_some() && are_other_users_known
@@ -535,6 +536,7 @@ impl DomuSnapshot {
         };
         let is_needed = match there.config.found() {
             None => true,
+            // The operator's own file is never replaced, and a copy only by such a file.
             Some(config_there) => {
                 config_there.is_copy()
                     && !config_here.is_copy()
@@ -550,6 +552,7 @@ impl DomuSnapshot {
             && is_xl
             && is_on_drbd
             && has_disks
+            // After a takeover, the copy there may be all that names the disk with the newest data.
             && !configs::has_other_disks_in_copy(self, there)
     }
 
@@ -611,7 +614,8 @@ impl DomuSnapshot {
 }
 
 impl ResourceSnapshot {
-    /// The connected hosts with a disk, if the resource has three or more disks.
+    /// The connected hosts with a disk, if the resource has three or more disks. Only then does
+    /// DRBD leave the disagreements that [`crate::core::drbd::mismatch`] looks for.
     pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
         if !self.configured.has_three_disks() {
             return Vec::new();

@@ -55,6 +55,7 @@ pub(crate) fn run(
     // If the route has no host but this one, `start_session_to` refuses that.
     let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
     let first = others.next().unwrap_or(&route.hosts[0]);
+    let second = others.next();
     let mut session = send::start_session_to(context, &us, domu, first)?;
     let snapshots = send::inspect(&mut session, flags.transfer())?;
     let (here, there) = &snapshots;
@@ -76,14 +77,15 @@ pub(crate) fn run(
         warn_if_emptied(context, &snapshots);
         return send::send_inspected(session, snapshots, &planned.to, &options, flags);
     }
-    // A command for several domUs names the target, and has warned already.
+    // A target that no person has typed comes from a command for several domUs, which has warned
+    // already.
     let has_warned = to.is_some() && context.typed_command.is_none();
     if is_ready && !has_warned {
         warn_if_emptied(context, &snapshots);
     }
     send::send_inspected(session, snapshots, first, &options, flags).map_err(|failure| {
         let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
-        match others.next() {
+        match second {
             Some(next) if refused => failure.with_advice(Advice::Do(msg!(
                 "Another host in its entry: {}",
                 OwnCommand::Migrate { domu, to: next }
@@ -135,7 +137,8 @@ fn find_route<'a>(
     Ok(route)
 }
 
-/// Warns if `migrate ALL` has emptied the target, which may therefore be about to go down.
+/// Warns if `migrate ALL` has emptied the target, which may therefore be about to go down. A
+/// target that shuts down or is in maintenance needs no warning: the checks object to it.
 fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     if let Some(Ok(there)) = there
         && there.may_go_down
@@ -252,7 +255,8 @@ pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
     }
 }
 
-/// Whether a disk of the domU has failed here. Such a visitor cannot be sent back either.
+/// Whether a disk of the domU has failed here. A host with a failed disk is refused as a target, so
+/// such a visitor is in no danger of being sent there and back.
 fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
     let snapshot = session::host_state(context).ok().and_then(|host_state| {
         host_state
@@ -289,7 +293,8 @@ fn no_route_failure(
         let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
         return usage(msg!("{} is visiting; its home is {}.", domu, home)).with_advice(advice);
     }
-    // While the domU is on its way home, no second one may be started from a new entry.
+    // A domU on its way home must not get the advice below to add an entry: a second one could be
+    // started from that.
     if let Some(entry) = entry.filter(|entry| entry.state.is_in_flight()) {
         return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
             Some(holder) => session::locked_failure(domu, &holder),

@@ -18,7 +18,8 @@ use crate::core::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 impl Problem {
-    /// The resource that the advice for this problem connects.
+    /// The resource that the advice for this problem connects. `Domu::problem_on` asks whether that
+    /// is safe, and keeps the answer in `DomuProblem::connect_refusal`.
     pub(super) fn resource_to_connect(&self) -> Option<&ResourceName> {
         match self {
             Problem::DrbdDown(name)
@@ -29,7 +30,9 @@ impl Problem {
         }
     }
 
-    /// The resource whose disk the advice for this problem attaches.
+    /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` sets
+    /// `DomuProblem::would_bridge_a_split` for it. The problems of a domU that reaches no good
+    /// disk, such as `NoDiskLeft`, do not get that check.
     pub(super) fn resource_to_attach(&self) -> Option<&ResourceName> {
         match self {
             Problem::LocalDiskFailed { resource, .. }
@@ -97,7 +100,8 @@ impl DomuProblem {
             ))],
             Problem::RehomedWhileAway(former_home) => {
                 // Its entry in the table was moved to the host that it is visiting. It counts as a
-                // visitor there until it has returned to its former home once.
+                // visitor there until it has returned to its former home once. So the first
+                // `reverse` fetches it to the former home, and the second to the new one.
                 let reverse = OwnCommand::Reverse(domu);
                 let end_visit = reverse.as_fix_if(msg!("{} is to be its home", self.host));
                 vec![
@@ -248,6 +252,7 @@ impl DomuProblem {
                 )),
                 Advice::rescue_failed_disk(name, &self.host),
             ],
+            // All links are connected, so there is no host to name.
             Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![inspect_command],
             Problem::NoQuorum {
                 missing,

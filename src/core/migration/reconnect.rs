@@ -40,6 +40,7 @@ pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
 fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> Vec<Reconnect> {
     let mut own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
     own.retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
+    // A resource that allows two Primaries can be in both lists. It then counts as the domU's own.
     let shared = local.shared_replicas.iter().filter(|resource| {
         local.replica(&resource.replica.resource).is_none()
             && is_pair_disconnected(resource, one, other)
@@ -92,9 +93,12 @@ fn safe_reconnect(
     let (keeper_replica, taker_replica) = (keeper.any_replica(name)?, taker.any_replica(name)?);
     // It must be certain which connection of the keeper leads to the taker.
     keeper_replica.peer_towards(&taker.host)?;
-    // A third host that is Primary may write to the taker at any moment.
+    // A third host that is Primary may write to the taker at any moment. That is accepted only
+    // if the keeper is connected to a Primary too, and so gets its writes as well.
     let taker_has_third_primary =
         taker_replica.replica.peer_is_primary() && !keeper_replica.replica.peer_is_primary();
+    // A taker with an older release does not tell its `after-sb` policies, so those of this host
+    // count too.
     let taker_end = LinkEnd::of(taker, name, &keeper.host).with_policies_of(local_replica);
     let keeper_end = LinkEnd::of(keeper, name, &taker.host);
     let is_possible = keeper.read_errors.is_empty()
@@ -136,6 +140,8 @@ pub(crate) fn has_nothing_to_lose(
 impl ResourceSnapshot {
     /// The connection to that host. `None` unless it is certain which connection leads there.
     pub(crate) fn peer_towards(&self, host: &HostName) -> Option<&Peer> {
+        // `links_towards` returns all links if none is known to lead there. A single one counts
+        // unless it is known to lead to another host. On DRBD 8 it has no name, and always counts.
         match &self.links_towards(host)[..] {
             [link] if !link.has_connection_name() || link.may_lead_to(host) => link.peer,
             _ => None,

@@ -57,8 +57,12 @@ impl DiskDoubt {
             // that accepts one that is stale for certain.
             (DiskDoubt::Mapping { fault, .. }, StartCause::Failover) => !fault.is_certain(),
             (DiskDoubt::Mapping { .. }, _) => false,
-            // `failover DOMU` and the target of a cold move accept every other doubt.
-            (_, StartCause::Failover | StartCause::ColdArrival) => true,
+            // With `failover DOMU` the operator accepts old data, and so every other doubt.
+            (_, StartCause::Failover) => true,
+            // The guest has just run on this data on the source, and the move has checked that the
+            // config here has all of its disks.
+            (_, StartCause::ColdArrival) => true,
+            // No other start, not even Pacemaker's, may leave out the volume that it last ran on.
             (DiskDoubt::OtherVolume(_), _) => false,
             // Pacemaker accepts the doubts about old data. A cluster keeps track of old data
             // itself, and nobody runs `failover` there, which is what would end the doubt.

@@ -97,7 +97,8 @@ impl HostState {
         }
     }
 
-    /// The config file that is named like the domU, if the toolstack has yet to parse it.
+    /// The config file that is named like the domU, if `xl` has yet to parse it. The caller runs
+    /// that in parallel with its other calls. Once all configs were read, nothing is left to parse.
     pub(super) fn unparsed_config_named_after(
         &self,
         system: &dyn System,
@@ -206,13 +207,14 @@ impl HostState {
     /// Reads all configs, and returns one for each domU.
     fn read_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
         let mut found: Vec<ConfigSummary> = Vec::new();
-        // The disks that are absent on this host, each with the index of its config in `found`.
+        // The disks whose paths do not exist here, each with the index of its config in `found`.
         let mut absent_disks = Vec::new();
         for (file, config) in self.parsed_configs(system) {
             let Ok(domu) = config.name.parse() else {
                 continue;
             };
             if let Some(first) = found.iter_mut().find(|first| first.domu == domu) {
+                // A copy from a peer is not one of the operator's files, so it is no duplicate.
                 let is_copy = file.path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
                 if !is_copy {
                     first.other_paths.push(file.path);
@@ -226,23 +228,7 @@ impl HostState {
             {
                 absent_disks.push((found.len(), disk.clone()));
             }
-            let resources: Vec<_> = resources_of(&disks).into_iter().cloned().collect();
-            let written = resources_of(disks.iter().filter(|disk| disk.writable));
-            let mut read_only = resources.clone();
-            read_only.retain(|name| !written.contains(&name));
-            found.push(ConfigSummary {
-                domu,
-                path: file.path,
-                resources,
-                read_only,
-                shared_resources: shared_resources_of(&disks).into_iter().cloned().collect(),
-                missing_disk: None,
-                one_host_disk: disks
-                    .iter()
-                    .find(|disk| self.is_tied_to_one_primary(disk))
-                    .cloned(),
-                other_paths: Vec::new(),
-            });
+            found.push(self.summarize_config(domu, file.path, &disks));
         }
         // On which shared resources an absent disk may appear depends on all configs, so that is
         // filled in last.
@@ -256,11 +242,39 @@ impl HostState {
                     .chain(&disk.may_be_on)
                     .cloned(),
             );
+            // It counts as missing only if it may appear on a shared resource.
             if disk.is_missing() {
                 config.missing_disk.get_or_insert(disk);
             }
         }
         found
+    }
+
+    /// What one config shows by itself. `read_configs` adds what depends on the other files:
+    /// `other_paths`, `missing_disk`, and the shared resources of absent disks.
+    fn summarize_config(
+        &self,
+        domu: DomuName,
+        path: String,
+        disks: &[DiskSnapshot],
+    ) -> ConfigSummary {
+        let resources: Vec<_> = resources_of(disks).into_iter().cloned().collect();
+        let written = resources_of(disks.iter().filter(|disk| disk.writable));
+        let mut read_only = resources.clone();
+        read_only.retain(|name| !written.contains(&name));
+        ConfigSummary {
+            domu,
+            path,
+            resources,
+            read_only,
+            shared_resources: shared_resources_of(disks).into_iter().cloned().collect(),
+            missing_disk: None,
+            one_host_disk: disks
+                .iter()
+                .find(|disk| self.is_tied_to_one_primary(disk))
+                .cloned(),
+            other_paths: Vec::new(),
+        }
     }
 
     /// The files that define the domU, and the unreadable ones that are named after it. Copies
@@ -284,8 +298,10 @@ impl HostState {
     ) -> Vec<(&DomuName, Message)> {
         let mut found = Vec::new();
         for config in self.all_configs(system) {
+            if self.has_domain(&config.domu) {
+                continue;
+            }
             let why = match (&config.missing_disk, &config.one_host_disk) {
-                _ if self.has_domain(&config.domu) => continue,
                 (Some(disk), _) => msg!("disk {} ({}) is not there", disk.vdev, disk.target),
                 (None, Some(disk)) => disk.why_local(),
                 (None, None) => continue,
