@@ -38,9 +38,6 @@ pub(crate) struct LocalStatus {
     pub fleet: Fleet,
     /// The domUs that were inspected.
     names: Vec<DomuName>,
-    /// Why the snapshot of a domU could not be taken, for the first one that failed. The inventory
-    /// is usable without it.
-    error: Option<InspectError>,
 }
 
 impl LocalStatus {
@@ -66,23 +63,27 @@ impl LocalStatus {
         } else {
             named.to_vec()
         };
-        let mut status = LocalStatus::new(context, host_state, names, &InventoryScope::default())?;
+        let (mut status, snapshot_error) =
+            LocalStatus::new(context, host_state, names, &InventoryScope::default())?;
         if named.is_empty() {
             status.find_unmanaged_domains(context.system);
         }
-        match status.error.take() {
+        match snapshot_error {
             Some(error) => Err(error),
             None => Ok(status),
         }
     }
 
+    /// Takes the inventory, and a snapshot of each of `names`. A snapshot that fails is left out,
+    /// and the first such error is returned beside the status.
     fn new(
         context: Context<'_>,
         host_state: HostState,
         names: Vec<DomuName>,
         scope: &InventoryScope,
-    ) -> Result<LocalStatus, InspectError> {
+    ) -> Result<(LocalStatus, Option<InspectError>), InspectError> {
         let mut inventory = own_inventory::of(context, host_state.clone(), scope, None)?;
+        // On a shared resource DRBD's roles do not show who uses a disk, so the users are listed.
         if host_state.has_shared_guests(context.system) {
             inventory.disk_users = host_state.disk_users(context.system).to_vec();
         }
@@ -93,12 +94,12 @@ impl LocalStatus {
                 Err(why) => error = error.or(Some(why)),
             }
         }
-        Ok(LocalStatus {
+        let status = LocalStatus {
             host_state,
             fleet: Fleet::local(inventory),
             names,
-            error,
-        })
+        };
+        Ok((status, error))
     }
 
     /// Adds to the inventory the domains that xen-drbd does not manage, and why.
@@ -362,7 +363,9 @@ pub(crate) fn full_inventory(
         let host_state = host_state.prefetch_for_many_domus(context.system);
         let mut names = shown_domus(context, &host_state);
         names.retain(|domu| scope.includes(domu));
-        LocalStatus::new(context, host_state, names, scope)
+        // The inventory is usable without the snapshot of a domU.
+        let (status, _snapshot_error) = LocalStatus::new(context, host_state, names, scope)?;
+        Ok(status)
     })?;
     let mut snapshots = status.detailed_snapshots();
     // What concerns the host as a whole is left out if only some domUs are asked for.
@@ -376,7 +379,8 @@ pub(crate) fn full_inventory(
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
     inventory.replicas.retain(Replica::is_up);
-    // Add the data generation to every replica that is sent, and report where that fails.
+    // Connected disks can disagree without DRBD noticing. Their data generations show that, so it
+    // is a problem if one that is needed cannot be read.
     let in_snapshots = snapshots.iter_mut().flat_map(generations::replicas_of);
     let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
     status
@@ -493,6 +497,8 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
     domus
 }
 
+/// Whether the domU has a disk on DRBD, or read errors may hide one. If its snapshot fails
+/// altogether, the answer is no, and [`unmanaged_domains`] reports the error.
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
     let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General);
     snapshot.is_ok_and(|snapshot| {

@@ -30,36 +30,33 @@ pub(crate) fn answer(
     request: &LifecycleRequest,
 ) -> Result<Answer, Message> {
     let failure_text = |failure: Failure| failure.text();
-    let result = if let LifecycleRequest::Mark(mark) = request {
-        // A mark is saved without the domU's lock: a daemon that is about to start the domU holds
-        // the lock, and must see the mark.
-        let here = inspect(context, domu).map_err(failure_text)?;
-        if could_start(&here) {
-            permit(request, &here, peer)?;
-            placement::record_here(context.system, &here, PlacementEvent::MarkReceived(mark))
-        } else {
-            Ok(())
+    // `locked` keeps the lock until the request is carried out.
+    let (unlocked, locked);
+    let here = match request {
+        // These two are saved without the domU's lock. A daemon that is about to start the domU
+        // holds it, and must see the mark. A takeover comes while the source cleans up, and a
+        // `reverse` or a `recover` here holds the lock during that time.
+        LifecycleRequest::Mark(_) | LifecycleRequest::TakeOver(_) => {
+            unlocked = inspect(context, domu).map_err(failure_text)?;
+            &unlocked
         }
-    } else if let LifecycleRequest::TakeOver(takeover) = request {
-        // A takeover is saved without the lock, too: a `reverse` or a `recover` here holds it while
-        // the source cleans up.
-        let here = inspect(context, domu).map_err(failure_text)?;
-        permit(request, &here, peer)?;
-        let write = PlacementWrite::TakeOver(takeover.clone());
-        placement::save_here(context.system, domu, &write)
-    } else {
-        let locked = match request {
-            // The guest is down by now, so it is too late to refuse a domU of Pacemaker. The target
-            // of a live migration does not check for that either.
-            LifecycleRequest::BootForColdMove(_) => {
-                LockedDomu::lock_even_if_externally_managed(context, domu, "migrate2")
-            }
-            _ => LockedDomu::lock(context, domu, "migrate2"),
-        };
-        let locked = locked.map_err(failure_text)?;
-        permit(request, &locked.here, peer)?;
-        act(context, &locked, peer, request)
+        // The guest is down by now, so it is too late to refuse a domU of Pacemaker. The target of
+        // a live migration does not check for that either.
+        LifecycleRequest::BootForColdMove(_) => {
+            locked = LockedDomu::lock_even_if_externally_managed(context, domu, "migrate2")
+                .map_err(failure_text)?;
+            &locked.here
+        }
+        _ => {
+            locked = LockedDomu::lock(context, domu, "migrate2").map_err(failure_text)?;
+            &locked.here
+        }
     };
+    if matches!(request, LifecycleRequest::Mark(_)) && !could_start(here) {
+        return Ok(Answer::done(vec![], None));
+    }
+    permit(request, here, peer)?;
+    let result = act(context, here, peer, request);
     Ok(Answer::done(vec![], result.err()))
 }
 
@@ -75,11 +72,11 @@ fn could_start(here: &DomuSnapshot) -> bool {
 /// Carries out a request that was permitted.
 fn act(
     context: Context<'_>,
-    locked: &LockedDomu,
+    here: &DomuSnapshot,
     peer: &HostName,
     request: &LifecycleRequest,
 ) -> Result<(), Message> {
-    let (system, here) = (context.system, &locked.here);
+    let system = context.system;
     let begin_history_entry = |operation| HistoryRecorder::begin(context, operation, &here.domu);
     match request {
         LifecycleRequest::Mark(mark) => {
@@ -109,6 +106,7 @@ fn act(
             cold_steps::shut_down_for_move(context, here, peer, *timeout, with_absent_thirds)
         }
         LifecycleRequest::BootForColdMove(used_resources) => {
+            // This host is the target, or else the source, which starts it again after a failure.
             let state_entry = here.state_entry.as_ref();
             let is_arriving = state_entry.is_some_and(|entry| entry.state.is_incoming());
             let recorder = if is_arriving {

@@ -23,7 +23,8 @@ use crate::system::To;
 
 /// Runs the checks before a migration, and fails unless all have passed or are ignored. It prints
 /// the ignored ones and other warnings, and reports the plan to `--json`. `here` is the source,
-/// also when `reverse` calls this on the target.
+/// also when `reverse` calls this on the target. `there` is the target, or `None` if this host has
+/// no migration key to inspect it.
 pub(crate) fn check(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -56,7 +57,8 @@ pub(crate) fn check(
                 precheck::ignore_hint(&objections)
             });
         }
-        // A cold move is not suggested if a third host has an objection.
+        // `note_if_cold_works` does not ask the third hosts, so it would miss that their objections
+        // refuse a cold move too.
         if let Some(there) = there
             && of_thirds.is_empty()
         {
@@ -70,14 +72,12 @@ pub(crate) fn check(
     if let Some(there) = there {
         warn_of_network(context, here, there, migration);
     }
-    if migration.transfer == Transfer::Cold {
-        if let Some(what) = no_room_for_rollback(context, here, migration) {
-            context.warn(msg!("Warning: {}", what));
+    if migration.transfer != Transfer::Cold {
+        for warning in live_migration_warnings(context, here, there, to) {
+            context.warn(warning);
         }
-        return Ok(());
-    }
-    for warning in warnings(context, here, there, to) {
-        context.warn(warning);
+    } else if let Some(what) = no_room_for_rollback(context, here, migration) {
+        context.warn(msg!("Warning: {}", what));
     }
     Ok(())
 }
@@ -187,8 +187,8 @@ fn ignore_hint_for_reverse(
     )
 }
 
-/// What a person should know of a migration that is not refused.
-fn warnings(
+/// What a person should know of a live migration that is not refused.
+fn live_migration_warnings(
     context: Context<'_>,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
@@ -285,6 +285,7 @@ pub(crate) fn refusal(
             advice
         );
     }
+    // Any other objection would remain if the target could be reached, and makes this a refusal.
     let is_unreachable = objections.iter().all(|objection| objection.unreachable);
     Failure::new(
         if is_unreachable {

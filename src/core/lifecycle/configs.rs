@@ -65,6 +65,7 @@ pub(crate) fn config_disks(host: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
 /// The DRBD disks of the domU on `source` that the config on `target` does not have. Started from
 /// that config it would run without them, or on the older disks that they have replaced.
 pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<String> {
+    // A target has no domain yet, so its `disks` are those of its config.
     let is_on_target = |name: &ResourceName| {
         let mut disks = target.disks.iter();
         disks.any(|disk| disk.resource.as_ref() == Some(name))
@@ -170,6 +171,7 @@ pub(crate) enum ConfigUpdate {
 
 /// What `check --sync` has to do about the config on `there`. `None`: nothing.
 pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
+    // The usual case: `there` has the disks, and either no config or a copy that differs.
     if here.should_send_config_to(there) {
         return Some(ConfigUpdate::Copy);
     }
@@ -182,10 +184,13 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
     }
     let config_there = there.config.found()?;
     if here.config.is_known_absent() {
+        // A file of the operator is never hidden. A copy may still be needed while the domU is on
+        // that peer, is away, or migrates.
         let is_unused =
             config_there.is_copy() && there.domains.is_empty() && here.state_entry.is_none();
         return is_unused.then_some(ConfigUpdate::Hide);
     }
+    // What remains is an offer. Only an original is offered, because a copy may be old.
     let config_here = readable_config(here).filter(|config_here| !config_here.is_copy())?;
     // A config is offered only between `xl` hosts, because `xm` would run the file as a program.
     let both_use_xl = [here.toolstack, there.toolstack] == [Toolstack::Xl; 2];
@@ -223,6 +228,7 @@ pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) ->
             .as_fix_if(is_right)
             .on(&home.host)
     } else if readable_config(home).is_some_and(|config| has_received(peer, config)) {
+        // The home's config was offered already, and waits on the peer.
         let command = OwnCommand::ReplaceConfig(domu).to_string();
         Advice::If(is_right, command).on(&peer.host)
     } else {

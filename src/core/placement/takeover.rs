@@ -32,10 +32,13 @@ pub(super) fn needed_takeover(
         let home = homes.find(is_not_runner).cloned();
         return Some(Takeover { home });
     }
+    // Without a table entry, the runner's state file can still show that it is the home: the domU
+    // had left from there. `Arriving` does not show that, because a domU whose home is unknown
+    // arrives as if it came home.
     if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
-        // The runner's state file shows that it is the home: the domU had left from there.
         return None;
     }
+    // The runner's files do not show that it is the home, so it does not count even if it is named.
     let known_home = domu
         .home()
         .filter(is_not_runner)
@@ -48,7 +51,8 @@ pub(super) fn needed_takeover(
         None if !lost.is_empty() => Some(Takeover {
             home: only_host_without_answer(domu, runner),
         }),
-        _ => None,
+        // The home is not lost.
+        Some(_) | None => None,
     }
 }
 

@@ -79,6 +79,8 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
         ));
     }
     let proof = proof_by_peers(facts, replica, file)?;
+    // Other starts wait if the data here may be old. A failover is the way to start all the same,
+    // so it only needs a usable disk.
     if facts.cause.is_failover() {
         replicas::check_usable(replica)?;
     } else if let Some(objection) = replicas::objection_to_data(replica, file, facts) {
@@ -235,12 +237,16 @@ pub(super) fn migrated_reason(facts: &StartFacts<'_>, entry: &StateEntry) -> NoS
     let mut shared_links = links_of_shared_resources(facts).into_iter();
     let is_cut_off = shared_links.any(|link| !link.is_connected() && link.may_lead_to(host));
     let is_away = entry.state == MigrationState::Away;
-    let evidence = if is_stopped && is_away {
-        let advice = facts.how_to_start_after_end_on(host);
+    let evidence = if is_stopped {
+        // Any other state than `Away` is left to `recover`.
+        let advice = if is_away {
+            facts.how_to_start_after_end_on(host)
+        } else {
+            Advice::recover(domu)
+        };
         Note::new(msg!("stopped on {}", host), [advice])
-    } else if is_stopped {
-        Note::new(msg!("stopped on {}", host), [Advice::recover(domu)])
     } else if is_away && is_cut_off {
+        // DRBD has lost that host, so it may have died with the domU.
         Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
     } else {
         msg!("on {}", host).into()
@@ -260,10 +266,13 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
         if may_be_starting_domu(there, facts.cause, facts.state_entry) {
             return Err(msg!("{} may be starting it", there.host).into());
         }
+        // In a cold move, the unfinished migration is that move itself.
         if there.has_unfinished_migration() && !facts.cause.is_cold_move() {
             let what = msg!("{} has an unfinished migration of it", there.host);
             return Err(Note::new(what, [Advice::recover(facts.domu)]));
         }
+        // The gate calls `found_elsewhere` only for a domU without a resource of its own, so this
+        // looks for the domU again. A dying domain runs no guest any more.
         if let Some(found) = there.domains.iter().find(|found| !found.domain.state.dying) {
             let state = found.domain.state.to_message();
             return Err(msg!("it is {} on {}", state, there.host).into());
@@ -318,19 +327,30 @@ fn is_rollback_from(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
 /// Whether the start needs an answer from the host behind this link.
 fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     let cause = facts.cause;
-    if is_rollback_from(facts, link) && !link.is_connected() {
-        return true;
-    }
     if link.is_connected() {
-        // A Secondary does not run the domU. If that host is promoted and wants to start the domU,
-        // it has to ask this one.
+        // A Primary may run the domU.
+        if !link.is_secondary() {
+            return true;
+        }
+        // A Secondary does not, and has to ask this host before it starts the domU. Its answer may
+        // still tell of other disks or newer data, unless it is idle. That is not asked of a host
+        // without a disk, nor in a cold move, whose guest has just run.
         let is_role_enough =
             link.is_diskless || cause.is_cold_move() || idle_peer::is_idle(facts, link);
-        return !(link.is_secondary() && is_role_enough);
+        return !is_role_enough;
     }
-    // Of the hosts that are not connected, `proof` has dealt with those that have a disk. One
-    // without a disk has to answer, because a guest there goes on when the link is back.
-    link.is_diskless && !cause.is_failover() && !cause.is_cold_move()
+    // `proof` does without the link to the target of a failed cold move. So only that host's answer
+    // shows that the domU has not started there.
+    if is_rollback_from(facts, link) {
+        return true;
+    }
+    // `proof` has dealt with the other absent hosts that have a disk.
+    if !link.is_diskless {
+        return false;
+    }
+    // A guest on a host without a disk goes on when the link is back. But in a failover somebody
+    // vouches that the host is off, and in a cold move the guest has just run on the source.
+    !cause.is_failover() && !cause.is_cold_move()
 }
 
 /// Refuses if another host has lost its link to this one. It may have written alone, before DRBD
@@ -484,7 +504,9 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
                 (DiskKind::Shared(one), Some(DiskKind::OneHostAtATime(other, why))) => {
                     one.identity != other.identity && *why != ExclusiveReason::LvmPool
                 }
+                // The path leads to the shared resource there, and to a local disk here.
                 (DiskKind::NotOnDrbd, Some(DiskKind::Shared(_))) => true,
+                // That host does not show the path, or there is no shared disk to compare.
                 _ => false,
             };
             if is_other {
@@ -504,20 +526,23 @@ pub(super) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
 /// the place of one here, as after a move to a resource of its own. One of the two has been left
 /// behind with old data.
 pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
+    // Before a cold move, `precheck` has compared the configs.
     if facts.cause.is_cold_move() {
         return None;
     }
+    // A host that the domU visits, or that has taken it over, may have given it other disks. The
+    // home's config counts only if this host is a mere standby.
+    let is_standby = !facts.placement.is_own_or_visitor();
     let is_responsible_for_domu = |there: &&DomuSnapshot| {
-        there.is_visiting()
-            || there.takeover().is_some()
-            || (!facts.placement.is_own_or_visitor() && there.is_at_home())
+        there.is_visiting() || there.takeover().is_some() || (is_standby && there.is_at_home())
     };
     let there = facts
         .answers
         .snapshots
         .iter()
         .find(is_responsible_for_domu)?;
-    // If that host has neither a domain nor a readable config, its disks cannot be compared.
+    // A host that has taken the domU over shows its disks by a domain or a readable config. With
+    // neither, it cannot be ruled out that it has replaced a shared disk.
     if there.domains.is_empty()
         && there.takeover().is_some()
         && !shared_resources_of(facts.disks).is_empty()

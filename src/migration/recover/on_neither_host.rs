@@ -22,8 +22,8 @@ use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// Snapshots of both hosts, if neither has a domain of the domU and DRBD shows that no connected
-/// host uses its disks. A third host that is away does not keep the migration open: the next start
-/// asks about it.
+/// host uses its disks. The snapshots leave out the third hosts to which DRBD has lost its link, so
+/// that they do not keep the migration open: the next start asks about them.
 fn snapshots_if_on_neither_host(
     session: &mut Session<'_>,
 ) -> CommandResult<Option<[DomuSnapshot; 2]>> {
@@ -51,10 +51,12 @@ fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let was_sent_to_third = snapshot
         .migrated_to()
         .is_some_and(|to| !to.same_host(&other.host));
+    // A domain that is being created has no name yet, and may be the domU's.
+    let may_be_arriving =
+        snapshot.nameless_domain_count != 0 || snapshot.receive_lock_holder.is_some();
     snapshot.seems_stopped_everywhere()
         && !has_changed_options
-        && snapshot.nameless_domain_count == 0
-        && snapshot.receive_lock_holder.is_none()
+        && !may_be_arriving
         && refuse_if_locked(snapshot).is_ok()
         && snapshot.read_errors.is_empty()
         && !was_sent_to_third
@@ -65,8 +67,11 @@ fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
 /// home or visiting, and can be started there like any other. If its home has asked for the
 /// recovery, it counts as stopped there instead.
 ///
-/// Returns `None` if the domU is on one of the hosts, or that is unknown. If it has turned up
-/// during the wait, `outcome` is settled anew.
+/// The exit code is `Undecided`, because the domU is still down and a person has to look.
+///
+/// Returns `None` if the migration was not ended, and the caller has to report `outcome`: the domU
+/// may be on one of the hosts, or the wait was interrupted. If the domU may have turned up during
+/// the wait, `outcome` is settled anew.
 pub(crate) fn end_migration(
     session: &mut Session<'_>,
     migration: &Migration,
@@ -80,6 +85,8 @@ pub(crate) fn end_migration(
         return Ok(None);
     };
     let (context, domu) = (session.context, session.domu.clone());
+    // A guest that reboots has no domain for a moment. An unfinished migration must not be taken
+    // back because of that.
     if snapshots.iter().any(DomuSnapshot::has_unfinished_migration) {
         context.err(msg!(
             "{} is on neither host. Waiting a minute, in case it reboots ...",
@@ -89,6 +96,7 @@ pub(crate) fn end_migration(
             return Ok(None);
         }
         let Some(after) = snapshots_if_on_neither_host(session)? else {
+            // Only the command that ran `xl migrate` knows what that has reported.
             let success_reported = false;
             *outcome = session.settle(migration, success_reported)?;
             return Ok(None);
@@ -136,6 +144,8 @@ fn update_state_files(
     let is_of_this_migration =
         |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
     let must_tell_peer = there.state_entry.as_ref().is_some_and(is_of_this_migration);
+    // The peer comes first: if that step fails, the entry here stays for the next `recover`.
+    // `CancelIncoming` takes back an arrival or a visit there, and leaves `Leaving` as it is.
     let mut steps = Vec::new();
     if must_tell_peer {
         steps.push(Step::there(Action::CancelIncoming));
