@@ -8,7 +8,8 @@
 //! * `reverse --evacuated` brings back the domUs of that list after the boot.
 //!
 //! A **reason to stay up** is something that still needs this host after the migrations, such as a
-//! domU on another host that depends on a disk here.
+//! domU on another host that depends on a disk here. A host that `migrate ALL` has left without
+//! domUs and without such a reason is marked as **emptied**, so that others do not count on it.
 
 use crate::batch::candidates::{Candidates, blocked_by};
 use crate::batch::going_down::ReasonsToStayUp;
@@ -54,11 +55,7 @@ pub(crate) fn run(
     if request.is_shutdown() && !request.is_dry_run() {
         shutdown_mark::mark_shutting_down(context.system, context.console);
     }
-    run.evacuated = match EvacuatedDomus::read(context.system) {
-        Ok(list) => list,
-        Err(failure) if request.is_reverse_evacuated() => return Err(failure),
-        Err(_) => EvacuatedDomus::default(),
-    };
+    run.evacuated = read_evacuated_list(context, request)?;
     if request.is_reverse_evacuated() {
         run.warn_of_domus_not_brought_back();
     }
@@ -89,8 +86,22 @@ pub(crate) fn run(
     };
     progress.result.add_to_setbacks(history);
     migrated?;
+    // With the failures of this run, further domUs may have used up their attempts.
     run.given_up_domus = history.given_up_domus();
     run.finish(&recovery, progress)
+}
+
+/// Reads the list of evacuated domUs. Only `reverse --evacuated` fails if it is unreadable, because
+/// it selects its domUs from the list. Any other run can migrate without it.
+fn read_evacuated_list(
+    context: Context<'_>,
+    request: &BatchRequest<'_>,
+) -> CommandResult<EvacuatedDomus> {
+    match EvacuatedDomus::read(context.system) {
+        Ok(list) => Ok(list),
+        Err(failure) if request.is_reverse_evacuated() => Err(failure),
+        Err(_) => Ok(EvacuatedDomus::default()),
+    }
 }
 
 /// Inspects this host at the beginning. At a shutdown the host is marked as going down even if the
@@ -129,7 +140,9 @@ impl BatchRun<'_> {
         let (mut recovery, mut candidates) = self.recover_and_inspect_once()?;
         let all_can_migrate = candidates.skipped.is_empty()
             && candidates.plan(&self.tried_migrations).can_migrate_all();
-        if !all_can_migrate && recovery.blocked_domus.is_empty() {
+        // The second inspection recovers again, so it would repeat a recovery that has just failed.
+        let has_recovery_failed = !recovery.blocked_domus.is_empty();
+        if !all_can_migrate && !has_recovery_failed {
             let was_tried = recovery.was_tried;
             self.inspect_here()?;
             (recovery, candidates) = self.recover_and_inspect_once()?;
@@ -202,6 +215,7 @@ impl BatchRun<'_> {
         plan: &BatchPlan,
     ) -> Result<(), Failure> {
         let is_refused = !plan.can_migrate_all() && !self.request.allows_partial();
+        // The refusal names the blocked domUs itself, so a refused plan is only printed as JSON.
         let prints_json = self.context.events.is_some();
         if !is_refused || prints_json {
             self.print_plan(candidates, plan);
@@ -269,6 +283,8 @@ impl BatchRun<'_> {
             return;
         }
         let written = self.evacuated.end(context.system, file);
+        // The boot loses a state file that is only in memory. This host then no longer knows which
+        // domUs are away, so it takes `rebalance`, which asks all hosts.
         let (why, command) = if status_file::is_only_in_memory(context.system) {
             (msg!("cannot write {}", STATE_FILE), OwnCommand::Rebalance)
         } else if let Err(failure) = written {
@@ -319,17 +335,15 @@ impl BatchRun<'_> {
         // Save the list of evacuated domUs before the wait below, during which the host may be
         // switched off.
         self.finish_evacuated_list();
-        let mut reasons_to_stay_up = ReasonsToStayUp::default();
-        if request.is_shutdown() {
-            reasons_to_stay_up = self.wait_while_needed()?;
-            // A domU whose recovery failed at first may be elsewhere by now, because its migration
-            // to this host was rolled back. That is no failure of the evacuation.
-            for domu in &recovery.unrecovered_domus {
-                if self.is_elsewhere(domu) {
-                    progress.result.forget_failure(domu);
-                }
-            }
-        }
+        // A host that shuts down waits for its reasons to stay up to end, before the summary. Any
+        // other run looks for them once, after the summary.
+        let reasons_after_wait = if request.is_shutdown() {
+            let reasons = self.wait_while_needed()?;
+            self.forget_failures_of_domus_elsewhere(recovery, &mut progress);
+            Some(reasons)
+        } else {
+            None
+        };
         let result = &progress.result;
         let still_here = self.remaining_domains();
         let should_be_gone = |domain| request.is_failure_if_remaining(domain);
@@ -338,11 +352,13 @@ impl BatchRun<'_> {
             exit = Exit::PartlyFailed;
         }
         self.print_summary(&progress, &still_here);
-        if !request.is_shutdown() {
-            reasons_to_stay_up = self.find_reasons_to_stay_up(exit == Exit::Done)?;
-        }
+        let has_moved_all = exit == Exit::Done;
+        let reasons_to_stay_up: ReasonsToStayUp = match reasons_after_wait {
+            Some(reasons) => reasons,
+            None => self.find_reasons_to_stay_up(has_moved_all)?,
+        };
         self.print_reasons_to_stay_up(&reasons_to_stay_up);
-        let must_stay_up = exit == Exit::Done && !reasons_to_stay_up.is_empty();
+        let must_stay_up = has_moved_all && !reasons_to_stay_up.is_empty();
         if must_stay_up {
             exit = Exit::PartlyFailed;
         }
@@ -356,6 +372,20 @@ impl BatchRun<'_> {
         })
     }
 
+    /// A domU whose recovery failed at first may be elsewhere by now, because its migration to this
+    /// host was rolled back. That is no failure of the evacuation.
+    fn forget_failures_of_domus_elsewhere(
+        &self,
+        recovery: &Recovery,
+        progress: &mut BatchProgress<'_>,
+    ) {
+        for domu in &recovery.unrecovered_domus {
+            if self.is_elsewhere(domu) {
+                progress.result.forget_failure(domu);
+            }
+        }
+    }
+
     /// Marks this host as emptied if the run has emptied it, and inspects it for the last time. If
     /// that fails, the mark is removed, and the failures are printed, because no summary follows.
     ///
@@ -363,12 +393,14 @@ impl BatchRun<'_> {
     /// and the `migrate ALL` that sent it fails.
     fn mark_emptied_and_inspect(&self, progress: &BatchProgress<'_>) -> Result<HostState, Failure> {
         let (context, request) = (self.context, self.request);
-        if !request.is_shutdown() && progress.result.exit() == Exit::Done {
+        // The mark is for `migrate ALL`. A host that shuts down has a mark of its own already.
+        let uses_mark = request.empties_host() && !request.is_shutdown();
+        if uses_mark && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
         let inspected = self.last_inspection();
         if inspected.is_err() {
-            if request.empties_host() && !request.is_shutdown() {
+            if uses_mark {
                 shutdown_mark::clear_emptied(context.system);
             }
             for (_, line) in &progress.failure_lines {

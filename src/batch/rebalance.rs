@@ -1,5 +1,6 @@
 //! `xen-migrate rebalance`: migrates every domU to its home, from whichever host it is run on.
-//! What needs `recover` is recovered first, unless that would connect a disconnected standby.
+//! What needs `recover` is recovered first, unless that would connect a disconnected standby. The
+//! operator may keep that one as a backup, which `recover` would overwrite.
 //!
 //! The steps, of which a dry run only prints what they would do:
 //!
@@ -51,6 +52,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         away_from_home(&fleet.domu(domu)).is_some()
     })?;
     if !args.dry_run {
+        // All hosts have just been asked, so tell those that have missed a `stop` or `start`.
         marks::resend_missed_in_fleet(context, &fleet);
     }
     let to_recover = domus_to_recover(context, &fleet, args);
@@ -62,13 +64,27 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     } else {
         RebalanceConsent::ToBeAsked
     };
-    if args.dry_run || (to_recover.is_empty() && !has_resync(&fleet, args)) {
-        return migrate_all(context, &fleet, args, consent, &[]);
+    if args.dry_run {
+        return repair_and_migrate(context, &fleet, args, consent, &[]);
     }
-    if to_recover.is_empty() {
+    if !to_recover.is_empty() {
+        return recover_and_migrate(context, us, args, to_recover);
+    }
+    if has_resync(&fleet, args) {
         let fleet = wait_for_resyncs(context, args)?;
-        return migrate_all(context, &fleet, args, consent, &[]);
+        return repair_and_migrate(context, &fleet, args, consent, &[]);
     }
+    repair_and_migrate(context, &fleet, args, consent, &[])
+}
+
+/// Recovers each domU on the given host, and goes on with the other steps. The one question comes
+/// before the first recovery, so it covers the migrations too.
+fn recover_and_migrate(
+    context: Context<'_>,
+    us: &HostName,
+    args: &RebalanceArgs,
+    to_recover: Vec<(DomuName, HostName)>,
+) -> CommandResult {
     if !args.yes {
         context.confirm(&msg!("Recover, and migrate every domU to its home? [y/N]"))?;
     }
@@ -81,7 +97,7 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         recovered.push((domu, exit));
     }
     let fleet = wait_for_resyncs(context, args)?;
-    migrate_all(context, &fleet, args, RebalanceConsent::Given, &recovered)
+    repair_and_migrate(context, &fleet, args, RebalanceConsent::Given, &recovered)
 }
 
 /// Runs `recover` for the domU on `host`, and prints its failure, if any.
@@ -90,6 +106,15 @@ fn recover_on(context: Context<'_>, us: &HostName, domu: &DomuName, host: &HostN
         context.err(msg!("{}: {}", domu, failure.text()));
         failure.exit
     })
+}
+
+/// Whether the domU is named in `--except`, or Pacemaker or libvirt may be managing it.
+fn is_left_alone(
+    domu: &Domu<'_>,
+    args: &RebalanceArgs,
+    managed_domus: &ExternallyManagedDomus,
+) -> bool {
+    args.except.contains(&domu.name) || managed_domus.refusal(&domu.name).is_some()
 }
 
 /// The domUs whose replicas `recover` can make agree, each with the host to run it on. DRBD leaves
@@ -112,10 +137,7 @@ fn repairable_domus(
             .problems()
             .iter()
             .any(|found| needs_a_person(&found.problem) || found.problem.needs_recover());
-        if !has_obstacle
-            && !args.except.contains(&domu.name)
-            && managed_domus.refusal(&domu.name).is_none()
-        {
+        if !has_obstacle && !is_left_alone(&domu, args, managed_domus) {
             repairs.push((domu.name.clone(), domu.host_to_repair_on(&mismatch).clone()));
         }
     }
@@ -144,11 +166,16 @@ fn domus_to_recover(
     let mut split_resources = Vec::new();
     for domu in fleet.domus() {
         let problems = domu.problems();
-        if args.except.contains(&domu.name)
-            || managed_domus.refusal(&domu.name).is_some()
-            || domu.disconnected_standby().is_some()
-            || problems.iter().any(|found| needs_a_person(&found.problem))
-            || problems.iter().any(|found| may_run_twice(&found.problem))
+        if is_left_alone(&domu, args, &managed_domus) {
+            continue;
+        }
+        // `recover` would overwrite a standby that may be a backup.
+        if domu.disconnected_standby().is_some() {
+            continue;
+        }
+        if problems
+            .iter()
+            .any(|found| needs_a_person(&found.problem) || may_run_twice(&found.problem))
         {
             continue;
         }
@@ -173,10 +200,10 @@ fn domus_to_recover(
 /// `recover` ends only the migrations of its own host, and after a failover two other hosts may
 /// still have one. Those come first, then `reporter`, then perhaps the host that runs the domU.
 fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'a HostName> {
-    let mut hosts = Vec::new();
     let Some(runner) = domu.current_host() else {
         return vec![reporter];
     };
+    let mut hosts = Vec::new();
     let is_between_others = |on: &DomuOnHost<'_>| {
         on.host != reporter
             && on
@@ -187,12 +214,11 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'
         hosts.push(on.host);
     }
     hosts.push(reporter);
-    // The host that runs the domU comes last. It tells the others where the domU is, once their own
-    // migration is over.
-    if domu.hosts.len() > 2
-        && runner.has_state(MigrationState::Here)
-        && !hosts.contains(&runner.host)
-    {
+    // The host that runs the domU comes last, if its cleanup is pending. It tells the others where
+    // the domU is, once their own migration is over.
+    let has_third_host = domu.hosts.len() > 2;
+    let is_cleanup_pending = runner.has_state(MigrationState::Here);
+    if has_third_host && is_cleanup_pending && !hosts.contains(&runner.host) {
         hosts.push(runner.host);
     }
     hosts
@@ -249,7 +275,7 @@ fn has_resync(fleet: &Fleet, args: &RebalanceArgs) -> bool {
 
 /// Repairs the replicas that disagree, and migrates each domU to its home. `recovered` has the
 /// domUs for which `recover` has run, with its exit code.
-fn migrate_all(
+fn repair_and_migrate(
     context: Context<'_>,
     fleet: &Fleet,
     args: &RebalanceArgs,
@@ -257,13 +283,7 @@ fn migrate_all(
     recovered: &[(DomuName, Exit)],
 ) -> CommandResult {
     let us = &fleet.here.host;
-    let mut exits: Vec<Exit> = Vec::new();
-    for (host, no_answer) in fleet.unanswered_hosts() {
-        let text = msg!("{}: {}", host, no_answer.describe());
-        let advice = no_answer.advice.as_slice();
-        context.console.print_with_advice(To::Err, &text, advice, 2);
-        exits.push(Exit::Unreachable);
-    }
+    let mut exits = report_unanswered_hosts(context, fleet);
     let managed_domus = ExternallyManagedDomus::read(context.system);
     let visitors = select_visitors(context, fleet, args, &managed_domus, recovered, &mut exits);
     let repairs = repairable_domus(fleet, args, &managed_domus);
@@ -272,6 +292,8 @@ fn migrate_all(
     }
     print_mismatches(context, fleet, &repairs);
     if visitors.is_empty() && repairs.is_empty() {
+        // `select_visitors` gives these codes to domUs that are held back, for which "nothing to
+        // migrate" would be wrong.
         let leaves_work_undone =
             |exit: &Exit| matches!(exit, Exit::Undecided | Exit::Refused | Exit::Usage);
         if !exits.iter().any(leaves_work_undone) {
@@ -298,7 +320,27 @@ fn migrate_all(
         }
         exits.push(recover_on(context, us, domu, host));
     }
-    for Visitor { domu, home, .. } in &visitors {
+    exits.extend(bring_all_home(context, us, &visitors));
+    Ok(recover::combined_exit(&exits))
+}
+
+/// Prints the hosts that have not answered, and returns an exit code for each.
+fn report_unanswered_hosts(context: Context<'_>, fleet: &Fleet) -> Vec<Exit> {
+    let mut exits = Vec::new();
+    for (host, no_answer) in fleet.unanswered_hosts() {
+        let text = msg!("{}: {}", host, no_answer.describe());
+        let advice = no_answer.advice.as_slice();
+        context.console.print_with_advice(To::Err, &text, advice, 2);
+        exits.push(Exit::Unreachable);
+    }
+    exits
+}
+
+/// Migrates one visitor after the other, and returns their exit codes. If the command is cancelled,
+/// those that are left count as one failure.
+fn bring_all_home(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> Vec<Exit> {
+    let mut exits = Vec::new();
+    for Visitor { domu, home, .. } in visitors {
         if context.should_stop() {
             exits.push(Exit::Failed);
             break;
@@ -310,7 +352,7 @@ fn migrate_all(
             }),
         );
     }
-    Ok(recover::combined_exit(&exits))
+    exits
 }
 
 /// Prints and returns the domUs that will migrate to their home. It also reports those that cannot
@@ -326,7 +368,8 @@ fn select_visitors(
     let us = &fleet.here.host;
     let mut visitors: Vec<Visitor> = Vec::new();
     for domu in fleet.domus() {
-        // Skip a domU whose recovery has failed: `recover` has said what is left to do.
+        // Skip a domU whose recovery has failed: `recover` has said what is left to do. It gets
+        // the codes of `report_obstacles`: Undecided if it needs a person, else Refused.
         let last_recovery = recovered.iter().rfind(|(name, _)| *name == domu.name);
         if let Some((_, exit)) = last_recovery
             && *exit != Exit::Done
@@ -335,6 +378,7 @@ fn select_visitors(
             exits.push(if is_undecided { *exit } else { Exit::Refused });
             continue;
         }
+        // Obstacles are reported, and count for the exit code, even for a domU in `--except`.
         let obstacle_exits = report_obstacles(context, &domu, us);
         if !obstacle_exits.is_empty() || args.except.contains(&domu.name) {
             exits.extend(obstacle_exits);
@@ -432,10 +476,10 @@ fn report_if_down(context: Context<'_>, domu: &Domu<'_>, us: &HostName) -> Optio
     for found in problems {
         session::print_note(context, &domu.name, &found.note(us));
         let is_away = domu.home().is_some_and(|home| !home.same_host(&found.host));
-        match found.problem {
-            Problem::StoppedAway(..) => exit = Some(Exit::Undecided),
-            Problem::Crashed(_) if is_away => exit = Some(Exit::Undecided),
-            _ => {}
+        let has_ended_away = matches!(found.problem, Problem::StoppedAway(..))
+            || (is_away && matches!(found.problem, Problem::Crashed(_)));
+        if has_ended_away {
+            exit = Some(Exit::Undecided);
         }
     }
     exit

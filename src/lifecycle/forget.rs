@@ -18,7 +18,7 @@ use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lifecycle::request::LifecycleRequest;
 use crate::core::message::{Message, ToMessage};
 use crate::core::migrate_tab;
-use crate::core::names::{HostName, has_host};
+use crate::core::names::{DomuName, HostName, has_host};
 use crate::core::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::host::context::Context;
@@ -39,23 +39,26 @@ pub(crate) fn run(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
 }
 
 fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
-    let (system, domu) = (context.system, &args.domu);
+    let domu = &args.domu;
     let locked = LockedDomu::lock(context, domu, "forget")?;
     let here = &locked.here;
     let mut fleet = fleet::ask_for_snapshots(context, &locked.host_state, here)?;
-    check_dead_hosts(&fleet, args)?;
+    check_dead_hosts_are_known(&fleet, args)?;
     check_no_witness_reaches_dead_hosts(context, &mut fleet, args)?;
     let domu_in_fleet = fleet.domu(domu);
-    check_not_running(&domu_in_fleet, args)?;
+    check_answering_hosts_are_idle(&domu_in_fleet)?;
+    check_missing_hosts_are_dead(&domu_in_fleet, args)?;
+    check_not_in_use_unseen(&domu_in_fleet, args)?;
     migration::fail_if_cancelled(context)?;
 
-    let all_snapshots = || {
-        domu_in_fleet
-            .hosts
-            .iter()
-            .filter_map(|on_host| on_host.snapshot)
-    };
-    if !all_snapshots().any(has_something_to_forget) {
+    let snapshots: Vec<&DomuSnapshot> = domu_in_fleet
+        .hosts
+        .iter()
+        .filter_map(|on_host| on_host.snapshot)
+        .collect();
+    let exit = if snapshots.iter().copied().any(has_something_to_forget) {
+        forget_everywhere(context, &fleet, here, &snapshots, args)?
+    } else {
         context.out(msg!("Nothing to forget of {}.", domu));
         let known = fleet::known_domus(context, &locked.host_state);
         if !known.contains(domu)
@@ -63,19 +66,29 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         {
             context.out(advice.to_message());
         }
-        for snapshot in all_snapshots() {
-            print_operator_files(context, snapshot);
-        }
-        return Ok(Exit::Done);
+        Exit::Done
+    };
+    for snapshot in snapshots {
+        print_operator_files(context, snapshot);
     }
+    Ok(exit)
+}
+
+/// Forgets the domU on the peers, and then here, even if a peer has failed. `snapshots` are those
+/// of all hosts that have answered, this host first.
+fn forget_everywhere(
+    context: Context<'_>,
+    fleet: &Fleet,
+    here: &DomuSnapshot,
+    snapshots: &[&DomuSnapshot],
+    args: &ForgetArgs,
+) -> CommandResult {
+    let (system, domu) = (context.system, &args.domu);
     let recording = HistoryRecorder::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
-    // The first snapshot is that of this host, which forgets last.
-    for there in all_snapshots()
-        .skip(1)
-        .filter(|snapshot| has_something_to_forget(snapshot))
-    {
-        if let Err(advice) = forget_on_peer(context, &fleet, there, args) {
+    let of_peers = snapshots.iter().copied().skip(1);
+    for there in of_peers.filter(|snapshot| has_something_to_forget(snapshot)) {
+        if let Err(advice) = forget_on_peer(context, fleet, there, args) {
             context.err(msg!("  {}", advice.on(&there.host)));
             exit = Exit::PartlyFailed;
         }
@@ -86,9 +99,6 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     recording.end(exit);
     if exit == Exit::Done {
         context.out(msg!("{} is forgotten.", domu));
-    }
-    for snapshot in all_snapshots() {
-        print_operator_files(context, snapshot);
     }
     Ok(exit)
 }
@@ -119,7 +129,7 @@ fn forget_on_peer(
 }
 
 /// Refuses a host in `--dead` that is not known here.
-fn check_dead_hosts(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
+fn check_dead_hosts_are_known(fleet: &Fleet, args: &ForgetArgs) -> Result<(), Failure> {
     for host in &args.dead {
         // DRBD may have a peer that no file names.
         if !fleet.here.links().any(|link| link.may_lead_to(host)) {
@@ -142,25 +152,21 @@ fn check_no_witness_reaches_dead_hosts(
     for host in &silent {
         if let Some((witness, _)) = fleet.witness_that_reaches(host) {
             let why = msg!("{} is not gone: {} can reach it", host, witness);
-            let text = msg!(
-                "{} was not forgotten (no changes made):\n  {}",
-                args.domu,
-                why
-            );
             let advice = Advice::Do(msg!("Restore the network link between the hosts."));
-            return Err(Failure::new(Exit::Refused, text).with_advice(advice));
+            return Err(not_forgotten(&args.domu, Exit::Refused, why).with_advice(advice));
         }
     }
     Ok(())
 }
 
-/// Refuses unless every host shows that the domU is not running.
-fn check_not_running(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
+fn not_forgotten(domu: &DomuName, exit: Exit, why: Message) -> Failure {
+    let text = msg!("{} was not forgotten (no changes made):\n  {}", domu, why);
+    Failure::new(exit, text)
+}
+
+/// Refuses if a host that has answered has the domU, still works on it, or cannot tell.
+fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
     let name = &domu.name;
-    let refusal = |exit: Exit, why: Message| {
-        let text = msg!("{} was not forgotten (no changes made):\n  {}", name, why);
-        Failure::new(exit, text)
-    };
     for on_host in &domu.hosts {
         let Some(snapshot) = on_host.snapshot else {
             continue;
@@ -173,7 +179,7 @@ fn check_not_running(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> 
             };
             let stop = OwnCommand::Stop(name).as_fix_if(msg!("it is no longer needed"));
             let stop = stop.on(on_host.host).as_seen_from(domu.here().host);
-            return Err(refusal(Exit::Refused, why).with_advice(stop));
+            return Err(not_forgotten(name, Exit::Refused, why).with_advice(stop));
         }
         refuse_if_busy(on_host)?;
         if let Some(entry) = on_host.state_entry
@@ -183,27 +189,38 @@ fn check_not_running(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> 
         }
         if !snapshot.read_errors.is_empty() {
             let why = msg!("{}: {}", on_host.host, snapshot.read_errors.join("; "));
-            return Err(refusal(Exit::Refused, why));
+            return Err(not_forgotten(name, Exit::Refused, why));
         }
     }
+    Ok(())
+}
+
+/// Refuses if a host has not answered and is not named with `--dead`. It may be running the domU.
+fn check_missing_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     for (host, no_answer) in domu.missing_hosts() {
         if !has_host(&args.dead, host) {
             let command = command_with_dead_host(args, host);
             let advice = Advice::If(msg!("{} is gone", host), command);
-            return Err(
-                refusal(Exit::Unreachable, no_answer.describe_with_host(host)).with_advice(advice),
-            );
+            let why = no_answer.describe_with_host(host);
+            return Err(not_forgotten(&domu.name, Exit::Unreachable, why).with_advice(advice));
         }
     }
-    let why = match domu.location {
-        _ if domu.is_used_elsewhere() || domu.has_primary_on_unanswered_host() => {
-            msg!("its disks are in use on another host")
-        }
-        // DRBD has a peer that no file names, so it was not asked.
-        Location::Unknown(_) if args.dead.is_empty() => msg!("it is not known where it is"),
-        _ => return Ok(()),
+    Ok(())
+}
+
+/// Refuses if the domU may be running although no host has shown a domain of it.
+fn check_not_in_use_unseen(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
+    let name = &domu.name;
+    let why = if domu.is_used_elsewhere() || domu.has_primary_on_unanswered_host() {
+        msg!("its disks are in use on another host")
+    } else if matches!(domu.location, Location::Unknown(_)) && args.dead.is_empty() {
+        // DRBD has a peer that no file names, so it was not asked. With `--dead` an unknown
+        // location is accepted, because a dead host cannot show that the domU is not there.
+        msg!("it is not known where it is")
+    } else {
+        return Ok(());
     };
-    Err(refusal(Exit::Refused, why).with_advice(OwnCommand::Where(name).as_see()))
+    Err(not_forgotten(name, Exit::Refused, why).with_advice(OwnCommand::Where(name).as_see()))
 }
 
 /// The command that was typed, with `--dead` for one more host.

@@ -20,7 +20,7 @@ use crate::msg;
 /// What this host knows about a domU that is to be failed over, without asking others.
 #[derive(Debug, Clone)]
 pub struct LocalFacts {
-    /// The resources in the domU's config.
+    /// The resources in the domU's config, without the shared ones.
     pub disks: Vec<ResourceName>,
     /// What [`crate::core::start::may_start`] says of a failover.
     pub permit: Result<Permit, Decision>,
@@ -101,13 +101,15 @@ fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     is_newest(disk, local) || (local.accepts_old_data && may_be_newest(disk))
 }
 
-/// Whether the disk here has the newest data, as far as this host can tell.
+/// Whether the disk here has the newest data, as far as this host can tell. UpToDate is not enough:
+/// without fencing, a StandAlone Secondary stays so however long another host goes on without it.
 fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
         disk.replica.is_up_to_date() || local.disks_ahead_of_absent_hosts.contains(disk.name());
     is_up_to_date && !disk.may_have_stale_data()
 }
 
+/// Whether no disk state here rules out that the data is the newest.
 fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {
     let mut volumes = disk.replica.volumes.iter();
     volumes.all(|volume| volume.disk.may_be_newest())
@@ -128,6 +130,7 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
     }
     let mut disconnected = disks.filter(|disk| !is_connected_to_all(disk));
     warnings.extend(quorum_warning(disconnected.clone()));
+    // Data that is not known to be the newest suggests that the dead host has outlived this one.
     if disconnected.any(|disk| !is_newest(disk, local)) {
         warnings.push(mutual_failover_warning());
     }

@@ -57,6 +57,7 @@ impl DrbdState {
                 .is_some_and(|replica| replica.role == Role::Primary)
                 && self.absent_links(name).iter().any(is_standalone_to_it)
         })?;
+        // The state file names domUs and not resources, so any unfinished migration counts.
         let state_file = hostname::host(system).and_then(|us| status_file::read(system, &us));
         let is_migrating =
             state_file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
@@ -76,6 +77,7 @@ impl DrbdState {
         let mut found = Vec::new();
         for mut dead in self.declared_dead_hosts(system) {
             dead.disks.retain(|name, _| is_wanted(name));
+            let names_wanted_disks = !dead.disks.is_empty();
             let names: Vec<&ResourceName> = dead.disks.keys().collect();
             let peers = self.dead_peers(system, std::slice::from_ref(&dead), &names);
             for peer in peers
@@ -85,7 +87,7 @@ impl DrbdState {
                 dead.disks.remove(&peer.resource);
             }
             // A declaration that names none of the wanted disks has not lapsed, and is kept.
-            let has_lapsed = !peers.is_empty() && dead.disks.is_empty();
+            let has_lapsed = names_wanted_disks && dead.disks.is_empty();
             if !has_lapsed {
                 found.push(dead);
             }
@@ -181,12 +183,14 @@ impl DrbdState {
         absent_peer_from(system, name, host, get_gi::uuids(system, file, peer))
     }
 
-    /// A resource and its connection to a host, if that is absent and the metadata can be read.
+    /// A resource and its connection to a host, as `get-gi` needs them. `None` unless DRBD is
+    /// trying to connect to that host, and the metadata for it can be trusted.
     fn lost_connection(
         &self,
         name: &ResourceName,
         host: &HostName,
     ) -> Option<(&ResourceConfig, &Peer)> {
+        // `get_gi` understands only the output of these versions.
         if !matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
             return None;
         }
@@ -200,6 +204,8 @@ impl DrbdState {
             return None;
         }
         let absent = self.absent_links(name);
+        // If drbd.conf names several hosts for a link, its metadata may be about another of them.
+        // A StandAlone link does not show that the host is absent: it would not connect anyway.
         let link = absent
             .iter()
             .find(|link| link.leads_only_to(host) && link.is_trying_to_connect())?;

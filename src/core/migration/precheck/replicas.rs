@@ -69,6 +69,8 @@ impl Checks<'_> {
         let to = &self.migration.to;
         let name = &resource.replica.resource;
         let partner = resource.configured.peer_on_or_only_peer(to);
+        // A target without a disk, on purpose or by a failure, is reported alone. The other checks
+        // would find the same cause again.
         if partner.is_some_and(|partner| partner.diskless)
             || on_target.is_some_and(|resource| resource.configured.is_diskless())
         {
@@ -89,17 +91,8 @@ impl Checks<'_> {
         on_target: Option<&ResourceSnapshot>,
     ) {
         let (here, to) = (self.here, &self.migration.to);
-        let mut ends = [Some(resource), on_target].into_iter().flatten();
-        let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
-            && self.there.is_some_and(|there| there.read_errors.is_empty());
-        let link_advice = if ends.any(|end| end.replica.is_standalone()) {
-            Some(Advice::recover(&here.domu))
-        } else if is_down_there {
-            // That explains the lost connection, and the check of the target reports it.
-            None
-        } else {
-            Some(advice_to_restore_link())
-        };
+        let link_advice = self.link_advice_on_source(resource, on_target);
+        // A domU without a domain here needs no Primary. The check of the source objects to it.
         let required_role = (!here.domains.is_empty()).then_some(Role::Primary);
         self.add_problem(
             Check::Drbd,
@@ -111,6 +104,23 @@ impl Checks<'_> {
         self.add_problem(Check::DualPrimary, dual_primary);
     }
 
+    /// The advice in case the source has lost a connection. `None` if the resource is down on the
+    /// target: that explains the loss, so only the check of the target reports it.
+    fn link_advice_on_source(
+        &self,
+        resource: &ResourceSnapshot,
+        on_target: Option<&ResourceSnapshot>,
+    ) -> Option<Advice> {
+        let mut ends = [Some(resource), on_target].into_iter().flatten();
+        // A StandAlone end does not try to connect, so restoring the network would not help.
+        if ends.any(|end| end.replica.is_standalone()) {
+            return Some(Advice::recover(&self.here.domu));
+        }
+        let is_down_there = on_target.is_some_and(|target| !target.replica.is_up())
+            && self.there.is_some_and(|there| there.read_errors.is_empty());
+        (!is_down_there).then(advice_to_restore_link)
+    }
+
     /// Checks the target's replica against `resource`, the source's. Does nothing without a
     /// complete snapshot of the target.
     fn check_replica_on_target(
@@ -119,23 +129,11 @@ impl Checks<'_> {
         on_target: Option<&ResourceSnapshot>,
     ) {
         let (here, replica, to) = (self.here, &resource.replica, &self.migration.to);
-        let name = &replica.resource;
         let Some(there) = self.there.filter(|there| there.read_errors.is_empty()) else {
             return;
         };
         let Some(on_target) = on_target else {
-            let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
-            let configured = &resource.configured;
-            let advice = if configured.hosts().next().is_some() && !configured.has_host(to) {
-                advice_to_use_hosts_with_disks()
-            } else {
-                Advice::Do(msg!(
-                    "Copy its file in /etc/drbd.d to {}, then run drbdadm up {} there.",
-                    to,
-                    name
-                ))
-            };
-            return self.add_objection(Check::Drbd, what, advice);
+            return self.add_problem(Check::Drbd, Some(not_configured(resource, to)));
         };
         // The target's connections are checked only if all is well here, or the resource is down
         // here. Otherwise the problem with the connection, the resync or the disk was already
@@ -150,22 +148,15 @@ impl Checks<'_> {
         );
         self.add_problem(Check::Drbd, target_problem);
         self.add_problem(Check::Drbd, device_problem(here, &there.host, on_target));
-        if always_allows_two(resource, to) != always_allows_two(on_target, &here.host) {
-            let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
-            let advice = Advice::Do(msg!(
-                "Define {} the same way on both hosts, then run drbdadm adjust {}.",
-                name,
-                name
-            ));
-            self.add_objection(
-                Check::DualPrimary,
-                what,
-                guard_adjust_on_both(resource, advice),
-            );
-        }
+        self.add_problem(
+            Check::DualPrimary,
+            differing_option_problem(resource, &here.host, on_target, to),
+        );
     }
 
-    /// Why the disk of the target may not be the same as that of the source.
+    /// Why the disk of the target may not be the same as that of the source. A comparison of
+    /// both replicas tells the cause. If that finds nothing or is not possible, the blocks that the
+    /// source has marked as different count.
     fn mismatch_problem(&self, resource: &ResourceSnapshot) -> Option<DiskProblem> {
         let here = self.here;
         match self
@@ -238,6 +229,7 @@ pub(crate) fn objections_of_thirds(
             objections.push(Objection::new(Check::Drbd, what, see));
             continue;
         };
+        // Writes that the third host has missed do not matter: only the target needs all of them.
         if let Some(mismatch) = mismatch_of(name, third, target)
             && !mismatch.is_harmless()
             && !mismatch.has_missed_writes_on(&third.host)
@@ -263,7 +255,8 @@ fn mismatch_of<'a>(
     )
 }
 
-/// A resource on the source and on the target, without the third hosts that are away.
+/// A resource on the source and on the target, without the third hosts that both try in vain to
+/// reach.
 fn without_absent_thirds(
     on_source: &ResourceSnapshot,
     source: &HostName,
@@ -334,6 +327,44 @@ fn no_disk(name: &ResourceName, host: &HostName) -> DiskProblem {
     (what, advice_to_use_hosts_with_disks())
 }
 
+/// The problem of a resource that the target does not show. If drbd.conf of the source gives it to
+/// other hosts only, the target is the wrong choice. Otherwise the target lacks the file.
+fn not_configured(resource: &ResourceSnapshot, to: &HostName) -> DiskProblem {
+    let (name, configured) = (&resource.replica.resource, &resource.configured);
+    let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
+    let advice = if configured.hosts().next().is_some() && !configured.has_host(to) {
+        advice_to_use_hosts_with_disks()
+    } else {
+        Advice::Do(msg!(
+            "Copy its file in /etc/drbd.d to {}, then run drbdadm up {} there.",
+            to,
+            name
+        ))
+    };
+    (what, advice)
+}
+
+/// The problem of `allow-two-primaries` in the drbd.conf of only one end. DRBD needs the same value
+/// on both ends when they connect.
+fn differing_option_problem(
+    on_source: &ResourceSnapshot,
+    source: &HostName,
+    on_target: &ResourceSnapshot,
+    to: &HostName,
+) -> Option<DiskProblem> {
+    if always_allows_two(on_source, to) == always_allows_two(on_target, source) {
+        return None;
+    }
+    let name = &on_source.replica.resource;
+    let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
+    let advice = Advice::Do(msg!(
+        "Define {} the same way on both hosts, then run drbdadm adjust {}.",
+        name,
+        name
+    ));
+    Some((what, guard_adjust_on_both(on_source, advice)))
+}
+
 /// Whether drbd.conf has `allow-two-primaries` for the connection to this host.
 fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
     let configured = &resource.configured;
@@ -347,6 +378,7 @@ fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
 /// The problem of a connection with another protocol than C. DRBD allows two Primaries only with
 /// protocol C, and `on-congestion` only with protocol A (`drbd_nl.c`, `_check_net_options`).
 fn protocol_problem(resource: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
+    // The field `protocol` is `None` for protocol C.
     let protocol = resource
         .configured
         .peer_on_or_only_peer(to)?
@@ -425,7 +457,8 @@ fn drbdadm_fix(command: &str, resource: &ResourceSnapshot, host: &HostName) -> A
 }
 
 /// The first problem of the replica on one end. `link_advice` is the advice for a connection that
-/// is down. If it is `None`, the connections, the quorum and suspended I/O are not checked.
+/// is down. A caller passes `None` if a lost connection is reported for the other end. Then neither
+/// the connections are checked, nor the quorum and suspended I/O, which depend on them.
 pub(super) fn replica_problem(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
