@@ -8,7 +8,8 @@
 //! 4. Save the *declaration* that the hosts are dead, and report the orphans that are left.
 //!
 //! Where a function has both `args` and `dead`, `dead` is the host of `--host`. `all_dead` also has
-//! those of `--dead`.
+//! those of `--dead`. A host *may be dead* if it does not answer, and neither DRBD nor another host
+//! shows that it is up ([`Fleet::may_be_dead`]).
 
 use super::by_lists;
 use super::declare::save_declaration;
@@ -125,11 +126,18 @@ fn select_orphans<'a>(
     let excepted = Orphans::of(&fleet.domus_named(&args.except), all_dead);
     let may_be_orphan = |domu: &DomuName| fleet.domu(domu).may_be_orphan_of(all_dead);
     let has_excepted_orphans = !excepted.is_empty() || args.except.iter().any(may_be_orphan);
-    fleet::check_except_option(context, &args.except, KnownNames::InFleet(fleet), |domu| {
+    // `--except` of any other domU gets a warning that it has no effect.
+    let is_affected = |domu: &DomuName| {
         excepted.names().any(|name| name == domu)
             || excepted.counts_as_stopped_on_purpose(domu)
             || may_be_orphan(domu)
-    })?;
+    };
+    fleet::check_except_option(
+        context,
+        &args.except,
+        KnownNames::InFleet(fleet),
+        is_affected,
+    )?;
 
     let mut domus = fleet.domus();
     domus.retain(|domu| !args.except.contains(&domu.name));
@@ -140,17 +148,8 @@ fn select_orphans<'a>(
     let orphans = Orphans::of(other_domus.iter().copied(), all_dead);
     let has_non_pacemaker_domus = !other_domus.is_empty();
 
-    let mut silent = Vec::new();
-    for host in all_dead {
-        // One of `--dead` may be mistyped, or only known to the other dead hosts. It is not
-        // declared dead, but the failover goes on.
-        if let Err(unknown) = fleet::check_host_name(fleet, host) {
-            context.warn(msg!("Warning: {}", unknown.text()));
-        } else if fleet.may_be_dead(host) {
-            silent.push(host.clone());
-        }
-    }
-    let declaration = Declaration::for_failover_all(fleet, silent, &other_domus, &orphans);
+    let hosts = hosts_to_declare(context, fleet, all_dead);
+    let declaration = Declaration::for_failover_all(fleet, hosts, &other_domus, &orphans);
     Ok(OrphanSelection {
         fleet,
         all_dead,
@@ -161,6 +160,21 @@ fn select_orphans<'a>(
         has_excepted_orphans,
         declaration,
     })
+}
+
+/// Those of the named hosts that are known, and may be dead.
+fn hosts_to_declare(context: Context<'_>, fleet: &Fleet, all_dead: &[HostName]) -> Vec<HostName> {
+    let mut hosts = Vec::new();
+    for host in all_dead {
+        // One of `--dead` may be mistyped, or only known to the other dead hosts. It is not
+        // declared dead, but the failover goes on.
+        if let Err(unknown) = fleet::check_host_name(fleet, host) {
+            context.warn(msg!("Warning: {}", unknown.text()));
+        } else if fleet.may_be_dead(host) {
+            hosts.push(host.clone());
+        }
+    }
+    hosts
 }
 
 /// Starts the orphans that can start here once the operator has confirmed, and reports the others.
@@ -174,18 +188,14 @@ fn start_selected(
 ) -> CommandResult {
     let (fleet, orphans) = (selection.fleet, &selection.orphans);
     let us = &fleet.here.host;
-    // The domUs whose data here may be old are started only with `--accept-old-data`, or if a
-    // person is asked. The one question is then about them as well.
-    let uncertain = orphans
-        .to_start
-        .iter()
-        .filter(|orphan| orphan.is_uncertain_on(us));
-    let uncertain: Vec<DomuName> = uncertain.map(|orphan| orphan.domu.clone()).collect();
+    // The uncertain orphans are started all or none: all with `--accept-old-data`, or if a person
+    // is asked. The one question is then about them as well.
+    let uncertain = orphans_uncertain_on(orphans, us);
     let accepts_old_data = args.accept_old_data || (context.console.is_interactive() && !args.yes);
-    let accepted = if accepts_old_data {
-        &uncertain[..]
+    let (accepted, left_out): (&[DomuName], &[DomuName]) = if accepts_old_data {
+        (&uncertain[..], &[])
     } else {
-        &[]
+        (&[], &uncertain[..])
     };
     let mut ready = [&orphans_ready_on(orphans, us), accepted].concat();
     by_lists::sort_as_at_boot(&mut ready, fleet);
@@ -194,26 +204,32 @@ fn start_selected(
         Exit::PartlyFailed
     } else {
         print_risks_and_confirm(context, args, dead, selection, &ready, accepted)?;
+        // The processes ask no question, so they get the operator's consent as an option.
         let args = &FailoverArgs {
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
         let exit = start_ready_domus(context, args, dead, selection, configs, &ready);
         match declare_after_starts(context, args, us, &selection.declaration, exit) {
+            // All starts have succeeded, but other domUs that may have been running stay down.
             Exit::Done if ready.len() < orphans.missed_domu_count() => Exit::PartlyFailed,
             exit => exit,
         }
     };
 
     report::print_pacemaker_domus(context, dead, &selection.pacemaker_orphans);
-    // The orphans whose old data has been mentioned. Several that were left out share one message.
-    let mut reported = accepted;
-    if !accepts_old_data && uncertain.len() > 1 {
-        report::print_possibly_stale_domus(context, args, dead, us, &uncertain);
-        reported = &uncertain;
-    }
-    report::print_remaining_orphans(context, args, dead, fleet, orphans, reported);
-    // Without a start, the operator has not been asked yet whether the hosts are dead.
+    // The report of the remaining orphans does not repeat that a domU's data may be old.
+    let already_reported = if left_out.len() > 1 {
+        // Several share one message. A single one gets its own in that report.
+        report::print_possibly_stale_domus(context, args, dead, us, left_out);
+        left_out
+    } else {
+        // These were listed among the risks.
+        accepted
+    };
+    report::print_remaining_orphans(context, args, dead, fleet, orphans, already_reported);
+    // Without a start, the operator has not been asked yet whether the hosts are dead. Pacemaker's
+    // domUs need no declaration, as it fences hosts itself. The result stays `PartlyFailed`.
     if ready.is_empty() && selection.has_non_pacemaker_domus {
         declare_if_confirmed(context, args, us, &selection.declaration);
     }
@@ -283,7 +299,7 @@ fn declare_after_starts(
     starts_exit: Exit,
 ) -> Exit {
     // A start may have been refused because a host has answered. Then none is declared dead.
-    if starts_exit != Exit::Done && !args.dry_run && !are_still_silent(context, &declaration.hosts)
+    if starts_exit != Exit::Done && !args.dry_run && !may_still_be_dead(context, &declaration.hosts)
     {
         return starts_exit;
     }
@@ -319,6 +335,8 @@ pub(super) fn declare_dead_for_running_domu(
         .here()
         .absent_hosts_not_declared_dead()
     {
+        // A host that shows a sign of life, or cannot be checked, is not declared dead. That is no
+        // failure, because the domU runs.
         let Ok(fleet) = ask_fleet_about_dead_hosts(context, slice::from_ref(&dead)) else {
             continue;
         };
@@ -352,7 +370,7 @@ fn declare_if_confirmed(
     }
     if context.console.confirm(&question) == Some(true) {
         // The operator may have taken long to answer, and a host may be back by now.
-        if are_still_silent(context, &declaration.hosts) {
+        if may_still_be_dead(context, &declaration.hosts) {
             return declare_with_reason(context, args, us, declaration);
         }
     } else if !context.console.is_interactive() {
@@ -394,7 +412,7 @@ fn declare_with_reason(
 }
 
 /// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
-fn are_still_silent(context: Context<'_>, hosts: &[HostName]) -> bool {
+fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
     for host in hosts {
         let asked = ask_fleet_about_dead_hosts(context, slice::from_ref(host));
         if !asked.is_ok_and(|fleet| fleet.may_be_dead(host)) {
@@ -435,9 +453,9 @@ fn ask_fleet_with_host_state(
     if let Some(host) = dead.first() {
         fleet::check_host_name(&fleet, host)?;
     }
-    let mut silent = dead.to_vec();
-    silent.retain(|host| fleet.may_be_dead(host));
-    fleet::ask_witnesses(context.system, &mut fleet, &silent);
+    let mut maybe_dead = dead.to_vec();
+    maybe_dead.retain(|host| fleet.may_be_dead(host));
+    fleet::ask_witnesses(context.system, &mut fleet, &maybe_dead);
     for host in dead {
         check_host_is_down(&fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
     }
@@ -454,6 +472,16 @@ pub(super) fn orphans_ready_on(orphans: &Orphans, host: &HostName) -> Vec<DomuNa
         .collect()
 }
 
+/// The orphans that can start on this host, but whose data there may be old.
+fn orphans_uncertain_on(orphans: &Orphans, host: &HostName) -> Vec<DomuName> {
+    orphans
+        .to_start
+        .iter()
+        .filter(|orphan| orphan.is_uncertain_on(host))
+        .map(|orphan| orphan.domu.clone())
+        .collect()
+}
+
 /// Runs one `failover` for each domU, which makes all checks again. They run side by side, and
 /// create their domUs in order (see [`queue`]); xl refuses those for which there is no memory.
 /// `down_count` is the number of domUs that the dead hosts leave down, including those that cannot
@@ -466,8 +494,7 @@ fn run_failovers(
     domus: &[DomuName],
     down_count: usize,
 ) -> Exit {
-    let console = context.console;
-    let mut pause = StartPause::read(context);
+    let pause = StartPause::read(context);
     // With a pause between starts they run one at a time. Otherwise the checks of a failover would
     // be out of date by the end of the pauses before it.
     let at_once = if pause.is_set() && !args.dry_run {
@@ -475,59 +502,37 @@ fn run_failovers(
     } else {
         MAX_PARALLEL_FAILOVERS
     };
-    let mut waiting = domus.iter();
+    let mut launcher = FailoverLauncher {
+        context,
+        args,
+        dead,
+        pause,
+        at_once,
+        waiting: domus.iter(),
+        running: Vec::new(),
+        just_begun: None,
+        next_launch: Duration::ZERO,
+    };
     let mut exits: Vec<Exit> = Vec::new();
-    let mut running: Vec<&DomuName> = Vec::new();
-    let mut just_begun: Option<&DomuName> = None;
-    let mut next_launch = Duration::ZERO;
-    // Each process is told which earlier ones still run (`--after`), to create its domU after them.
-    // The closure returns the command line of the next process to start, if there is one.
     context.system.run_workers(&mut |event| match event {
-        WorkerEvent::SlotFree => {
-            // The previous process must be in the queue first, or the next could overtake it.
-            if let Some(domu) = just_begun.take()
-                && running.contains(&domu)
-            {
-                queue::wait_until_joined(context.system, domu);
-            }
-            if running.len() == at_once || context.system.is_stop_requested() {
-                return None;
-            }
-            let domu = waiting.next()?;
-            pause.wait(context);
-            let until_launch = next_launch.saturating_sub(context.system.clock());
-            if !running.is_empty() && !args.dry_run && !until_launch.is_zero() {
-                context.system.sleep_uninterrupted(until_launch);
-            }
-            next_launch = context.system.clock() + queue::LAUNCH_INTERVAL;
-            if context.should_stop() {
-                return None;
-            }
-            let mut argv = failover_argv(context, args, dead, domu);
-            argv.extend(running.iter().map(|earlier| format!("--after={earlier}")));
-            running.push(domu);
-            just_begun = Some(domu);
-            Some(argv)
-        }
+        WorkerEvent::SlotFree => launcher.next_argv(),
         WorkerEvent::Line { to, line, .. } => {
-            console.say(to, line);
+            context.console.say(to, line);
             None
         }
         WorkerEvent::Ended { worker, code } => {
             let exit = code.map_or(Exit::Failed, Exit::from_code);
             // Workers are numbered in the order of their start, which is that of `domus`.
             let domu = &domus[worker];
-            running.retain(|other| *other != domu);
-            if exit == Exit::Done && !args.dry_run {
-                pause.note_start(context);
-            }
+            launcher.note_end(domu, exit);
+            // With `--verbose` the process has printed its result itself.
             if exit == Exit::Done && !args.verbosity.verbose {
                 let text = if args.dry_run {
                     msg!("Dry run: no changes made. {} could be started here.", domu)
                 } else {
                     msg!("{} is now running on {}.", domu, us)
                 };
-                console.print_message(To::Out, &text);
+                context.console.print_message(To::Out, &text);
             }
             exits.push(exit);
             None
@@ -540,6 +545,71 @@ fn run_failovers(
     // A domU whose failover has never begun counts as failed.
     exits.resize(domus.len(), Exit::Failed);
     recover::combined_exit(&exits)
+}
+
+/// Decides when the process for the next domU begins.
+struct FailoverLauncher<'c, 'a> {
+    context: Context<'c>,
+    args: &'a FailoverArgs,
+    dead: &'a HostName,
+    pause: StartPause,
+    /// How many processes may run at the same time.
+    at_once: usize,
+    /// The domUs whose processes have not begun.
+    waiting: slice::Iter<'a, DomuName>,
+    /// The domUs whose processes have begun, and not ended.
+    running: Vec<&'a DomuName>,
+    /// The domU of the latest process, which may not have joined the queue yet.
+    just_begun: Option<&'a DomuName>,
+    /// The earliest time for a process to begin beside others, by the clock of the system.
+    next_launch: Duration,
+}
+
+impl FailoverLauncher<'_, '_> {
+    /// Waits until the next process is due, and returns its command line. `None`: enough of them
+    /// run, no domU is left, or this command has to stop.
+    fn next_argv(&mut self) -> Option<Vec<String>> {
+        let (context, args) = (self.context, self.args);
+        // The previous process must be in the queue first, or the next could overtake it.
+        if let Some(domu) = self.just_begun.take()
+            && self.running.contains(&domu)
+        {
+            queue::wait_until_joined(context.system, domu);
+        }
+        if self.running.len() == self.at_once || context.system.is_stop_requested() {
+            return None;
+        }
+        let domu = self.waiting.next()?;
+        self.pause.wait(context);
+        // Processes that run side by side begin apart, so that their probes of the dead hosts do
+        // not all become too old together.
+        let until_launch = self.next_launch.saturating_sub(context.system.clock());
+        if !self.running.is_empty() && !args.dry_run && !until_launch.is_zero() {
+            context.system.sleep_uninterrupted(until_launch);
+        }
+        self.next_launch = context.system.clock() + queue::LAUNCH_INTERVAL;
+        // A signal or the deadline may have come during these waits.
+        if context.should_stop() {
+            return None;
+        }
+        let mut argv = failover_argv(context, args, self.dead, domu);
+        // The process is told which earlier ones still run, to create its domU after them.
+        argv.extend(
+            self.running
+                .iter()
+                .map(|earlier| format!("--after={earlier}")),
+        );
+        self.running.push(domu);
+        self.just_begun = Some(domu);
+        Some(argv)
+    }
+
+    fn note_end(&mut self, domu: &DomuName, exit: Exit) {
+        self.running.retain(|other| *other != domu);
+        if exit == Exit::Done && !self.args.dry_run {
+            self.pause.note_start(self.context);
+        }
+    }
 }
 
 /// Prints how many of the domUs that were down have been started, and how to bring them home later.
@@ -558,6 +628,9 @@ fn print_summary(context: Context<'_>, all_dead: &[HostName], started: usize, do
 
 /// The command line of the process that fails one domU over. Unless `--verbose` was given it has
 /// `--quiet`, because the warnings were printed already.
+///
+/// `--only-up-to-date` marks the process as a part of `failover ALL`. Unlike a `failover DOMU` that
+/// was typed, it then starts on old data only with `--accept-old-data`.
 fn failover_argv(
     context: Context<'_>,
     args: &FailoverArgs,

@@ -62,9 +62,9 @@ pub(crate) struct LiveTransfer<'o> {
     pub flags: &'o MigrateFlags,
 }
 
-/// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. `Ok(true)`: that
-/// has printed that it succeeded. `Ok(false)`: it has exited with 0 without saying so, or the plan
-/// has no such step. Where the domU is after a failure, only an inspection of both hosts can tell.
+/// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. Returns whether
+/// that has printed that it succeeded, which settling the migration takes into account. Where the
+/// domU is after a failure, only an inspection of both hosts can tell.
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
@@ -72,6 +72,7 @@ pub(crate) fn run<'a>(
     progress: &mut Progress<'a>,
 ) -> Result<bool, TransferFailure> {
     let (context, domu, to) = (session.context, &here.domu, &transfer.migration.to);
+    // A plan that does not end with sending the domU is not carried out.
     let [before @ .., last] = transfer.plan else {
         return Ok(false);
     };
@@ -87,14 +88,15 @@ pub(crate) fn run<'a>(
     }
     context.step(session::step_line(last, &here.host, to));
 
-    // Build the command. Our own transport needs `xl` and a migration key, and is not used if the
-    // options name another.
+    // Build the command. Our transport needs `xl` and a migration key, and does not replace one
+    // that the options name with `-s`.
     let (options, flags) = (transfer.options, transfer.flags);
     let is_xl = here.toolstack == Toolstack::Xl;
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = context.wire.or(settings.wire);
     let pause_limit = pause_limit(context, here, transfer, settings.max_pause);
-    let transport = if session.peer.is_some() && is_xl && !options.own_transport {
+    let has_migration_key = session.peer.is_some();
+    let transport = if has_migration_key && is_xl && !options.own_transport {
         let transport = XlTransport {
             from: &here.host,
             to,
@@ -121,10 +123,10 @@ pub(crate) fn run<'a>(
     let output = watch(context, &call, &mut monitor);
     monitor.progress.clear_bar();
     let output = output.map_err(Message::from)?;
-    let successful = xen::is_success(&output.stderr);
-    if successful || output.status == ExitStatus::Exit(0) {
+    let has_printed_success = xen::is_success(&output.stderr);
+    if has_printed_success || output.status == ExitStatus::Exit(0) {
         monitor.report_figures(options);
-        Ok(successful)
+        Ok(has_printed_success)
     } else {
         Err(monitor.into_failure(&output))
     }
@@ -167,10 +169,12 @@ fn migrate_call(here: &DomuSnapshot, transfer: &LiveTransfer<'_>, transport: Opt
     let mut call = xen::argv::migrate(here.toolstack, &transfer.options.words, transport, domu, to);
     call.silence_limit = Some(STALL_LIMIT);
     call.queue_limit = transport.is_some().then_some(QUEUE_LIMIT);
+    // At the end `xl` frees the memory of the old domain, and prints nothing meanwhile.
     call.silence_limit_after = Some(early_demotion::silence_limit_while_freeing(
         here,
         STALL_LIMIT,
     ));
+    // The domU stays locked as long as the command runs, even if this process is killed.
     call.inherited_lock = Some(domu_lock::lock_name(domu));
     call.log_file = Some(format!("/run/xen-migrate/{domu}.log"));
     // A companion program runs beside `xl`, and tells when the guest is asked to suspend.
@@ -223,12 +227,13 @@ fn watch(
 /// A migration that failed, as far as the source can tell.
 pub(crate) struct TransferFailure {
     pub why: Message,
-    /// xen-migrate itself ended it.
+    /// xen-migrate itself ended it, for whatever reason: also for a lost DRBD connection, or a
+    /// refused handover.
     pub cancelled: bool,
-    /// The transfer was ended because of `--max-pause` or `--timeout`, or because the target has
-    /// asked for it.
+    /// It was cancelled by `--max-pause` or `--timeout`, or because the target was asked to stop.
+    /// Like a signal to this process, that is reported as a cancellation and not as an error.
     pub is_deliberate: bool,
-    /// The log of `xl migrate` says more.
+    /// The command has failed by itself, so its log says more.
     pub has_log: bool,
 }
 
@@ -311,6 +316,25 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
 
     /// Takes one event of `xl migrate`, and returns whether the migration goes on.
     fn on_event(&mut self, event: ProgramEvent<'_>) -> Flow {
+        self.note_event(event);
+        if self.handed_over {
+            self.demotion.on_event(self.context.system, event);
+            return Flow::Continue;
+        }
+        if self.cancel_reason.is_none() {
+            self.cancel_reason = self.reason_to_cancel(event);
+            if self.cancel_reason.is_some() {
+                self.announce_cancellation();
+            }
+        }
+        match self.cancel_reason {
+            Some(_) => Flow::Stop,
+            None => Flow::Continue,
+        }
+    }
+
+    /// Notes what the event tells of the handover, the pause and the progress.
+    fn note_event(&mut self, event: ProgramEvent<'_>) {
         match event {
             ProgramEvent::Line(line) if xen::is_handover_line(line) => {
                 if let Some(events) = self.context.events.filter(|_| !self.handed_over) {
@@ -322,6 +346,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             ProgramEvent::Line(line) => {
                 self.totals = WireTotals::parse_log_line(line).or(self.totals);
                 self.pause_watch.on_line(line, self.progress);
+                // A refusal of the handover cancels the migration. An earlier reason is kept.
                 self.cancel_reason = self.cancel_reason.take().or(handover::parse_refusal(line));
             }
             // The second line of `watch_for_suspend` means that xl has asked the guest to suspend.
@@ -329,37 +354,32 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             ProgramEvent::BytesSent(bytes) => self.show_progress(bytes),
             ProgramEvent::CompanionLines(_) | ProgramEvent::Tick => {}
         }
-        if self.handed_over {
-            self.demotion.on_event(self.context.system, event);
-            return Flow::Continue;
+    }
+
+    /// A request to stop counts at any event. The timeout and DRBD are checked only at a tick.
+    fn reason_to_cancel(&mut self, event: ProgramEvent<'_>) -> Option<Message> {
+        if self.context.should_stop() {
+            return Some(why_stopping(self.context));
         }
-        if self.cancel_reason.is_none() {
-            self.cancel_reason = match event {
-                _ if self.context.should_stop() => Some(why_stopping(self.context)),
-                ProgramEvent::Tick if self.is_past_timeout() => {
-                    self.has_timed_out = true;
-                    Some(timeout_message())
-                }
-                ProgramEvent::Tick => {
-                    self.ticks += 1;
-                    self.lost_replication()
-                }
-                _ => None,
-            };
-            if self.cancel_reason.is_some() {
-                self.progress.clear_bar();
-                let domu = &self.here.domu;
-                self.context.warn(match self.here.toolstack {
-                    Toolstack::Xl => msg!("Cancelling the migration of {} ...", domu),
-                    // xend does the migration, and continues without `xm migrate`.
-                    Toolstack::Xm => msg!("xend may still complete the migration of {}.", domu),
-                });
-            }
+        if !matches!(event, ProgramEvent::Tick) {
+            return None;
         }
-        match self.cancel_reason {
-            Some(_) => Flow::Stop,
-            None => Flow::Continue,
+        if self.is_past_timeout() {
+            self.has_timed_out = true;
+            return Some(timeout_message());
         }
+        self.ticks += 1;
+        self.lost_replication()
+    }
+
+    fn announce_cancellation(&mut self) {
+        self.progress.clear_bar();
+        let domu = &self.here.domu;
+        self.context.warn(match self.here.toolstack {
+            Toolstack::Xl => msg!("Cancelling the migration of {} ...", domu),
+            // xend does the migration, and continues without `xm migrate`.
+            Toolstack::Xm => msg!("xend may still complete the migration of {}.", domu),
+        });
     }
 
     /// Notes and reports the figures of a transfer that has succeeded: the bytes sent, and the

@@ -3,7 +3,9 @@
 //!
 //! `proof` is the gate's reason to believe that no other host uses the resource, for example that
 //! all peers are Secondary, or that the missing ones are dead. It decides which fencing is set, and
-//! whether the promotion may be forced. A *data generation* is DRBD's current UUID.
+//! whether the promotion may be forced. A *data generation* is DRBD's current UUID. An *other
+//! survivor* is a connected peer whose disk is as new as the one here, while a third disk is
+//! absent.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
@@ -26,8 +28,8 @@ pub(super) enum PromotionMethod {
     Forced,
 }
 
-/// Promotes the resource, and sees to it that the connected disks stay in step if another is
-/// absent.
+/// Promotes the resource. That can leave an other survivor behind, so that it gets no more writes.
+/// [`OtherSurvivors`] tries to prevent it before the promotion, and resyncs such a peer afterwards.
 pub(crate) fn promote(
     system: &dyn System,
     drbd: &DrbdState,
@@ -48,7 +50,8 @@ pub(crate) fn promote(
 }
 
 /// Makes a Primary of DRBD 9 begin a new data generation without its absent peers, by reading a
-/// block. DRBD would wait for the guest's first request. Returns whether the block was read.
+/// block. DRBD would wait for the guest's first request, but the callers need the new UUIDs now, to
+/// tell later whether an absent peer has been connected since. Returns whether the block was read.
 pub(crate) fn begin_generation_if_primary(
     system: &dyn System,
     drbd: &DrbdState,
@@ -58,6 +61,7 @@ pub(crate) fn begin_generation_if_primary(
     else {
         return false;
     };
+    // Without a quorum the read would wait or fail.
     if drbd.major_version != Some(DrbdVersion::V9)
         || replica.role != Role::Primary
         || file.lacks_quorum(replica)
@@ -156,7 +160,8 @@ fn force_does_harm(system: &dyn System, drbd: &DrbdState, name: &ResourceName) -
     match drbd.major_version {
         // Force would overwrite the bitmap UUID, and the peer could not resync when it is back.
         Some(DrbdVersion::V84) => drbd.is_ahead_of_absent_peers(system, name),
-        // The other survivor would keep the dead host's data generation.
+        // Force would begin a data generation that the other survivor does not get, so that its
+        // disk would fall behind.
         Some(DrbdVersion::V9) => other_survivors::has_other_survivors(drbd, name),
         Some(DrbdVersion::V83) | None => false,
     }

@@ -70,7 +70,8 @@ pub struct StreamParser {
     /// Bytes left of the body of a record, which are not inspected.
     body_left: u64,
     round: CopyRound,
-    /// The number of the first page in the latest batch.
+    /// The number of the first page in the latest batch. It begins at `u64::MAX`, so that the first
+    /// batch starts a round like any whose page numbers start again.
     batch_start: u64,
     /// The latest batch is the last of its round.
     ends_round: bool,
@@ -184,11 +185,13 @@ impl StreamParser {
                 .first_chunk()
                 .map_or(0, |word| u32::from_le_bytes(*word));
             let count = u64::from(count);
-            // Only the last batch of a round is short. The 8 bytes are the record's count and its
-            // padding.
-            self.ends_round = count < FULL_BATCH && length <= 8 + count * PAGE_ENTRY;
+            // Only the last batch of a round is short. Its count is not believed if the record is
+            // too long for so many pages. The 8 bytes are the count itself and its padding.
+            let is_count_plausible = length <= 8 + count * PAGE_ENTRY;
+            self.ends_round = count < FULL_BATCH && is_count_plausible;
         } else if *number > 0 && !header.starts_with(&LIBXC_PAGE_DATA.to_le_bytes()) {
-            // Any other record after the pages means that all of them are sent.
+            // Other records come before the first page, and after the last. The pages have begun
+            // (`number` is not 0), so all of them are sent.
             self.round = CopyRound::AllPagesSent;
         }
     }

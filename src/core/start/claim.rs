@@ -88,6 +88,7 @@ pub(crate) fn proof(replica: &Replica, file: &ResourceConfig) -> Option<Proof> {
     let peers = replica.peers.iter();
     let (connected, missing): (Vec<&Peer>, Vec<&Peer>) =
         peers.partition(|p| p.connection == Connection::Connected);
+    // Without any peer, "no peer is missing" would hold, and prove nothing.
     if replica.peers.is_empty()
         || !is_fully_shown
         || connected.iter().any(|p| p.role != Role::Secondary)
@@ -181,7 +182,8 @@ impl ClaimStep {
 }
 
 /// The DRBD options during a claim: no second Primary, and no promotion while a peer is missing. A
-/// stricter fencing policy is kept. So is any policy if the proof is a quorum.
+/// stricter fencing policy is kept. With a quorum no fencing is added, because DRBD would then
+/// refuse the promotion next to a missing peer in spite of the majority.
 pub fn options_during_claim(current: &Options, proof: Proof) -> Options {
     let fencing = if proof == Proof::Quorum || current.fencing.prevents_lone_promotion() {
         current.fencing.clone()
@@ -202,22 +204,25 @@ pub(crate) fn option_changes(
     let replica = &resource.replica;
     let mut missing = links(replica, Some(&resource.configured));
     missing.retain(|link| !link.is_connected());
-    // With these proofs the promotion goes ahead without the missing peers, so fencing towards them
-    // is lifted. All other connections are fenced.
-    let covers_missing = matches!(
-        proof,
+    // Fencing is lifted only towards missing peers. All other connections are fenced.
+    let lifts_fencing = match proof {
+        // The promotion goes ahead without the missing peers, which fencing would prevent.
         Proof::Quorum
-            | Proof::DeclaredDeadEarlier
-            | Proof::PeersWithoutData
-            | Proof::DisconnectedForMove
-    );
+        | Proof::DeclaredDeadEarlier
+        | Proof::PeersWithoutData
+        | Proof::DisconnectedForMove => true,
+        // No peer is missing, or only outdated ones, next to which fencing allows a promotion.
+        Proof::AllPeersSecondary | Proof::OutdatedPeers => false,
+        // A failover forces the promotion instead: see `set_fencing` in `start/promotion.rs`.
+        Proof::DeadPeers => false,
+    };
     // `connection` is the name of a peer, or `None` for options that apply to all connections.
     resource.option_changes(|connection, current| {
         let missing_link = missing.iter().find(|link| {
             connection.is_none_or(|name| link.peer.is_some_and(|peer| peer.name == name))
         });
         match missing_link {
-            Some(link) if covers_missing => options_towards_missing_peer(current, replica, link),
+            Some(link) if lifts_fencing => options_towards_missing_peer(current, replica, link),
             _ => options_during_claim(current, proof),
         }
     })
@@ -226,6 +231,9 @@ pub(crate) fn option_changes(
 /// The options towards a missing peer: `resource-only` is lifted where it would refuse the
 /// promotion. `--force` is no substitute: on a Consistent disk DRBD 8.4 then overwrites the bitmap
 /// UUID, and the peer cannot resync when it is back.
+///
+/// `allow-two-primaries` stays as it is. Were it changed here alone, a peer that comes back would
+/// refuse to connect.
 fn options_towards_missing_peer(
     current: &Options,
     replica: &Replica,
@@ -258,7 +266,8 @@ pub fn check_after_promotion(
     if let Some(peer) = replica.peers.iter().find(|p| p.role == Role::Primary) {
         return Err(msg!("{} is Primary on {} as well", name, peer.name));
     }
-    // This proof comes from a person or the cluster, and not from what DRBD shows of the peers.
+    // The checks below ask whether DRBD still shows what it showed for the proof. This one rests on
+    // the word of a person or the cluster instead, and may have begun with a disk not UpToDate.
     if original_proof == Proof::DeadPeers {
         return Ok(());
     }
@@ -291,14 +300,19 @@ fn is_still_proved(replica: &Replica, file: &ResourceConfig, original_proof: Pro
     // A connected Secondary is harmless. Each other peer must still be as the proof has found it.
     let mut others = links.iter().filter(|link| !link.is_secondary());
     match original_proof {
+        // A peer that is StandAlone by now may have come back, and been refused as a split brain.
         Proof::DeclaredDeadEarlier => others.all(DrbdLink::is_trying_to_connect),
         Proof::PeersWithoutData => others
             .all(|link| link.is_trying_to_connect() && (link.is_diskless || link.is_outdated())),
+        // Here StandAlone is expected: the move itself has disconnected the peers.
         Proof::DisconnectedForMove => others
             .all(|link| link.is_standalone() || (link.is_trying_to_connect() && link.is_diskless)),
-        _ => proof(replica, file).is_some_and(|current_proof| {
-            current_proof == Proof::AllPeersSecondary || current_proof == original_proof
-        }),
+        // DRBD must give the same proof again, or the best one. `DeadPeers` does not get here.
+        Proof::AllPeersSecondary | Proof::Quorum | Proof::OutdatedPeers | Proof::DeadPeers => {
+            proof(replica, file).is_some_and(|current_proof| {
+                current_proof == Proof::AllPeersSecondary || current_proof == original_proof
+            })
+        }
     }
 }
 
