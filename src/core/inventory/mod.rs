@@ -6,6 +6,8 @@
 //! The other host may run another release, so the serialized names never change, and a field that
 //! was added later has a default.
 
+mod merge;
+
 use crate::core::advice::Advice;
 use crate::core::capacity::StartCapacity;
 use crate::core::command::OwnCommand;
@@ -427,34 +429,6 @@ impl Inventory {
             add_host(&mut hosts, host);
         }
         hosts
-    }
-
-    /// Merges another answer of the same host, about other domUs. `check` asks in several parts if
-    /// the names do not fit into one request.
-    ///
-    /// The fields that are not named below keep the value of the first answer. Most describe the
-    /// whole host, but some, such as `marks` and `busy_domus`, then cover only the first part.
-    pub(crate) fn merged_with(mut self, more: Inventory) -> Inventory {
-        self.state_entries.extend(more.state_entries);
-        self.taken_over.extend(more.taken_over);
-        self.failover_refusals.extend(more.failover_refusals);
-        self.configs.extend(more.configs);
-        for (host, list) in more.received_lists {
-            self.received_lists
-                .entry(host)
-                .or_default()
-                .domus
-                .extend(list.domus);
-        }
-        self.table_entries.extend(more.table_entries);
-        self.domains.extend(more.domains);
-        self.replicas.extend(more.replicas);
-        self.configured.extend(more.configured);
-        if let (Some(health), Some(more_health)) = (&mut self.health, more.health) {
-            health.snapshots.extend(more_health.snapshots);
-            health.resources.extend(more_health.resources);
-        }
-        self
     }
 }
 
