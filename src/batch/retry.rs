@@ -141,6 +141,8 @@ pub(crate) fn attempt_one(
         Err(failure) => context.err(failure.text()),
         Ok(_) => {}
     }
+    // The domU is given up at once if another attempt would be cancelled too, or would find it
+    // moved and so hide this failure.
     let is_final = is_cancelled.get() || has_moved;
     history.count_failure(domu, is_final);
     Ok(BatchEnd::from_exit(exit))
@@ -149,6 +151,8 @@ pub(crate) fn attempt_one(
 /// Whether another attempt can end differently. An error in a file, and what a person must decide,
 /// stay as they are until a person acts.
 fn is_worth_a_retry(end: &CommandResult<BatchEnd>, history: &RetryHistory) -> bool {
+    // A run for several domUs tells whether one of them is still worth a try, apart from those that
+    // were given up. For a single domU this is always false.
     let may_succeed_later = end.as_ref().is_ok_and(|end| end.may_succeed_later);
     let exit = end
         .as_ref()
@@ -156,8 +160,12 @@ fn is_worth_a_retry(end: &CommandResult<BatchEnd>, history: &RetryHistory) -> bo
     match exit {
         Exit::Done | Exit::Usage => false,
         Exit::Undecided | Exit::PartlyFailed => may_succeed_later,
-        // Once a domU was given up, a retry is only worth it for the sake of the others.
-        _ if end.is_ok() && !history.given_up_domus().is_empty() => may_succeed_later,
-        _ => true,
+        Exit::Failed | Exit::Refused | Exit::Unreachable => match end {
+            // Once a domU was given up, a retry is only worth it for the sake of the others.
+            Ok(_) if !history.given_up_domus().is_empty() => may_succeed_later,
+            Ok(_) => true,
+            // The command has ended with an error, and has not told what is left to try.
+            Err(_) => true,
+        },
     }
 }

@@ -15,9 +15,9 @@ use crate::core::lifecycle::request::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::message::Message;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
-use crate::core::names::DomuName;
+use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::{PlacementEvent, changes};
-use crate::core::snapshot::DomainNameKind;
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
@@ -52,18 +52,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     let remote_runner = Some(runner.host).filter(|host| **host != fleet.here.host);
     let recording = HistoryRecorder::begin(context, Operation::Stop, name).with_source(runner.host);
 
-    // Save the stop mark. `unsaved` are the writes that have failed, but are not required.
-    let order = placement::stop_or_start_order(context, domu.here().host);
-    let change = changes(&domu, PlacementEvent::Stopped(&order));
-    let unsaved = match placement::save(context.system, &change) {
-        Ok(unsaved) => unsaved,
-        Err(failed_write) if Some(&failed_write.host) == remote_runner => {
-            let stop_there = OwnCommand::Stop(name).as_fix().on(runner.host);
-            return Err(Failure::from(failed_write).with_advice(stop_there));
-        }
-        Err(failed_write) => return Err(failed_write.into()),
-    };
-    marks::warn_of_unnotified(context, &domu, MarkingCommand::Stop, &unsaved);
+    save_stop_mark(context, &domu, remote_runner)?;
 
     if domu.current_host().is_some() {
         context.warn(msg!("Shutting down {} on {} ...", name, runner.host));
@@ -79,6 +68,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     }
     record_back_home(context, &domu);
     if domu.is_kept_off() && domu.current_host().is_none() {
+        // Nothing has changed, so the history gets no record.
         context.out(msg!("{} is already stopped, and stays off.", name));
     } else {
         recording.end(Exit::Done);
@@ -87,13 +77,8 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
             name,
             OwnCommand::Start(name)
         ));
-        // Such a disk lies on DRBD, but only one host at a time can use it.
-        let has_one_host_disk = locked
-            .here
-            .disks
-            .iter()
-            .any(|disk| disk.is_local() && disk.stack.is_some());
-        if remote_runner.is_none() && has_one_host_disk {
+        // `start` does not create a domU with such a disk, and only lifts the mark once it runs.
+        if remote_runner.is_none() && has_one_host_disk(&locked.here) {
             context.out(msg!(
                 "As long as its disk is usable on one host at a time, run xl create on {} before that.",
                 runner.host
@@ -101,6 +86,36 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         }
     }
     Ok(Exit::Done)
+}
+
+/// Saves the stop mark on all hosts, and warns of those that have missed it. Fails if a write that
+/// is required has failed. `remote_runner` is the runner, unless that is this host.
+fn save_stop_mark(
+    context: Context<'_>,
+    domu: &Domu<'_>,
+    remote_runner: Option<&HostName>,
+) -> Result<(), Failure> {
+    let order = placement::stop_or_start_order(context, domu.here().host);
+    let change = changes(domu, PlacementEvent::Stopped(&order));
+    let unsaved = match placement::save(context.system, &change) {
+        Ok(failed_optional_writes) => failed_optional_writes,
+        // A peer stops a domU on request only if it has the mark.
+        Err(failed_write) if Some(&failed_write.host) == remote_runner => {
+            let stop_there = OwnCommand::Stop(&domu.name).as_fix().on(&failed_write.host);
+            return Err(Failure::from(failed_write).with_advice(stop_there));
+        }
+        Err(failed_write) => return Err(failed_write.into()),
+    };
+    marks::warn_of_unnotified(context, domu, MarkingCommand::Stop, &unsaved);
+    Ok(())
+}
+
+/// Whether a disk lies on DRBD, but through layers that only one host at a time can use, such as a
+/// thin pool.
+fn has_one_host_disk(here: &DomuSnapshot) -> bool {
+    here.disks
+        .iter()
+        .any(|disk| disk.is_local() && disk.stack.is_some())
 }
 
 /// Refuses unless it is known where the domU is, and this host may stop it.
@@ -142,15 +157,20 @@ fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
         }
     }
     match (domu.current_host(), &domu.location) {
-        (Some(runner), _) if !domu.has_primary_on_unanswered_host() => check_runner(domu, runner),
+        // The domU may run a second time, on the host that is Primary.
+        (Some(_), _) if domu.has_primary_on_unanswered_host() => Err(host_unreachable(domu)),
+        (Some(runner), _) => check_runner(domu, runner),
         (None, Location::Stopped | Location::NotFound) => check_stopped(domu),
-        _ => Err(host_unreachable(domu)),
+        // No host that has answered has the domU, but another one may.
+        (None, _) => Err(host_unreachable(domu)),
     }
 }
 
 /// Refuses if the domU cannot be shut down on the host that runs it.
 fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure> {
     let (name, host) = (&domu.name, runner.host);
+    // A guest that is paused, suspended or has crashed cannot react to a shutdown request. One that
+    // is rebooting or ending does not execute either, but `shut_down` waits for that to pass.
     if let Some(snapshot) = runner.snapshot.filter(|snapshot| !snapshot.is_rebooting)
         && let Some(domain) = snapshot.domain_named(DomainNameKind::Plain)
     {
@@ -159,7 +179,6 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
             state.shutdown,
             Some(ShutdownReason::Poweroff | ShutdownReason::Reboot)
         );
-        // A guest that is paused, suspended or has crashed cannot react to a shutdown request.
         if !state.is_executing() && !is_ending && !state.dying {
             return Err(refused(
                 domu,
@@ -185,7 +204,7 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
 }
 
 /// For a domU that runs nowhere: refuses if its disks are in use, or if only its home may turn it
-/// off.
+/// off. Once it is off, any host may repeat the `stop`, to tell the hosts that have missed it.
 fn check_stopped(domu: &Domu<'_>) -> Result<(), Failure> {
     let name = &domu.name;
     if domu.is_used_elsewhere() {

@@ -303,55 +303,85 @@ impl SshFailure {
     /// last line is always from this ssh.
     pub fn of(stderr: &str) -> Option<SshFailure> {
         let stderr = without_mux_lines(stderr);
-        let has = |words: &str| stderr.contains(words);
         let last = stderr
             .lines()
             .map(|line| without_source_location(line.trim_end()))
             .rfind(|line| !line.is_empty())?;
-        let begins = |words: &str| last.starts_with(words);
-        let is_denied = begins("root@") && last.contains(": Permission denied (");
-        let is_key_exposed = has("UNPROTECTED PRIVATE KEY FILE") || has("bad permissions");
-        let is_host_key_rejected = last == "Host key verification failed.";
-        let is_connect_error = begins("ssh: connect to host ");
-        let before_banner = stderr.strip_prefix("kex_exchange_identification: ");
-        let is_closed =
-            |why: &str| why.starts_with("Connection closed") || why.contains("reset by");
-        let is_banner_error = last.ends_with(" during banner exchange");
-        // The end of the last line, which is the system's error text if ssh could not connect.
+        SshFailure::of_keys(stderr, last)
+            .or_else(|| SshFailure::of_network(last))
+            .or_else(|| SshFailure::of_handshake(stderr, last))
+    }
+
+    /// One host has rejected the other's key. `last` is the last line of `stderr`.
+    fn of_keys(stderr: &str, last: &str) -> Option<SshFailure> {
+        let has = |words: &str| stderr.contains(words);
+        if last.starts_with("root@") && last.contains(": Permission denied (") {
+            if has("UNPROTECTED PRIVATE KEY FILE") || has("bad permissions") {
+                Some(SshFailure::KeyReadableByOthers)
+            } else {
+                Some(SshFailure::NotAuthorised)
+            }
+        } else if last == "Host key verification failed." {
+            if has("REMOTE HOST IDENTIFICATION HAS CHANGED") {
+                Some(SshFailure::HostKeyChanged)
+            } else {
+                Some(SshFailure::UnknownHostKey)
+            }
+        } else if last.starts_with("Disconnected from ") && has("Too many authentication failures")
+        {
+            Some(SshFailure::NotAuthorised)
+        } else {
+            None
+        }
+    }
+
+    /// No TCP connection was made. `last` is the last line of ssh's messages.
+    fn of_network(last: &str) -> Option<SshFailure> {
+        if last.starts_with("ssh: Could not resolve hostname ") {
+            return Some(SshFailure::NoSuchHost);
+        }
+        if !last.starts_with("ssh: connect to host ") {
+            return None;
+        }
+        // The line ends with a text of strerror(3).
         let os_error = last.rsplit_once(": ").map_or("", |(_, why)| why);
         Some(match os_error {
-            _ if is_denied && is_key_exposed => SshFailure::KeyReadableByOthers,
-            _ if is_denied => SshFailure::NotAuthorised,
-            _ if is_host_key_rejected && has("REMOTE HOST IDENTIFICATION HAS CHANGED") => {
-                SshFailure::HostKeyChanged
-            }
-            _ if is_host_key_rejected => SshFailure::UnknownHostKey,
-            _ if begins("Disconnected from ") && has("Too many authentication failures") => {
-                SshFailure::NotAuthorised
-            }
-            _ if begins("ssh: Could not resolve hostname ") => SshFailure::NoSuchHost,
-            "Network is unreachable" | "Network is down" if is_connect_error => {
-                SshFailure::NoNetwork
-            }
-            // The texts of strerror(3) that mean no reply. `Connection refused` is not among them:
-            // it is a reply from the peer's kernel.
-            "Connection timed out" | "Operation timed out" if is_connect_error => {
-                SshFailure::Unreachable
-            }
-            "No route to host" | "Host is down" if is_connect_error => SshFailure::Unreachable,
-            _ if is_connect_error => SshFailure::NoSession,
-            _ if begins("Unable to negotiate with ") => SshFailure::NoCommonAlgorithm,
-            _ if before_banner.is_some_and(is_closed) => SshFailure::DroppedBySshd,
-            _ if before_banner.is_some() => SshFailure::NoSession,
-            // ssh uses these words only before a session has begun. At the end of a session it says
-            // `Connection to HOST closed` (`packet.c`, `clientloop.c`).
-            _ if begins("Connection closed by ") && last.contains(" port ") => {
-                SshFailure::DroppedBySshd
-            }
-            _ if is_banner_error && last.contains("timed out") => SshFailure::SlowSshd,
-            _ if is_banner_error => SshFailure::NoSession,
-            _ => return None,
+            "Network is unreachable" | "Network is down" => SshFailure::NoNetwork,
+            "Connection timed out" | "Operation timed out" => SshFailure::Unreachable,
+            "No route to host" | "Host is down" => SshFailure::Unreachable,
+            // Nothing else counts as silence. `Connection refused`, for one, is a reply from the
+            // peer's kernel.
+            _ => SshFailure::NoSession,
         })
+    }
+
+    /// The connection was made, and has ended before the login. `last` is the last line of
+    /// `stderr`.
+    fn of_handshake(stderr: &str, last: &str) -> Option<SshFailure> {
+        if last.starts_with("Unable to negotiate with ") {
+            return Some(SshFailure::NoCommonAlgorithm);
+        }
+        // The banner, with which sshd begins, has not come.
+        if let Some(why) = stderr.strip_prefix("kex_exchange_identification: ") {
+            return if why.starts_with("Connection closed") || why.contains("reset by") {
+                Some(SshFailure::DroppedBySshd)
+            } else {
+                Some(SshFailure::NoSession)
+            };
+        }
+        // ssh uses these words only before a session has begun. At the end of a session it says
+        // `Connection to HOST closed` (`packet.c`, `clientloop.c`).
+        if last.starts_with("Connection closed by ") && last.contains(" port ") {
+            return Some(SshFailure::DroppedBySshd);
+        }
+        if !last.ends_with(" during banner exchange") {
+            return None;
+        }
+        if last.contains("timed out") {
+            Some(SshFailure::SlowSshd)
+        } else {
+            Some(SshFailure::NoSession)
+        }
     }
 
     /// What helps against this failure. `stderr` has the messages of ssh.

@@ -3,7 +3,7 @@
 //!
 //! [`Domu::problems`] is the entry. It goes through the hosts that have answered, and then adds
 //! what only a comparison of the hosts shows. Throughout, `on` is the domU as one of those hosts
-//! has it, and "this host" is that one.
+//! has it, and "this host" is that one. `self.here()` is the host that runs the command.
 //!
 //! A domU is *busy* while a process migrates, recovers or starts it, or while it reboots. It then
 //! passes through states that would be problems if they lasted, so most rules apply only *at rest*:
@@ -33,6 +33,7 @@ use crate::msg;
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.
     pub fn problems(&self) -> Vec<DomuProblem> {
+        // This is reported alone. The other rules assume that the domU is in one place at most.
         if matches!(self.location, Location::RunningTwice(_)) {
             return vec![self.problem_on(self.here(), self.running_twice())];
         }
@@ -57,27 +58,11 @@ impl<'a> Domu<'a> {
                 }
             }
         }
-        // A domU that is down and should run is always reported, even if no rule above has found
-        // anything.
-        if found.is_empty()
-            && !is_busy
-            && !self.may_be_kept_off()
-            && self.location == Location::Stopped
-            && let Some(home) = self.home().and_then(|home| self.on(home))
-            && !home.disks.is_empty()
-        {
-            found.push(self.problem_on(home, Problem::Stopped));
-        }
         if !is_busy {
-            // On old data the usual start would be refused, so the problem needs other advice.
-            for stopped in found
-                .iter_mut()
-                .filter(|each| each.problem == Problem::Stopped)
-            {
-                if let Some(old) = self.abandoned_data() {
-                    stopped.problem = Problem::StoppedOnOldData(old.clone());
-                }
+            if found.is_empty() {
+                found.extend(self.unexplained_stop());
             }
+            self.mark_stops_on_old_data(&mut found);
             found.extend(self.rehomed_while_away());
             found.extend(self.stop_mark_problems());
             found.extend(self.mismatch_problems());
@@ -86,6 +71,28 @@ impl<'a> Domu<'a> {
         found.extend(self.stalled_resync());
         found.extend(self.shared_split_brain_problems());
         found
+    }
+
+    /// The problem of a domU that is down and should run, for when no other rule has found
+    /// anything.
+    fn unexplained_stop(&self) -> Option<DomuProblem> {
+        if self.may_be_kept_off() || self.location != Location::Stopped {
+            return None;
+        }
+        let home = self.home().and_then(|home| self.on(home))?;
+        (!home.disks.is_empty()).then(|| self.problem_on(home, Problem::Stopped))
+    }
+
+    /// On old data the usual start would be refused, so `Stopped` becomes a problem with other
+    /// advice.
+    fn mark_stops_on_old_data(&self, found: &mut [DomuProblem]) {
+        for each in found {
+            if each.problem == Problem::Stopped
+                && let Some(old) = self.abandoned_data()
+            {
+                each.problem = Problem::StoppedOnOldData(old.clone());
+            }
+        }
     }
 
     /// The problems that one host shows.
@@ -123,6 +130,7 @@ impl<'a> Domu<'a> {
             .iter()
             .any(|found| matches!(found.problem, Problem::OutdatedEntry(_)));
         problems.retain(|problem| match problem {
+            // The earlier problem does not tell of these, and a cap can only be lifted on its host.
             Problem::SecondDomain(_) | Problem::LeftoverCpuCap => true,
             // An outdated entry is only corrected once no migration is unfinished, so the
             // interrupted one is reported beside it.
@@ -192,8 +200,9 @@ impl<'a> Domu<'a> {
         if self.current_host().is_some_and(DomuOnHost::is_kept_off) {
             return found;
         }
-        // If the repeated command has nothing to start, it is advised on this host: another one may
-        // have no migration key to tell the others.
+        // If the repeated command has nothing to start, it only tells the others. Then it is
+        // advised on the host that runs this command, if that has the config: another one may have
+        // no migration key.
         let here = self.here();
         let notify_from = if here.has_config {
             here.host
@@ -202,12 +211,14 @@ impl<'a> Domu<'a> {
         };
         for on in self.hosts_with_stale_stop_mark() {
             let problem = match (self.is_kept_off(), running_host) {
+                // It runs although it is kept off, which is reported as `RunningButKeptOff`.
                 (true, Some(_)) => continue,
                 (true, None) => Problem::MissedStop(notify_from.clone()),
                 (false, Some(_)) => Problem::MissedStart {
                     repeat_on: notify_from.clone(),
                     is_running: true,
                 },
+                // Only in this case would the repeated command start the domU.
                 (false, None) => Problem::MissedStart {
                     repeat_on: repeat_on.clone(),
                     is_running: false,
@@ -338,10 +349,12 @@ impl<'a> Domu<'a> {
         if entry.state.is_in_flight() {
             return Some(Problem::Interrupted(host, interruption(on, entry)));
         }
+        // The entry names a retired host, and `recover` can end it without that host.
         if on.entry_recoverable_without_peer().is_some() && on.is_retired(&host) {
             return Some(Problem::OutdatedEntry(entry.clone()));
         }
         if !entry.resources_to_restore.is_empty() {
+            // A host that has not answered is up all the same if DRBD is connected.
             let is_up = self.reach(&host) == AnswerStatus::Answered
                 || on.disks.iter().all(|disk| disk.replica.is_connected());
             return Some(Problem::CleanupPending {
@@ -349,7 +362,8 @@ impl<'a> Domu<'a> {
                 waits_for: (!is_up).then_some(host),
             });
         }
-        // A split brain is reported instead, and its `recover` tells the peer as well.
+        // `Here` with nothing to restore is left only to tell the peer. A split brain is reported
+        // instead, and its `recover` tells the peer as well.
         let is_split = on.links().any(DrbdLink::is_standalone);
         (entry.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotNotified(host))
     }
@@ -362,12 +376,15 @@ impl<'a> Domu<'a> {
                 Some(Problem::RunsHereButRecordedOn(host))
             }
             MigrationState::Away if self.is_stopped_away(on) => {
+                // DRBD looks the same while the domU reboots there. Only that host could tell.
                 if self.reach(&host) == AnswerStatus::NotAsked {
                     Some(Problem::StoppedOrRebootingAway(host))
                 } else {
                     Some(Problem::StoppedAway(host))
                 }
             }
+            // The domU's home is retired, and the host to which it was passed has no entry for it
+            // any more. This entry is the last trace of the migration.
             MigrationState::Passed
                 if on.has_forwarded_for_retired_home()
                     && self.reach(&host) == AnswerStatus::Answered
@@ -375,6 +392,7 @@ impl<'a> Domu<'a> {
             {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }
+            // It has gone home from the third host, and this one was not told.
             MigrationState::Passed if self.is_at_home() => Some(Problem::ReturnedHomeUnrecorded {
                 home: self.home()?.clone(),
                 recorded: host,
@@ -382,6 +400,7 @@ impl<'a> Domu<'a> {
             MigrationState::Away | MigrationState::Passed if self.is_entry_outdated(on, entry) => {
                 Some(Problem::OutdatedEntry(entry.clone()))
             }
+            // The visitor is gone. If another domU has its disks, that is reported instead.
             MigrationState::Visiting
                 if on.domains.is_empty() && other_domu_using_disks(on).is_none() =>
             {
@@ -390,12 +409,14 @@ impl<'a> Domu<'a> {
                 let is_reported_by_home = self.hosts.iter().any(|home| self.is_stopped_away(home));
                 (!is_reported_by_home).then_some(Problem::VisitorGone(host))
             }
+            // The entry is right, or `unfinished_migration_problem` deals with it.
             _ => None,
         }
     }
 
     /// Whether this host has the domU as away in its state file, and the domU runs nowhere.
     fn is_stopped_away(&self, home: &DomuOnHost<'a>) -> bool {
+        // `is_stopped_as_seen_by` judges by DRBD. Without a disk on DRBD, the location has to do.
         home.has_state(MigrationState::Away)
             && self.location == Location::Stopped
             && (self.is_stopped_as_seen_by(home) || self.disks().next().is_none())
@@ -428,12 +449,15 @@ impl<'a> Domu<'a> {
             Some(ShutdownReason::Crash | ShutdownReason::Watchdog) => {
                 Some(Problem::Crashed(domain.id))
             }
+            // Xen is removing the domain.
             _ if state.dying => None,
             Some(ShutdownReason::Suspend) if !self.is_in_migration() => {
                 Some(Problem::DomainSuspended)
             }
+            // A passing state, such as a poweroff, a reboot, or the suspension in a migration.
             Some(_) => None,
-            // xend gives an incoming domain its final name before it has all of its memory.
+            // Only `Paused` advises to unpause, so it must not be a domain that is still arriving:
+            // xend gives that its final name before it has all of its memory.
             None if state.paused && self.is_only_on(on) && !self.is_in_migration() => {
                 Some(Problem::Paused)
             }
@@ -469,15 +493,19 @@ impl<'a> Domu<'a> {
     /// The problem of a domU that has no domain on this host, unless the state file of this host
     /// says where it is. Only one host reports it, which is normally the home.
     fn absence_problem(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
+        // An entry `Here` only stands for a pending cleanup, and does not explain an absence.
         let is_recorded = on
             .state_entry
             .is_some_and(|entry| entry.state != MigrationState::Here);
         if !on.domains.is_empty() || is_recorded {
             return None;
         }
+        // If two hosts take themselves for the home, only the one that the placement names reports.
         let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
         match self.location {
             Location::On(..) | Location::PrimaryOn(_) if is_home => {
+                // A domain elsewhere counts if DRBD shows a peer as Primary. On shared resources
+                // the roles tell nothing, so the domain is enough.
                 let may_be_in_use = self.is_only_on_shared_resources()
                     || on.exclusive_disk_links().any(DrbdLink::is_primary);
                 may_be_in_use.then_some(Problem::StartedElsewhere)
@@ -498,6 +526,7 @@ impl<'a> Domu<'a> {
             {
                 Some(self.older_disk_problem().unwrap_or(Problem::Stopped))
             }
+            // Another host reports it, or it is not known that the domU is missing.
             _ => None,
         }
     }

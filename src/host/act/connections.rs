@@ -72,6 +72,7 @@ pub(super) fn reconnect_thirds(
     if has_one_peer(context, resource) {
         return Ok(());
     }
+    // If no migration in the state file has changed the resource, none has disconnected a third.
     let Some(partner) = partner_in_migration(system, context, resource)? else {
         return Ok(());
     };
@@ -129,6 +130,8 @@ fn connect(
     if peer.connection != Connection::StandAlone {
         return Ok(());
     }
+    // A third that the migration has disconnected only goes back to how it was before. While it is
+    // still absent, `may_connect` permits that without further checks.
     let intent = match partner_in_migration(system, context, &resource.replica.resource)? {
         Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => {
             ConnectIntent::ResumeConnecting
@@ -139,8 +142,8 @@ fn connect(
     Ok(connection(resource, peer).connect(system, permit)?)
 }
 
-/// Connects to `host` and discards the data here, after checking once more that nothing was
-/// written. A promotion after that check makes DRBD drop `--discard-my-data`.
+/// Connects to `host` and discards the data here. The permit is given only if nothing was written
+/// here. A promotion after that check makes DRBD drop `--discard-my-data`.
 pub(super) fn take_data_of(
     system: &dyn System,
     context: &ActionContext,
@@ -160,6 +163,7 @@ pub(super) fn take_data_of(
         ConnectIntent::DiscardUnchanged,
     )?;
     let connection = connection(&snapshot, peer);
+    // `--discard-my-data` is an option of a new connect, so the present attempt is ended first.
     if peer.connection != Connection::StandAlone {
         connection.disconnect(system)?;
     }
@@ -178,16 +182,21 @@ pub(super) fn connect_permit(
     let (this_host, name) = (hostname::host(system)?, &resource.replica.resource);
     let local_end = read_local_end(system, context, &this_host, resource, peer)?;
     let link = DrbdLink::of(peer, Some(&resource.configured));
+    // Until the other host has answered, its role, its changes and its quorum are unknown.
     let mut peer_end = LinkEnd::far_end_of(name, &link);
-    // The other host is asked only if its state can matter: for the quorum, or because a policy for
-    // split brains stands in the way of a plain connect.
-    let may_lack_quorum = resource.configured.quorum
+    // It is asked only if they can matter. One case is a quorum, for which DRBD may overwrite the
+    // side that lacks it. An end without a disk has no data at stake, and a third that is resumed
+    // was absent.
+    let does_quorum_matter = resource.configured.quorum
         && !link.is_diskless
         && intent != ConnectIntent::ResumeConnecting;
-    if may_lack_quorum
-        || may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides)
+    // The other is a policy for split brains, which may prove harmless once both ends are known.
+    let is_refused_by_policy = || {
+        may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides)
             .is_err_and(|refusal| refusal.is_by_policy())
-    {
+    };
+    if does_quorum_matter || is_refused_by_policy() {
+        // If DRBD names no host, a resource's only peer must be the partner.
         let only_peer = (resource.replica.peers.len() == 1).then_some(&context.peer);
         if let Some(host) = link.host().or(only_peer)
             && let Some(there) = ask(system, context, &this_host, host, name)
@@ -217,10 +226,13 @@ fn read_local_end(
     if in_force.options.is_none() {
         return Err(msg!("cannot read the DRBD options of {}", name));
     }
+    // `context.drbd` may be older than `resource`, so the role and the disks come from `resource`.
     in_force.replica = resource.replica.clone();
+    // An end without a data generation of its own cannot overwrite the other by its quorum.
     if resource.configured.quorum {
         drbd.add_generations(system, [&mut in_force.replica]);
     }
+    // The policies of both readings of drbd.conf count, beside those in force.
     Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
 }
 
