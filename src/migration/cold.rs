@@ -7,8 +7,10 @@
 //! *halt* shuts the guest down and releases its disks, and *boot* starts it on the target. After a
 //! failure, they try to start the domU on the source again.
 //!
-//! `with_absent_thirds` are the resources whose third hosts with a disk are all away. The move
-//! disconnects from those hosts first (see [`thirds::resources_to_disconnect`]).
+//! `with_absent_thirds` are the resources whose third hosts with a disk are all unreachable. The
+//! move disconnects from those hosts first (see [`thirds::resources_to_disconnect`]). Both state
+//! files list these resources as `resources_to_restore`, so that `recover` reconnects them after a
+//! crash.
 
 use crate::cli::xen_migrate::MigrateFlags;
 use crate::core::action::{Action, Step};
@@ -86,9 +88,12 @@ pub(super) fn send(
         .execute(to, &plan::steps_to_disconnect_thirds(&with_absent_thirds))
         .map_err(ColdFailure::Preparation)
         .and_then(|()| transfer(context, source, migration, &halt, &boot));
+    // The duration is taken now, without the cleanup. `settle` prints it only after an arrival.
     let arrival_text = arrival_message(context, migration, source, began);
     if let Err(failure) = &moved {
         failure.report(context);
+        // This is safe whichever step has failed. It does nothing while the domU has a domain here,
+        // and DRBD has to confirm that the target does not use the disks.
         if let Err(why) = cold_steps::start_again(context, domu, &migration.affected_resources) {
             context.err(not_started_again(source, why));
         }
@@ -96,7 +101,8 @@ pub(super) fn send(
     recording.end_with(settle(session, migration, moved, arrival_text))
 }
 
-/// Runs `reverse --cold`, for which this host is the target.
+/// Runs `reverse --cold`, for which this host is the target. Settling a migration is the source's
+/// job, so this ends with a rollback or a cleanup of its own.
 pub(super) fn fetch(
     session: &Session<'_>,
     peer: &RemoteHost<'_>,
@@ -120,6 +126,7 @@ pub(super) fn fetch(
 
     let began = context.system.clock();
     let request = LifecycleRequest::HaltForColdMove(timeout(flags), with_absent_thirds.clone());
+    // The error does not tell which step has failed there, so the guest may still be running.
     let halt = || ask(peer, source, &request).map_err(ColdFailure::Shutdown);
     let boot = || cold_steps::start_and_end_move(context, domu, &migration.affected_resources);
     let moved = cold_steps::disconnect_for_move(context, domu, &peer.host, &with_absent_thirds)
@@ -132,24 +139,33 @@ pub(super) fn fetch(
         )));
     }
     context.out(arrival_message(context, migration, source, began));
-    let event = PlacementEvent::RunsOn {
-        host: us,
-        lost_hosts: &[],
-    };
-    placement::record(context, &Domu::from_snapshots(target, [source]), event);
-    // If the domU was visiting here and was passed to a third host, it is now a visitor again.
-    let saved = match &target.state_entry {
-        Some(entry) if entry.state == MigrationState::Passed => {
-            cold_steps::write_state_entry(context, domu, Some(entry.as_visiting_again()))
-        }
-        _ => Ok(()),
-    };
-    let cleaned = saved.and_then(|()| ask(peer, source, &LifecycleRequest::ConfirmColdMove));
+    let cleaned = clean_up_after_fetch(context, peer, source, target);
     recording.end_with(
         cleaned
             .map(|()| Exit::Done)
             .map_err(|why| cleanup_pending(source, why)),
     )
+}
+
+/// Saves that the domU runs here, and has the source end its side of the move.
+fn clean_up_after_fetch(
+    context: Context<'_>,
+    peer: &RemoteHost<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+) -> Result<(), Message> {
+    let event = PlacementEvent::RunsOn {
+        host: &target.host,
+        lost_hosts: &[],
+    };
+    placement::record(context, &Domu::from_snapshots(target, [source]), event);
+    // If the domU was visiting here and was passed to a third host, it is now a visitor again.
+    if let Some(entry) = &target.state_entry
+        && entry.state == MigrationState::Passed
+    {
+        cold_steps::write_state_entry(context, &source.domu, Some(entry.as_visiting_again()))?;
+    }
+    ask(peer, source, &LifecycleRequest::ConfirmColdMove)
 }
 
 /// Runs the two halves of the move: `halt` on the source, and then `boot` on the target.
@@ -248,6 +264,7 @@ fn settle(
     let settled = session.settle(migration, moved.is_ok())?;
     let (settlement, _) = &settled;
     let (domu, us) = (&session.domu, &session.us);
+    // `None` in an outcome means that the domU simply runs there. `report` words any other outcome.
     let (location_text, minimum_exit) = match settlement.outcome {
         Outcome::Arrived(None) => (Some(arrival_text), Exit::Done),
         Outcome::Stayed(None) => (

@@ -2,18 +2,18 @@
 //! that has answered has its domain, the location is inferred from DRBD's roles and the state
 //! files.
 //!
-//! An *unanswered* host is one that has given no answer, or was not asked. A *link* is DRBD's
-//! connection from a replica to one peer. The *possible* links are those to unanswered hosts that
-//! may be using the domU's disks. A *shared* resource is always Primary on two hosts, so its roles
-//! do not tell where a domU is.
+//! An *unanswered* host was asked, and has given no answer. An *unseen* host is unanswered, or was
+//! not asked. A *link* is DRBD's connection from a replica to one peer. The *possible* links are
+//! those to unseen hosts that may be using the domU's disks. A *shared* resource is always Primary
+//! on two hosts, so its roles do not tell where a domU is. An *exclusive* disk is for one domU.
 //!
 //! [`Domu::locate`] decides the location, and takes the first of these that applies:
 //!
 //! 1. a host that has answered has a domain under the domU's own name;
-//! 2. DRBD shows an unanswered host as Primary, and no migration has left a domain;
-//! 3. a state file has the domU on an unanswered host, and DRBD does not contradict that;
+//! 2. DRBD shows an unseen host as Primary, and no migration has left a domain;
+//! 3. a state file has the domU on an unseen host, and DRBD does not contradict that;
 //! 4. a migration has left a domain under another name;
-//! 5. an unanswered host may have the domU, so its location is unknown;
+//! 5. an unseen host may have the domU, so its location is unknown;
 //! 6. it is stopped, or was not found at all.
 //!
 //! The other methods are small questions about the domU, for the diagnosis and the commands.
@@ -51,10 +51,9 @@ pub enum Location<'a> {
     On(&'a HostName, &'a Domain),
     /// The domU runs on each of these hosts.
     RunningTwice(Vec<&'a HostName>),
-    /// DRBD shows its disks Primary on a host that has not answered, or was not asked. `None`:
-    /// nothing names that host.
+    /// DRBD shows its disks Primary on an unseen host. `None`: nothing names that host.
     PrimaryOn(Option<HostName>),
-    /// A state file has it on a host that has not answered, or was not asked, and DRBD cannot tell.
+    /// A state file has it on an unseen host, and DRBD cannot tell.
     ByStateFile(&'a HostName),
     /// There are only domains under other names, left by a migration. The variant has a host with
     /// such a domain: the source, if that has one.
@@ -161,11 +160,13 @@ impl<'a> Domu<'a> {
     pub(crate) fn hosts_with_stale_stop_mark(&self) -> impl Iterator<Item = &DomuOnHost<'a>> {
         let is_kept_off = self.is_kept_off();
         self.hosts.iter().filter(move |on_host| {
-            let can_know =
+            let mut configured = on_host.disks.iter().filter_map(|disk| disk.configured);
+            let is_tiebreaker = configured.any(|resource| resource.is_diskless());
+            let could_start = on_host.has_config && !is_tiebreaker;
+            // An older release has no marks, and an unreadable mark may well be the latest.
+            let shows_its_mark =
                 on_host.release.supports(Ability::Lifecycle) && on_host.stop_mark_error.is_none();
-            let mut files = on_host.disks.iter().filter_map(|disk| disk.configured);
-            let is_tiebreaker = files.any(|file| file.is_diskless());
-            on_host.has_config && !is_tiebreaker && can_know && on_host.is_kept_off() != is_kept_off
+            could_start && shows_its_mark && on_host.is_kept_off() != is_kept_off
         })
     }
 
@@ -182,7 +183,7 @@ impl<'a> Domu<'a> {
         self.current_host().is_some_and(DomuOnHost::is_rebooting)
     }
 
-    /// The hosts without an answer that may run the domU or keep something of it, and what happened
+    /// The unanswered hosts that may run the domU or keep something of it, and what happened
     /// when they were asked. If it has no disks here, that can be any host.
     pub(crate) fn missing_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
         let here = self.here();
@@ -195,8 +196,8 @@ impl<'a> Domu<'a> {
         for link in here.links().filter(|link| !link.is_diskless) {
             named.extend(link.hosts.iter().cloned());
         }
-        let missing = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
-        missing
+        let unanswered = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
+        unanswered
             .filter(|(host, _)| here.disks.is_empty() || has_host(&named, host))
             .collect()
     }
@@ -222,14 +223,14 @@ impl<'a> Domu<'a> {
         self.here().exclusive_disk_links().any(DrbdLink::is_primary)
     }
 
-    /// Whether DRBD shows the domU's disks Primary on a host that has not answered.
+    /// Whether DRBD shows the domU's disks Primary on an unseen host.
     pub(crate) fn has_primary_on_unanswered_host(&self) -> bool {
-        self.link_to_unanswered_primary().is_some()
+        self.link_to_unseen_primary().is_some()
     }
 
-    /// The link to a host that has not answered, and is Primary for a disk of the domU. On a shared
-    /// resource that role means nothing.
-    fn link_to_unanswered_primary(&self) -> Option<&DrbdLink<'a>> {
+    /// The link to an unseen host that is Primary for a disk of the domU. On a shared resource
+    /// that role means nothing.
+    fn link_to_unseen_primary(&self) -> Option<&DrbdLink<'a>> {
         if self.is_only_on_shared_resources() {
             return None;
         }
@@ -252,7 +253,7 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Whether a host with the domU's disks was asked, and has not answered.
+    /// Whether a host with the domU's disks is unanswered, even if another host reaches it.
     pub(crate) fn has_silent_host(&self) -> bool {
         let links = self.hosts.iter().flat_map(DomuOnHost::links);
         let mut hosts = links
@@ -325,12 +326,14 @@ impl<'a> Domu<'a> {
         let Some(sender) = receiver.state_entry.and_then(|entry| self.on(&entry.host)) else {
             return false;
         };
+        // No process works on the sender, and its entry shows a migration that was interrupted, or
+        // one after which the domU has stayed there.
         sender.activity == Activity::Idle
             && (sender.state_entry.is_some_and(StateEntry::is_unfinished)
                 || sender.has_state(MigrationState::Here))
     }
 
-    /// Whether the link leads to an unanswered host: one that has not answered, or was not asked.
+    /// Whether the link leads to an unseen host: one that has not answered, or was not asked.
     pub(crate) fn leads_to_unanswered_host(
         &self,
         disk: &DiskOnHost<'_>,
@@ -338,7 +341,7 @@ impl<'a> Domu<'a> {
     ) -> bool {
         if link.hosts.is_empty() {
             // drbd.conf does not name this peer, so count instead. A disk with N links has N + 1
-            // replicas. If no more than N hosts have answered with it, one is unanswered.
+            // replicas. If no more than N hosts have answered with it, one is unseen.
             let answered = self
                 .hosts
                 .iter()
@@ -350,7 +353,7 @@ impl<'a> Domu<'a> {
             .all(|host| self.reach(host) != AnswerStatus::Answered)
     }
 
-    /// The links to unanswered hosts that may be using a disk of the domU. A host is ruled out if
+    /// The links to unseen hosts that may be using a disk of the domU. A host is ruled out if
     /// another one sees it as Secondary, or has declared it dead.
     pub(super) fn links_to_possible_hosts(&self) -> Vec<&DrbdLink<'a>> {
         let mut possible_links = Vec::new();
@@ -443,6 +446,7 @@ impl<'a> Domu<'a> {
             [(host, domain)] => return Location::On(host, domain),
             _ => return Location::RunningTwice(running.iter().map(|(host, _)| *host).collect()),
         }
+        // It runs on none of them, but one may have a domain that does not run.
         for on_host in &self.hosts {
             if let Some(domain) = on_host.domain() {
                 return Location::On(on_host.host, domain);
@@ -461,14 +465,14 @@ impl<'a> Domu<'a> {
             .iter()
             .filter(|on_host| !on_host.domains.is_empty())
             .min_by_key(|on_host| (!on_host.has_state(MigrationState::Leaving), on_host.host));
-        let primary = self.link_to_unanswered_primary();
-        // An unanswered host that is Primary has the domU, unless a migration has left a domain on
+        let primary = self.link_to_unseen_primary();
+        // An unseen host that is Primary has the domU, unless a migration has left a domain on
         // a host that has answered. Then the Primary may only be the other half of that migration.
         if let (Some(link), None) = (primary, host_with_leftover) {
             let host = link
                 .host()
                 .or(recorded)
-                .or_else(|| self.only_missing_host());
+                .or_else(|| self.only_unanswered_host());
             return Location::PrimaryOn(host.cloned());
         }
         if let Some(host) = recorded {
@@ -483,28 +487,39 @@ impl<'a> Domu<'a> {
         if self.disks().any(|disk| !disk.links.is_empty()) {
             return Location::Stopped;
         }
-        // No disk tells which hosts could have it.
-        let missing = self.all_missing_hosts();
-        let is_unclear = self.here().has_read_errors() || self.here().missing_disk.is_some();
-        let is_only_answer = self.hosts.len() == 1;
-        if !missing.is_empty() || (is_only_answer && is_unclear) {
-            Location::Unknown(missing.into_iter().cloned().collect())
-        } else if self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) {
+        self.locate_without_links()
+    }
+
+    /// Where a domU is if no disk with a link tells which hosts could have it.
+    fn locate_without_links(&self) -> Location<'a> {
+        // Any host could have it, so none of those that were asked may be left out.
+        let unanswered = self.all_unanswered_hosts();
+        if !unanswered.is_empty() {
+            return Location::Unknown(unanswered.into_iter().cloned().collect());
+        }
+        // The domU may be on DRBD after all, with a disk that this host fails to show. If no other
+        // host shows the domU either, nothing names the hosts that could have it.
+        let may_overlook_disk = self.here().has_read_errors() || self.here().missing_disk.is_some();
+        if may_overlook_disk && self.hosts.len() == 1 {
+            return Location::Unknown(Vec::new());
+        }
+        if self.hosts.iter().any(DomuOnHost::has_more_than_table_entry) {
             Location::Stopped
         } else {
             Location::NotFound
         }
     }
 
-    /// The unanswered host on which a state file has the domU, unless DRBD contradicts that.
+    /// The unseen host on which a state file has the domU, unless DRBD contradicts that.
     fn recorded_host(&self, possible_links: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
+        // `Visiting` and `Here` put the domU on the entry's own host, not on the one that it names.
         let host = self
             .state_entries()
             .filter(|entry| !matches!(entry.state, MigrationState::Visiting | MigrationState::Here))
             .map(|entry| &entry.host)
             .find(|host| self.reach(host) != AnswerStatus::Answered)?;
         if possible_links.is_empty() {
-            // DRBD shows no unanswered host that may use its disks. So the entry is believed only
+            // DRBD shows no unseen host that may use its disks. So the entry is believed only
             // for a domU without disks.
             let has_disks = self.disks().next().is_some();
             return if has_disks { None } else { Some(host) };
@@ -525,20 +540,20 @@ impl<'a> Domu<'a> {
         Some(host)
     }
 
-    /// All hosts of the fleet that were asked and gave no answer, whatever disks they have.
-    fn all_missing_hosts(&self) -> Vec<&'a HostName> {
-        let missing = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
-        missing.map(|(host, _)| host).collect()
+    /// All unanswered hosts of the fleet, whatever disks they have.
+    fn all_unanswered_hosts(&self) -> Vec<&'a HostName> {
+        let unanswered = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
+        unanswered.map(|(host, _)| host).collect()
     }
 
-    fn only_missing_host(&self) -> Option<&'a HostName> {
-        match self.all_missing_hosts()[..] {
+    fn only_unanswered_host(&self) -> Option<&'a HostName> {
+        match self.all_unanswered_hosts()[..] {
             [only] => Some(only),
             _ => None,
         }
     }
 
-    /// Whether the domU's host has not answered, but DRBD is connected to it and shows it Primary.
+    /// Whether the domU's host is unseen, but DRBD is connected to it and shows it Primary.
     pub(crate) fn is_shown_by_drbd(&self) -> bool {
         matches!(self.location, Location::PrimaryOn(_))
             && self

@@ -27,8 +27,8 @@ impl DomuState {
 }
 
 impl Problem {
-    /// How urgent the problem is, given the `state` of its domU. Every problem of a domU that may
-    /// be down is critical.
+    /// How urgent the problem is, given the `state` of its domU. The problems that are named
+    /// below have a fixed severity. Any other is a warning, or critical if the domU may be down.
     pub(crate) fn severity(&self, state: &DomuState) -> Severity {
         match self {
             Problem::ReadError(_) => Severity::Unknown,
@@ -102,18 +102,19 @@ impl Domu<'_> {
         Some(Diagnostic::new(&self.name, Severity::Critical, note))
     }
 
-    /// For a stopped domU: whether a missing host or another problem is reported, and no problem
-    /// says that it is stopped.
+    /// For a stopped domU: whether something else is reported in place of the stop. If nothing is
+    /// wrong at all, the diagnosis has had its own reason to pass over the stop, such as that the
+    /// domU may be retired. Then monitoring is not told either.
     fn is_stop_unreported(&self) -> bool {
         let mut problems = self.problems();
         // This problem is reported for DRBD, so it does not name the domU.
         problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
-        let misses_a_host = self.has_silent_host()
+        let lacks_host_or_replica = self.has_silent_host()
             || matches!(
                 self.drbd_health(),
                 DrbdHealth::NotConnected | DrbdHealth::Degraded
             );
-        let reports_something = misses_a_host || !problems.is_empty();
+        let reports_something = lacks_host_or_replica || !problems.is_empty();
         let reports_the_stop = problems.iter().any(|found| found.problem.is_only_a_stop());
         reports_something && !reports_the_stop
     }

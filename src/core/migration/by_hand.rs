@@ -80,46 +80,26 @@ pub(super) fn advice_to_choose_disk(
     let recover = OwnCommand::Recover(domu).to_string();
     let pause = Advice::Fix(format!("{tool} pause {domu}")).on(&there.host);
     // Both choices must be safe to connect. Otherwise the advice is to remove the obstacle first.
-    for name in suspect_resources {
-        let source = LinkEnd::of(here, name, &there.host);
-        let target = LinkEnd::of(there, name, &here.host);
-        for (loser, keeper) in [(&source, &target), (&target, &source)] {
-            if let Err(refusal) = may_connect(loser, keeper, ConnectIntent::GiveUpChanges) {
-                return vec![
-                    pause,
-                    refusal.advice_to_remove_policies(),
-                    Advice::Then(recover),
-                ];
-            }
-        }
+    if let Some(remove_obstacle) = advice_if_discard_is_unsafe(here, there, suspect_resources) {
+        return vec![pause, remove_obstacle, Advice::Then(recover)];
     }
-    // The commands that connect the disks of `end` to the other host.
-    let connect = |end: &DomuSnapshot, to: &DomuSnapshot| {
-        let replicas = suspect_resources
-            .iter()
-            .filter_map(|name| end.replica(name).or(here.replica(name)));
-        join(
-            replicas.map(|resource| split_brain::connect_command(resource, to.host.as_str())),
-            "; ",
-        )
-    };
-    // The commands with which `end` discards its changes, and takes the data of `keeper`.
-    let discard = |end: &DomuSnapshot, keeper: &DomuSnapshot| {
-        let replicas = suspect_resources
-            .iter()
-            .filter_map(|name| end.replica(name).or(here.replica(name)));
-        let keeper = keeper.host.as_str();
-        join(
-            replicas.flat_map(|resource| {
-                split_brain::discard_commands(end.major_version, resource, keeper)
-            }),
-            "; ",
-        )
+    let disks = SuspectDisks {
+        names: suspect_resources,
+        source: here,
     };
     let create = here.create_command();
-    let destroy_and_discard = format!("{tool} destroy {id}; {}", discard(there, here));
-    let connect_and_create = format!("{}; {create}; {recover}", connect(here, there));
-    let connect_and_unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
+    let destroy_and_discard = format!(
+        "{tool} destroy {id}; {}",
+        disks.discard_commands(there, here)
+    );
+    let connect_and_create = format!(
+        "{}; {create}; {recover}",
+        disks.connect_commands(here, there)
+    );
+    let connect_and_unpause = format!(
+        "{}; {tool} unpause {domu}; {recover}",
+        disks.connect_commands(there, here)
+    );
     let to_keep_disk_of = |keeper: &DomuSnapshot, command: String| {
         Advice::If(msg!("{} has the disk to keep", keeper.host), command)
     };
@@ -130,9 +110,62 @@ pub(super) fn advice_to_choose_disk(
         )),
         to_keep_disk_of(here, destroy_and_discard).on(&there.host),
         to_keep_disk_of(here, connect_and_create).on(&here.host),
-        to_keep_disk_of(there, discard(here, there)).on(&here.host),
+        to_keep_disk_of(there, disks.discard_commands(here, there)).on(&here.host),
         to_keep_disk_of(there, connect_and_unpause).on(&there.host),
     ]
+}
+
+/// How to remove the first obstacle that keeps either host from discarding its changes, if any.
+fn advice_if_discard_is_unsafe(
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    resources: &[&ResourceName],
+) -> Option<Advice> {
+    for name in resources {
+        let source = LinkEnd::of(here, name, &there.host);
+        let target = LinkEnd::of(there, name, &here.host);
+        for (loser, keeper) in [(&source, &target), (&target, &source)] {
+            if let Err(refusal) = may_connect(loser, keeper, ConnectIntent::GiveUpChanges) {
+                return Some(refusal.advice_to_remove_policies());
+            }
+        }
+    }
+    None
+}
+
+/// The resources whose last writes the target may lack.
+struct SuspectDisks<'a> {
+    names: &'a [&'a ResourceName],
+    /// The snapshot in which they were found.
+    source: &'a DomuSnapshot,
+}
+
+impl<'a> SuspectDisks<'a> {
+    /// Their replicas on `end`. If its snapshot lacks one, that of the source stands in, so that no
+    /// resource is left out of the commands.
+    fn replicas_on(&self, end: &'a DomuSnapshot) -> Vec<&'a ResourceSnapshot> {
+        let names = self.names.iter();
+        names
+            .filter_map(|name| end.replica(name).or(self.source.replica(name)))
+            .collect()
+    }
+
+    /// The commands that connect the disks of `end` to the other host.
+    fn connect_commands(&self, end: &'a DomuSnapshot, to: &DomuSnapshot) -> String {
+        let replicas = self.replicas_on(end).into_iter();
+        let commands =
+            replicas.map(|resource| split_brain::connect_command(resource, to.host.as_str()));
+        join(commands, "; ")
+    }
+
+    /// The commands with which `end` discards its changes, and takes the data of `keeper`.
+    fn discard_commands(&self, end: &'a DomuSnapshot, keeper: &DomuSnapshot) -> String {
+        let replicas = self.replicas_on(end).into_iter();
+        let commands = replicas.flat_map(|resource| {
+            split_brain::discard_commands(end.major_version, resource, keeper.host.as_str())
+        });
+        join(commands, "; ")
+    }
 }
 
 /// The advice for a domain that does not execute: to destroy it if it has shut down, and to unpause
@@ -192,16 +225,16 @@ pub(super) fn advice_to_resume_or_restart(
 /// The advice to start the domU from its disk, and then to clean up after the migration. That disk
 /// is only known to be the newest if all replicas are connected.
 pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
+    if here.is_shared_only() {
+        // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.
+        return vec![recover_afterwards(&here.domu)];
+    }
     let is_idle_and_up_to_date = |resource: &ResourceSnapshot| {
         let replica = &resource.replica;
         resource.is_secondary_everywhere()
             && replica.is_up_to_date()
             && replica.peers_are_up_to_date()
     };
-    if here.is_shared_only() {
-        // Only the other hosts can tell that it runs nowhere, and `xl create` does not ask them.
-        return vec![recover_afterwards(&here.domu)];
-    }
     let first = if !here.replicas.is_empty() && here.replicas.iter().all(is_idle_and_up_to_date) {
         Advice::Fix(here.create_command()).on(&here.host)
     } else {

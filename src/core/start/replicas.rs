@@ -32,23 +32,30 @@ pub(super) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
         return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
     };
     check_own_role(facts, name, replica)?;
+    // Without a peer, DRBD cannot show that no other host runs the domU. A failover has the
+    // operator's or the cluster's word for that.
     if replica.peers.is_empty() && !facts.cause.is_failover() {
         return Err(Note::new(msg!("DRBD {} has no peer", name), None));
     }
     let Some(configured) = facts.resource_config(name) else {
         return Err(Note::new(msg!("DRBD {} is not in drbd.conf", name), None));
     };
+    // A failover may accept old data, so it skips the checks below. How old the data may be is
+    // decided in `core/failover/disks.rs`.
     if facts.cause.is_failover() {
         return proof_for_failover(facts, replica, configured);
     }
+    // The proofs rest on what the kernel shows, so it must show all peers and volumes.
     if let Some((what, advice)) = configured.describe_missing_in_kernel(replica) {
         return Err(Note::new(what, advice));
     }
+    // `absent` knows when a start may go without a peer, such as one that counts as dead.
     let proof = match absent::proof(facts, replica, configured) {
         Some(proof) => proof,
         None => proof_by_peers(facts, replica, configured)?,
     };
-    // Some starts accept a disk that is not UpToDate. `as_judged` shows such a disk as UpToDate.
+    // Two kinds of disk are judged as if they were UpToDate: a failed one in the rollback of a cold
+    // move, if a peer has its data, and a Consistent one whose absent peers count as dead.
     let mut as_judged = claim::replica_for_start(replica, facts.cause);
     if proof == Proof::DeclaredDeadEarlier {
         as_judged = absent::with_consistent_as_up_to_date(as_judged);
@@ -100,6 +107,7 @@ fn check_no_writes_missed(
         let Some(resource) = there.replica(&replica.resource) else {
             continue;
         };
+        // The comparison needs the name that the other host's drbd.conf has for this one.
         let link_to_here = resource
             .links()
             .into_iter()
@@ -177,13 +185,19 @@ fn proof_for_failover(
     configured: &ResourceConfig,
 ) -> Result<Proof, Note> {
     check_usable(replica)?;
-    let is_understood = replica.unrecognized_line.is_none()
-        && configured.volumes_missing_in_kernel(replica).is_empty();
-    if !is_understood && let Some((what, advice)) = configured.describe_missing_in_kernel(replica) {
+    // `describe_missing_in_kernel` also objects to a peer that the kernel lacks. That alone does
+    // not refuse a failover, so it is only asked for its words when something else is wrong.
+    let is_status_incomplete = replica.unrecognized_line.is_some()
+        || !configured.volumes_missing_in_kernel(replica).is_empty();
+    if is_status_incomplete
+        && let Some((what, advice)) = configured.describe_missing_in_kernel(replica)
+    {
         return Err(Note::new(what, advice));
     }
     let links = links(replica, Some(configured));
     let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
+    // The declaration only stands in for what DRBD cannot see. If it sees all peers, or one that is
+    // Primary, its view decides as for any start.
     if is_connected || replica.peer_is_primary() {
         proof_by_peers(facts, replica, configured)
     } else {
@@ -270,9 +284,9 @@ pub(super) fn objection_to_peer(
     let (domu, name, host) = (facts.domu, &configured.resource, link.display_name());
     match &peer.connection {
         Connection::StandAlone => {
-            // Two ends with different `allow-two-primaries` flags refuse to connect. `drbdadm
-            // adjust` sets the flag of drbd.conf and connects. If it is a split brain, DRBD reports
-            // that then.
+            // If drbd.conf allows two Primaries, one end may have that switched off at run time, as
+            // a claim does. Ends that differ in this refuse to connect. `drbdadm adjust` sets the
+            // option of drbd.conf and connects. If it is a split brain, DRBD reports that then.
             let may_adjust = connect::may_adjust(configured, facts.replica(name)).is_ok();
             let command = if configured.options.two_primaries && may_adjust {
                 format!("drbdadm adjust {name}")

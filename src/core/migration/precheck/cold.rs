@@ -9,8 +9,9 @@
 //! 2. Both hosts support cold moves, and their configs have the disks that the guest uses.
 //! 3. No host with a disk is absent, unless it is a third that can be disconnected for the move.
 //! 4. The gate would permit both starts.
+//! 5. The target's config does not differ from the source's in a way that matters.
 
-use crate::core::advice::Advice;
+use crate::core::advice::{Advice, Note};
 use crate::core::asked::IfRequested;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
@@ -23,7 +24,7 @@ use crate::core::migration::precheck::{self, Check, Checks, Objection, fix_that}
 use crate::core::migration::{Migration, Transfer, thirds};
 use crate::core::names::ResourceName;
 use crate::core::placement::Placement;
-use crate::core::snapshot::{ConfigRequirements, DiskSnapshot, DomuSnapshot, resources_of};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot, resources_of};
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::storage::{self, DiskKind};
@@ -60,11 +61,13 @@ pub(super) fn objections(
         objection.is_unignorable |= objection.check == Check::Config;
     }
     checks.check_cold_move_support(source, target);
+    // The common checks have objected to a domU that does not run. The rest needs a guest.
     if source.running_domain().is_none() {
         return checks.objections;
     }
     checks.check_configs_can_boot(source, target);
     checks.check_no_new_shared_disk(source, target);
+    // An earlier objection about DRBD may be about the same lost connection.
     if !checks.has_objection_of(Check::Drbd) {
         checks.check_absent_hosts(source, target);
     }
@@ -73,6 +76,7 @@ pub(super) fn objections(
     if checks.objections.iter().all(Objection::can_be_ignored) {
         checks.check_both_starts(source, target);
     }
+    // A config that is wrong in itself has to be corrected before a comparison is of use.
     if !checks.has_objection_of(Check::Config) {
         checks.check_config_differences(target);
     }
@@ -165,6 +169,7 @@ pub(super) fn as_it_will_boot(
     booted.xen_version.clone_from(&target.xen_version);
     // What the guest needs of a host comes from the config, and so do its new local disks.
     if let Some(boot) = owner.config_requirements() {
+        // These two are not read from every `xm` config, so there those of the running guest stay.
         if owner.toolstack == Toolstack::Xl {
             booted.needs = boot.needs.clone();
             booted.bridges_used = IfRequested::Known(boot.bridges.clone());
@@ -296,12 +301,14 @@ impl Checks<'_> {
             ));
             return self.add_objection(Check::Domu, what, advice);
         }
+        // If the target is about to get the source's config, the one that it has does not matter.
         let mut hosts = vec![source];
         if !self.migration.copies_config(source, target) {
             hosts.push(target);
         }
         for host in hosts {
             let Some(config) = host.config.found() else {
+                // The common checks may have objected to the missing config already.
                 let is_reported = self.has_objection_of(Check::Config);
                 if !is_reported && let Some(source_config) = source.config.found() {
                     let objection =
@@ -439,32 +446,17 @@ impl ForeseenStart<'_> {
             entry,
             cause,
         } = *self;
-        let mut own = host.replicas.clone();
-        for resource in &mut own {
-            if with_absent_thirds.contains(&resource.replica.resource) {
-                resource.disconnect_absent_thirds(&entry.host);
-            }
-        }
-        // The config may name any resource, so the gate gets all that the snapshot has.
-        let others = host
-            .config_requirements()
+        let (replicas, configured): (Vec<_>, Vec<_>) = self
+            .resources(with_absent_thirds)
             .into_iter()
-            .flat_map(|boot: &ConfigRequirements| &boot.other_replicas);
-        let (replicas, configured): (Vec<_>, Vec<_>) = own
-            .iter()
-            .chain(others)
-            .chain(&host.shared_replicas)
-            .chain(
-                host.details()
-                    .into_iter()
-                    .flat_map(|details| &details.replicas),
-            )
-            .map(|resource| (resource.replica.clone(), resource.configured.clone()))
+            .map(|resource| (resource.replica, resource.configured))
             .unzip();
         let partner_without_domu = vec![DomuSnapshot {
             domains: Vec::new(),
             ..partner.clone()
         }];
+        // The guest will be down, so neither host has a domain. The facts that are left empty are
+        // not foreseen: the real start asks the gate again, with all of them.
         let permit = may_start(&StartFacts {
             cause,
             domu: &host.domu,
@@ -491,10 +483,33 @@ impl ForeseenStart<'_> {
                 ..PeerAnswers::default()
             },
         });
-        let Err(decision) = permit else {
-            return None;
-        };
-        let evidence = decision.evidence();
+        let decision = permit.err()?;
+        Some(self.objection_for(decision.evidence()))
+    }
+
+    /// All resources that the host's snapshot has, since the config may name any of them. Those
+    /// `with_absent_thirds` are shown as disconnected from these hosts.
+    fn resources(&self, with_absent_thirds: &[ResourceName]) -> Vec<ResourceSnapshot> {
+        let host = self.host;
+        let mut resources = host.replicas.clone();
+        for resource in &mut resources {
+            if with_absent_thirds.contains(&resource.replica.resource) {
+                resource.disconnect_absent_thirds(&self.entry.host);
+            }
+        }
+        if let Some(requirements) = host.config_requirements() {
+            resources.extend(requirements.other_replicas.iter().cloned());
+        }
+        resources.extend(host.shared_replicas.iter().cloned());
+        if let Some(details) = host.details() {
+            resources.extend(details.replicas.iter().cloned());
+        }
+        resources
+    }
+
+    /// Turns the gate's reason against this start into an objection to the move.
+    fn objection_for(&self, evidence: Note) -> Objection {
+        let (host, disks) = (self.host, self.disks);
         let what = msg!(
             "{} could not start on {}: {}",
             host.domu,
@@ -509,7 +524,7 @@ impl ForeseenStart<'_> {
             Some(advice) => advice.on(&host.host),
             None => fix_that(),
         };
-        Some(Objection::new(Check::Drbd, what, advice))
+        Objection::new(Check::Drbd, what, advice)
     }
 }
 
@@ -529,46 +544,61 @@ fn disks_missing_in_config(
         None if are_configs_equal => config_disks(target),
         reported => reported,
     };
-    let settings = host
-        .config
-        .found()
-        .and_then(|config| config.settings.as_ref());
     let mut missing = Vec::new();
     for used in &source.disks {
-        let resource = match used.kind() {
-            DiskKind::OwnResource(resource) => resource,
+        match used.kind() {
+            DiskKind::OwnResource(resource) => {
+                // Several disks may be volumes of one resource, which is named only once.
+                if let Some(name) = name_if_resource_is_missing(used, resource, disks, host)
+                    && !missing.contains(&name)
+                {
+                    missing.push(name);
+                }
+            }
             DiskKind::Shared(_) => {
                 let is_same = |disk: &DiskSnapshot| {
-                    (disk.writable || !used.writable)
+                    has_enough_access(disk, used)
                         && (disk.target == used.target || disk.stack == used.stack)
                 };
                 if !disks.is_some_and(|disks| disks.iter().any(is_same)) {
                     missing.push(used.target.clone());
                 }
-                continue;
             }
-            DiskKind::OneHostAtATime(..) | DiskKind::NotOnDrbd => continue,
-        };
-        let is_usable = match disks {
-            Some(disks) => {
-                let with_enough_access =
-                    disks.iter().filter(|disk| disk.writable || !used.writable);
-                resources_of(with_enough_access).contains(&resource)
-            }
-            None => settings.is_some_and(|settings| settings.has_disk(&used.target)),
-        };
-        // A resource that the config has and that is not usable is read-only there.
-        let is_in_config = disks.is_some_and(|disks| resources_of(disks).contains(&resource));
-        let what = if is_in_config {
-            format!("{resource} (rw)")
-        } else {
-            resource.to_string()
-        };
-        if !is_usable && !missing.contains(&what) {
-            missing.push(what);
+            DiskKind::OneHostAtATime(..) | DiskKind::NotOnDrbd => {}
         }
     }
     missing
+}
+
+/// How a message names the `resource` of the disk `used`, if the config on `host` lacks it or has
+/// it only for reading. `disks` are those of that config, if they were reported.
+fn name_if_resource_is_missing(
+    used: &DiskSnapshot,
+    resource: &ResourceName,
+    disks: Option<&[DiskSnapshot]>,
+    host: &DomuSnapshot,
+) -> Option<String> {
+    let Some(disks) = disks else {
+        // An older release may report only the config's settings. They have the disk's path.
+        let config = host.config.found();
+        let settings = config.and_then(|config| config.settings.as_ref());
+        let has_path = settings.is_some_and(|settings| settings.has_disk(&used.target));
+        return (!has_path).then(|| resource.to_string());
+    };
+    let usable = disks.iter().filter(|disk| has_enough_access(disk, used));
+    if resources_of(usable).contains(&resource) {
+        None
+    } else if resources_of(disks).contains(&resource) {
+        // The config has it read-only, so the write access is what is missing.
+        Some(format!("{resource} (rw)"))
+    } else {
+        Some(resource.to_string())
+    }
+}
+
+/// Whether the disk of a config lets the guest write, if it writes to the disk `used` now.
+fn has_enough_access(configured: &DiskSnapshot, used: &DiskSnapshot) -> bool {
+    configured.writable || !used.writable
 }
 
 #[cfg(test)]
@@ -576,6 +606,7 @@ mod tests {
     use super::*;
     use crate::core::drbd::{ConfiguredPeer, Connection, Disk};
     use crate::core::migration::testing::{disk, migration, pair};
+    use crate::core::snapshot::ConfigRequirements;
 
     fn hosts() -> (DomuSnapshot, DomuSnapshot) {
         let (mut here, mut there) = pair();
