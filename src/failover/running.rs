@@ -32,11 +32,13 @@ pub(super) fn declare_dead_for_other_domus(
     };
     let mut domus = running_domus(context, &fleet);
     domus.retain(|domu| domu.name != *started && would_wait_for_any(domu, &hosts));
+    // The hosts were asked again just now, and one may have come back since the failover.
     if !domus.is_empty() && hosts.iter().all(|host| fleet.may_be_dead(host)) {
         // These domUs run already, so there is nothing to start.
         let no_orphans = Orphans::default();
         let declaration =
             Declaration::for_failover_all(&fleet, hosts, &Vec::from_iter(&domus), &no_orphans);
+        // This only changes the message, to "counts as dead for these domUs, too".
         let addition = Declaration {
             is_addition: true,
             ..declaration
@@ -45,7 +47,8 @@ pub(super) fn declare_dead_for_other_domus(
     }
 }
 
-/// The domUs that run on a host that answers, without those that Pacemaker manages.
+/// The domUs that run on a host that answers, without those that Pacemaker manages. It has its own
+/// rules for absent hosts, and needs no declaration.
 fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
     let cluster = ExternallyManagedDomus::started_after_fencing(context.system);
     let mut domus = fleet.domus();
@@ -53,7 +56,8 @@ fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
     domus
 }
 
-/// The `named` domU first, whether it runs or not, and then the other running domUs.
+/// The domUs for which [`whole_host::declare_dead_for_running_domu`] declares a host dead: first
+/// the `named` one, in any case, and then the other running domUs.
 pub(super) fn named_and_running_domus<'a>(
     context: Context<'_>,
     fleet: &'a Fleet,

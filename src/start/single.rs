@@ -45,7 +45,8 @@ pub(crate) fn start(
     start_with_answered_hosts(context, domu, cause, trust_quorum, &[])
 }
 
-/// Like `start`, for a caller to which these hosts have just answered.
+/// Like `start`, for a caller to which these hosts have just answered. If DRBD misses one of them,
+/// an operator's start asks that host about the domU before it gives up: the answer tells why.
 pub(crate) fn start_with_answered_hosts(
     context: Context<'_>,
     domu: &DomuName,
@@ -89,6 +90,7 @@ pub(crate) fn start_with_answered_hosts(
     if let Some(why) = save_error {
         return Err(failed(why));
     }
+    // A start by Pacemaker records no takeover: it has its own rules for absent hosts.
     if is_started && !cause.is_for_cluster() {
         record_start(context, &host_state, planned, &inquiry.last_snapshots);
     }
@@ -155,23 +157,26 @@ fn claim_after_possible_reboot<'a>(
 ) -> Result<Result<Claim<'a>, StartOutcome>, Failure> {
     let (system, planned) = (context.system, wanted.planned);
     let file = planned.boot_file_name().unwrap_or(&planned.path);
-    match decide_and_claim(system, host_state, wanted, boot_state, inquiry) {
-        // `decide_and_claim` puts the config into `maybe_rebooting` if that is why it must wait.
-        Err(StartOutcome::Decided(Decision::Wait(why)))
-            if boot_state.maybe_rebooting.remove(file) =>
-        {
-            let text = msg!("Waiting a minute ({}) ...", why);
-            context.console.print_message(To::Warning, &text);
-            if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
-                let why = msg!("cancelled");
-                return Err(not_started(&planned.domu, Exit::Failed, why));
-            }
-            Ok(Claim::begin(
-                system, host_state, wanted, boot_state, inquiry,
-            ))
-        }
-        claim => Ok(claim),
+    let why = match decide_and_claim(system, host_state, wanted, boot_state, inquiry) {
+        Err(StartOutcome::Decided(Decision::Wait(why))) => why,
+        claim => return Ok(claim),
+    };
+    // `decide_and_claim` puts the config into `maybe_rebooting` if that is why it must wait. Any
+    // other reason to wait ends this start.
+    let may_be_rebooting = boot_state.maybe_rebooting.remove(file);
+    if !may_be_rebooting {
+        return Ok(Err(StartOutcome::Decided(Decision::Wait(why))));
     }
+    let text = msg!("Waiting a minute ({}) ...", why);
+    context.console.print_message(To::Warning, &text);
+    if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
+        let why = msg!("cancelled");
+        return Err(not_started(&planned.domu, Exit::Failed, why));
+    }
+    // This asks the gate again under the domU's lock, without another delay.
+    Ok(Claim::begin(
+        system, host_state, wanted, boot_state, inquiry,
+    ))
 }
 
 /// Records that the domU runs here. `host_state` and `others` are from before the start.
@@ -192,9 +197,11 @@ fn record_start(
     placement::record(context, &Domu::from_snapshots(&here, others), event);
 }
 
-/// The absent hosts from which this start takes the domU over. Hosts that were declared dead are
-/// left out: the failover that declared them has taken over their domUs already. Any other domU was
-/// this host's own then, and a restart does not change that.
+/// The absent hosts from which this start takes the domU over, if one of them may be its home.
+///
+/// Hosts that were declared dead for the disk are left out. If the domU was theirs, the failover
+/// that declared them has recorded its takeover already. If it was not, a restart must not make it
+/// look taken over.
 fn absent_hosts_not_declared_dead(
     system: &dyn System,
     host_state: &HostState,

@@ -106,7 +106,8 @@ pub(crate) fn may_connect(
     }
     if intent == ConnectIntent::GiveUpChanges {
         // Only the other end has to be protected, and only from the policies: without its peers,
-        // this end has no quorum that could win.
+        // this end has no quorum that could win. It will be Secondary by then, because only a
+        // Secondary can discard its data.
         check_policies(other_end, &this_end.clone().demoted())?;
     } else {
         check_policies(this_end, other_end)?;
@@ -149,10 +150,13 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
 
 /// Refuses if DRBD could overwrite the changes of `loser` because it has no quorum.
 fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal> {
-    // If the other end has a quorum, an end that was not inspected must be assumed to have none.
     let is_outvoted = match loser.quorum {
         Some(QuorumState::Held) => false,
+        // Only a winner that is known to have lost its quorum is harmless. One that is down, or was
+        // not inspected, may have a quorum at the handshake.
         Some(QuorumState::Lost | QuorumState::Down) => winner.quorum != Some(QuorumState::Lost),
+        // If the winner has a quorum, the resource needs one. So the loser was not inspected, and
+        // must be assumed to have none.
         None => winner.quorum == Some(QuorumState::Held),
     };
     // DRBD does not overwrite a Primary.
@@ -189,7 +193,8 @@ pub(crate) fn may_adjust(
 }
 
 /// Guards advice to run `drbdadm adjust` or `up`, which also connect. If [`may_adjust`] refuses,
-/// safer advice is returned in its place.
+/// safer advice is returned in its place. Without a `config` there is nothing to judge by, and the
+/// advice stays.
 pub(crate) fn guard_adjust_advice(
     advice: Advice,
     config: Option<&ResourceConfig>,
@@ -197,7 +202,7 @@ pub(crate) fn guard_adjust_advice(
 ) -> Advice {
     match config.map(|config| may_adjust(config, replica)) {
         Some(Err(refusal)) => refusal.advice_instead_of(advice),
-        _ => advice,
+        Some(Ok(())) | None => advice,
     }
 }
 

@@ -23,11 +23,14 @@ pub(crate) fn is_recent_probe(ended: SystemTime, now: SystemTime) -> bool {
 pub(crate) struct LastProbe {
     pub host: HostName,
     /// When a probe last found that neither this host nor a witness gets an answer from it.
+    /// `None`: no process has shared a result yet.
     #[serde(rename = "ended")]
     pub last_silent_at: Option<SystemTime>,
     /// The host has shown a sign of life. No later probe takes that back.
     pub has_responded: bool,
-    /// The resources that were Primary here before the `failover ALL`.
+    /// The resources that were Primary here before the `failover ALL`. If another Primary becomes
+    /// StandAlone towards the host, `failover/silence.rs` takes that for a sign of life. These
+    /// prove nothing, because a migration or the operator may have disconnected them.
     #[serde(rename = "own_resources")]
     pub already_primary_resources: Vec<ResourceName>,
 }

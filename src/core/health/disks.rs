@@ -34,8 +34,8 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Findi
         split_brain_policies(inventory, health, findings);
         linstor(inventory, health, findings);
         shared_with_unnamed_hosts(inventory, health, findings);
-        // A host without findings gets an "ok", unless options differ during a migration. That is
-        // reported with the domU.
+        // A host without findings gets an "ok", but not while any options differ from drbd.conf.
+        // `options_in_force` has no finding for those that a migration may have changed.
         let changed = |resource: &ResourceSnapshot| {
             resource.replica.is_up() && resource.has_changed_options()
         };
@@ -117,6 +117,18 @@ fn names_where(
     (!names.is_empty()).then_some(names)
 }
 
+/// Whether the resource is up, and no migration or other command accounts for changed options.
+fn is_up_and_idle(inventory: &Inventory, health: &Health, resource: &ResourceSnapshot) -> bool {
+    let name = &resource.replica.resource;
+    let mut snapshots = health.snapshots.iter();
+    let its_domu = snapshots.find(|snapshot| snapshot.replica(name).is_some());
+    let is_in_use_by_command = its_domu.is_some_and(|snapshot| snapshot.lock_holder().is_some());
+    // What the state file mentions is reported with the domU.
+    let mut entries = inventory.state_entries.iter();
+    let is_in_state_file = entries.any(|entry| entry.resources_to_restore.contains(name));
+    resource.replica.is_up() && !is_in_use_by_command && !is_in_state_file
+}
+
 /// Reports the options that differ from drbd.conf although no migration is running, those that
 /// cannot be read, and the resources that are down.
 fn options_in_force(
@@ -126,24 +138,7 @@ fn options_in_force(
     findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let is_in_use_by_command = |resource: &ResourceSnapshot| {
-        let mut snapshots = health.snapshots.iter();
-        let snapshot =
-            snapshots.find(|snapshot| snapshot.replica(&resource.replica.resource).is_some());
-        snapshot.is_some_and(|snapshot| snapshot.lock_holder().is_some())
-    };
-    // What the state file mentions is reported with the domU.
-    let is_in_state_file = |resource: &ResourceSnapshot| {
-        let mut entries = inventory.state_entries.iter();
-        entries.any(|entry| {
-            entry
-                .resources_to_restore
-                .contains(&resource.replica.resource)
-        })
-    };
-    let is_idle = |resource: &&ResourceSnapshot| {
-        resource.replica.is_up() && !is_in_use_by_command(resource) && !is_in_state_file(resource)
-    };
+    let is_idle = |resource: &&ResourceSnapshot| is_up_and_idle(inventory, health, resource);
     let is_left_dual_primary =
         |resource: &&ResourceSnapshot| is_idle(resource) && resource.is_temporarily_dual_primary();
     let differs_otherwise = |resource: &&ResourceSnapshot| {
@@ -201,6 +196,8 @@ fn advice_for_down_resources(
     let host = &inventory.host;
     let up = facts.fix_on(host, format!("drbdadm up {names}"));
     let mut advice = vec![if_safe_to_connect(health, up.clone())];
+    // The guard returns `up` unchanged if it is safe. Only then is the advice for replaced disks
+    // added, because that runs `drbdadm up` too.
     let is_safe_to_bring_up = advice.contains(&up);
     if is_safe_to_bring_up {
         let replicas = health.resources.iter().map(|resource| &resource.replica);
@@ -245,7 +242,8 @@ fn in_drbd_conf(health: &Health, what: Message) -> Advice {
 fn options_in_drbd_conf(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     let host = &inventory.host;
     // Leave out the shared resources, which need their two Primaries. One can be in this list if a
-    // config names its whole device.
+    // config names its whole device. A config with a missing disk is no proof: it also lists the
+    // resources on which that disk might only appear.
     let mut own = health.resources.clone();
     for config in inventory
         .configs
@@ -360,6 +358,7 @@ fn shared_with_our_handler(inventory: &Inventory, health: &Health, findings: &mu
 /// Warns of `resource-and-stonith` without a handler. A Primary that loses its peer would wait in
 /// vain for the handler to succeed.
 fn stonith_without_handler(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
+    // Only connected resources are named, for which the advice cannot reconnect a split brain.
     let would_freeze = |resource: &&ResourceSnapshot| {
         resource.configured.options.fencing == Fencing::Stonith
             && resource.replica.is_connected()
@@ -421,6 +420,7 @@ fn fencing_without_helper(inventory: &Inventory, health: &Health, findings: &mut
 fn linstor(inventory: &Inventory, health: &Health, findings: &mut Vec<Finding>) {
     let shared = shared_replicas(health);
     let used = health.resources.iter().chain(shared);
+    // The resources that lie below a disk through other layers, such as LVM, count too.
     let disks = health.snapshots.iter().flat_map(|snapshot| &snapshot.disks);
     let stacks = disks.filter_map(|disk| disk.stack.as_ref());
     let below = stacks.flat_map(|stack| &stack.resources);
@@ -465,7 +465,7 @@ fn has_fencing(file: &ResourceConfig) -> bool {
 }
 
 /// Whether nothing keeps a host that is cut off from promoting its replica: neither fencing nor a
-/// quorum.
+/// quorum among three or more hosts. A peer without a disk needs no fencing.
 fn can_split(file: &ResourceConfig) -> bool {
     if file.quorum && file.peers.len() > 1 {
         return false;

@@ -25,8 +25,9 @@ use std::collections::HashSet;
 const XENSTORE: &str = "Xenstore";
 
 impl HostState {
-    /// Fills in what a start on a shared resource asks for. The users of disks are only gathered if
-    /// a resource is Primary here, and is or may be Primary on another host too.
+    /// Fills in what a start on a shared resource asks for: the replicas whose data differs from a
+    /// peer's, and the users of disks. The users are only gathered if drbd.conf allows two
+    /// Primaries anywhere, and a resource is Primary here and is or may be so on another host too.
     pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         snapshot.differing_replicas = self.differing_replicas();
         let may_have_two_primaries = |replica: &Replica| {
@@ -49,6 +50,7 @@ impl HostState {
             .domains
             .iter()
             .filter(|domain| domain.is_guest(&self.domains));
+        // The extra domains of a migration, such as `web--incoming`, have no `writing_domu`.
         guests.any(|domain| {
             writing_domu(domain).is_some()
                 && domain.name != XENSTORE
@@ -63,6 +65,7 @@ impl HostState {
         system: &dyn System,
         snapshot: &DomuSnapshot,
     ) -> Vec<DiskUser> {
+        // A start here would use the disks of this host's config, so those count if they are known.
         let disks = snapshot
             .config_requirements()
             .map_or(snapshot.disks.iter().as_slice(), |boot| &boot.disks);
@@ -91,6 +94,9 @@ impl HostState {
         let running: HashSet<DomuName> = users.iter().map(|user| user.domu.clone()).collect();
         for config in self.all_configs(system) {
             let domu = &config.domu;
+            // A stacked disk on a resource with two Primaries, whether both hosts can use it or
+            // only one at a time. For a domU with resources of its own, the start itself waits out
+            // a reboot (`could_miss_reboot` in `start/single.rs`).
             let is_stacked = !config.shared_resources.is_empty() || config.one_host_disk.is_some();
             if is_stacked
                 && !running.contains(domu)
@@ -106,6 +112,7 @@ impl HostState {
     fn running_users(&self, system: &dyn System) -> Vec<DiskUser> {
         let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
+            // A stub domain only runs the device model of its guest, and is no domU of its own.
             let is_stub = is_stub_domain(&domain.name, &self.domains);
             if !is_stub && let Some(domu) = writing_domu(domain) {
                 users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
@@ -118,6 +125,8 @@ impl HostState {
     fn imminent_disk_use(&self, system: &dyn System, domu: &DomuName) -> Option<DiskUse> {
         let mut names = self.domains.iter().map(|domain| domu_of(&domain.name));
         let is_held = |lock: String| system.lock_holder(&lock).is_some();
+        // The domU is between two domains if it has one that shows no disks, or if the `xl` that
+        // monitors it is still there, and so may create the next one.
         if names.any(|name| name.as_ref() == Some(domu))
             || xen::is_restarting(system, domu.as_str())
             || xen::has_waiting_monitor(system, domu.as_str())

@@ -28,6 +28,7 @@ pub(crate) fn disconnected_third_problem(
         let resource = end.replica(name)?;
         let thirds = resource.standalone_thirds(&other.host);
         let problem = disconnected_from(resource, &end.host, thirds.into_iter())?;
+        // A shared resource needs other advice: a discard would lose the data of all its domUs.
         Some(as_shared_split(name, &[here, there]).unwrap_or(problem))
     })
 }
@@ -71,6 +72,7 @@ fn disconnected_from<'a>(
         .iter()
         .map(|third| advice_on(third, adjust.clone()))
         .collect();
+    // `host` may have kept such options too. Then `adjust` restores them, and also connects.
     if resource.has_changed_options() {
         commands.push(adjust.on(host));
     } else {
@@ -89,6 +91,8 @@ fn disconnected_from<'a>(
         from_any_host.and(from_here).err()
     });
     commands = guard_connect_advice(commands, refusal.as_ref());
+    // The further advice can end in a discard. It is left out if an `after-sb` policy could
+    // overrule that, and overwrite the side that was to be kept.
     if may_connect(&any_host, &any_host, ConnectIntent::GiveUpChanges).is_ok() {
         commands.extend(if_standalone_again(
             resource, host, &peers, &names, &any_host,
@@ -119,19 +123,22 @@ fn if_standalone_again(
 ) -> Vec<Advice> {
     let name = &resource.replica.resource;
     let is_alone = !resource.links().iter().any(DrbdLink::is_connected);
-    let is_primary = resource.replica.role != Role::Secondary;
+    let is_secondary = resource.replica.role == Role::Secondary;
     let mut commands = Vec::new();
-    if !is_alone || is_primary {
+    // The operator is sent to `recover` on the third host, unless this replica is itself the one
+    // that was left out. The others send the operator here, so the advice would go in a circle.
+    let is_left_out = is_alone && is_secondary;
+    if !is_left_out {
         let recover = Advice::If(
             msg!("it is StandAlone again"),
             OwnCommand::RecoverAll.to_string(),
         );
         commands.extend(names.iter().map(|third| advice_on(third, recover.clone())));
     }
-    // A Secondary is advised to connect anew, because DRBD compares two disks only when they
-    // connect. Its data may differ from that of a connected host which has resynced from both sides
-    // of a split brain.
-    if !is_primary && resource.replica.peer_is_primary() {
+    // This Secondary may differ from the Primary although they are connected, if that host has
+    // resynced from both sides of a split brain. DRBD compares two disks only when they connect, so
+    // the advice is to connect anew, provided that this is safe between any two hosts.
+    if is_secondary && resource.replica.peer_is_primary() {
         let all = connect::commands(name, Some(&resource.configured), &resource.links());
         let again = format!("drbdadm disconnect {name}; {all}");
         let again = Advice::If(msg!("that does not help"), again);
@@ -156,7 +163,7 @@ fn choice_of_discards(
     names: &[String],
 ) -> Vec<Advice> {
     let name = &resource.replica.resource;
-    let is_primary = resource.replica.role != Role::Secondary;
+    let is_secondary = resource.replica.role == Role::Secondary;
     let discard_on = |host: &str, keeper: &str| {
         let can_go = msg!("the changes of {} can be discarded", host);
         advice_on(
@@ -170,7 +177,7 @@ fn choice_of_discards(
     let mut commands = vec![Advice::Do(decide), warning_about_other_domus(name)];
     let mut with_disks = resource.links();
     with_disks.retain(|link| !link.is_diskless);
-    if !is_primary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
+    if is_secondary && let Some(keeper) = with_disks.iter().find(|link| link.is_standalone()) {
         commands.push(discard_on(host.as_str(), &keeper.display_name()));
         commands.extend(names.iter().map(|other| connect_on(other, host.as_str())));
         // This host cannot see whether one of the others is Primary.
