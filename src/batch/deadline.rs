@@ -41,6 +41,8 @@ impl BatchRun<'_> {
     /// What the planner must know of this run. It needs the speeds only if there is a time limit.
     pub(super) fn plan_rules(&self) -> PlanRules {
         let now = self.context.system.clock();
+        // The context has the moment at which `--deadline` is over. A rehearsal that takes the
+        // service's limit has no such moment, and plans with the whole limit.
         let until_deadline = self.context.deadline.map(|until| until.saturating_sub(now));
         let time_left = until_deadline.or_else(|| self.deadline());
         PlanRules {
@@ -64,6 +66,7 @@ impl BatchRun<'_> {
         };
         let selection = self.request.selection();
         // The advice is to raise the service's limit, so it is left out for a limit that was typed.
+        // The service runs with `--as-service`, and its rehearsal without `--deadline`.
         let is_limit_of_service = selection.as_service || selection.deadline.is_none();
         let advice = is_limit_of_service.then(|| overrun.longer_deadline_advice());
         let text = msg!("Warning: {}", overrun.describe());

@@ -85,6 +85,7 @@ impl BatchRun<'_> {
         let mut planner = Planner::new(self.plan_rules());
         for domu in &leaving {
             let choices = self.check_targets_of(domu, &peers, &details, args, &mut planner);
+            // An evacuation retries these migrations until its deadline.
             if args.shutdown {
                 let delays = delays(&domu.source, &choices, &peers, &dead);
                 candidates.delays.extend(delays);
@@ -151,6 +152,8 @@ impl BatchRun<'_> {
             let mut migration =
                 send::planned_migration(self.context, &source, None, host, &args.how)
                     .with_options(&domu.options);
+            // This rules out a target that has just been emptied itself, and may reboot. At a
+            // shutdown such a target is still better than none.
             migration.empties_source |= args.which.is_all() && !args.shutdown;
             let mut choice = planner.check_target(&source, &there, &migration);
             choice
@@ -195,6 +198,7 @@ fn nothing_to_do(source: &DomuSnapshot, is_all: bool) -> Option<String> {
         Some(entry) if entry.state == MigrationState::Away => {
             Some(format!("is already on {}", entry.host))
         }
+        // Its migration has not ended, so even `ALL` must not count it as done.
         Some(entry) if entry.state.is_in_flight() => None,
         _ => is_all.then(|| "is not running here".to_string()),
     }

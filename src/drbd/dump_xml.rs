@@ -42,6 +42,9 @@ use roxmltree::{Document, Node};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+/// drbdadm takes `on _this_host` for the section of whichever host reads it (`set_me_in_resource`).
+const THIS_HOST: &str = "_this_host";
+
 /// The parts of drbd.conf that concern this host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ParsedDrbdConf {
@@ -86,9 +89,7 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, St
     let hosts = descendants_named(root, "host").filter_map(|host| host.attribute("name"));
     let hosts: BTreeSet<&str> = hosts.collect();
     found.hosts = hosts.into_iter().map(String::from).collect();
-    found.waits_at_boot = !descendants_named(root, "option").any(|option| {
-        option.attribute("name") == Some("wfc-timeout") && option.attribute("value") != Some("0")
-    });
+    found.waits_at_boot = !has_boot_timeout(root);
     for resource in resources {
         if let Err(why) = add_resource(&mut found, resource, common, host) {
             found.unusable_resources.push(UnusableResource {
@@ -100,6 +101,14 @@ pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, St
     }
     found.addresses = unique(found.addresses);
     Ok(found)
+}
+
+/// Whether any place in drbd.conf limits the wait for a peer at boot. A `wfc-timeout` of 0 means no
+/// limit.
+fn has_boot_timeout(root: Node<'_, '_>) -> bool {
+    descendants_named(root, "option").any(|option| {
+        option.attribute("name") == Some("wfc-timeout") && option.attribute("value") != Some("0")
+    })
 }
 
 /// Removes the tags of templates. drbdadm 9 opens `<template file="…">` and never closes it
@@ -218,6 +227,11 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         })
     }
 
+    /// Whether this host's section is `floating`, and so has no name.
+    fn is_floating(&self) -> bool {
+        self.names.is_empty()
+    }
+
     fn fence_peer_handler(&self) -> Option<&str> {
         self.option(&[], "handlers", "fence-peer")
     }
@@ -237,7 +251,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         }
     }
 
-    /// The sections that may have the net options of this host.
+    /// The places that may have the net options of this host.
     fn net_places(&self) -> &[Node<'a, 'i>] {
         match (&self.our_connections[..], &self.connections[..]) {
             // 8.x has the net options in the resource.
@@ -259,7 +273,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         // The weakest fencing of any connection counts. But if this host is `floating`, its
         // connections have no names, and their fencing can only be set for all at once. That must
         // weaken none of them, so then the strongest counts.
-        let fencing = if self.names.is_empty() {
+        let fencing = if self.is_floating() {
             fencings.max_by_key(strength).unwrap_or(Fencing::DontCare)
         } else {
             weakest(fencings)
@@ -345,7 +359,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         let same_section = self
             .names
             .iter()
-            .filter(|name| short_name(name) != short_name(host) && **name != "_this_host");
+            .filter(|name| short_name(name) != short_name(host) && **name != THIS_HOST);
         let same_section = same_section.map(|name| ConfiguredPeer {
             name: Some(name.to_string()),
             hosts: vec![name.to_string()],
@@ -367,7 +381,8 @@ impl<'a, 'i> LocalResource<'a, 'i> {
     ) -> ConfiguredPeer {
         let names = names_of(section);
         // With `floating` sections it is not known which connection leads where.
-        if self.names.is_empty() || names.is_empty() {
+        let is_peer_floating = names.is_empty();
+        if self.is_floating() || is_peer_floating {
             return ConfiguredPeer {
                 has_connection: true,
                 protocol: self.protocol_of(None),
@@ -439,8 +454,7 @@ fn short_name(name: &str) -> String {
 /// to the first dot, else the first one if all are `floating`.
 fn our_section<'a, 'i>(resource: Node<'a, 'i>, host: &str) -> Result<Option<Node<'a, 'i>>, String> {
     let hosts: Vec<Node<'a, 'i>> = children_named(resource, "host").collect();
-    // drbdadm accepts `on _this_host` as well (`set_me_in_resource`).
-    let is_this_host = |name: &&str| [host, "_this_host"].contains(name);
+    let is_this_host = |name: &&str| [host, THIS_HOST].contains(name);
     let mut exact = hosts
         .iter()
         .filter(|h| names_of(**h).iter().any(is_this_host));
@@ -504,7 +518,8 @@ fn volume(place: Node<'_, '_>, is_only: bool) -> Option<ConfiguredVolume> {
     })
 }
 
-/// The lower disk of a volume. drbdadm dumps `disk none` as an empty element.
+/// The lower disk of a volume. drbdadm dumps `disk none` as an empty element, which gives
+/// [`NO_DISK`]. Without any element the disk is not known, and its name is empty.
 fn lower_disk<'a>(place: Node<'a, '_>) -> &'a str {
     let Some(disk) = children_named(place, "disk").next() else {
         return "";

@@ -100,8 +100,8 @@ pub(super) struct QueuedStart<'a> {
     place: QueuePlace<'a>,
     /// Checks that the dead hosts stay silent while this failover waits.
     pub silence_check: SilenceCheck,
-    /// When it stops waiting for the previous failover. Zero until `wait_until_next_in_line`
-    /// sets it.
+    /// When it stops waiting for the previous failover. The waits for both of its locks share this
+    /// one limit. `wait_until_next_in_line` sets it before the first; until then it is zero.
     wait_deadline: Duration,
 }
 
@@ -138,27 +138,33 @@ impl<'a> QueuedStart<'a> {
     }
 }
 
+fn fail_if_stop_requested(system: &dyn System) -> Result<(), Message> {
+    if system.is_stop_requested() {
+        return Err(msg!("cancelled"));
+    }
+    Ok(())
+}
+
 impl CreationTurn for QueuedStart<'_> {
     /// Waits for the previous domU's `xl create` to end, but not beyond the deadline. An error
     /// means that this domU must not be created.
     fn wait(&mut self) -> Result<(), Message> {
         let system = self.place.context.system;
         if let Some(previous) = self.place.earlier_domus.last() {
+            // A signal ends this wait early, and is noticed below.
             self.place.wait_for_release(
                 &uncreated_lock(previous),
                 POLL_INTERVAL,
                 self.wait_deadline,
             );
         }
+        fail_if_stop_requested(system)?;
         // The dead hosts must still be silent. That is checked even if there was no wait, because
         // the promotion may have taken long.
-        if !system.is_stop_requested() {
-            self.silence_check.check_probes(system)?;
-            self.silence_check.check_drbd_now(system)?;
-        }
-        if system.is_stop_requested() {
-            return Err(msg!("cancelled"));
-        }
+        self.silence_check.check_probes(system)?;
+        self.silence_check.check_drbd_now(system)?;
+        // A new probe takes time, in which a signal may have arrived.
+        fail_if_stop_requested(system)?;
         self.place.queued_guard = None;
         Ok(())
     }

@@ -75,15 +75,17 @@ fn create_in_turn<'a>(
     boot_state: &mut BootState,
     turn: &mut dyn CreationTurn,
 ) -> Vec<(&'a PlannedStart, StartOutcome)> {
-    let prepare = |claim: &mut Claim<'a>| {
+    let prepare_and_wait = |claim: &mut Claim<'a>| {
         let creation = claim.prepare()?;
         turn.wait()?;
         Ok(creation)
     };
-    let creations: Vec<Result<Creation<'_>, Message>> = claims.iter_mut().map(prepare).collect();
+    let creations: Vec<Result<Creation<'_>, Message>> =
+        claims.iter_mut().map(prepare_and_wait).collect();
     let calls = creations.iter().flatten().map(|c| c.call.clone());
     let calls: Vec<Call> = calls.collect();
-    // There is one answer for each creation that could be prepared, in the same order.
+    // There is one answer for each creation that could be prepared, in the same order, so none is
+    // missing below.
     let mut answers = system.run_all(&calls, calls.len()).into_iter();
     turn.pass_on();
 
@@ -232,11 +234,13 @@ impl<'a> Claim<'a> {
     /// Chooses the next step by how this one has ended, and keeps its warning or error.
     fn finish_step(&mut self, step: ClaimStep, result: Result<Option<Message>, Message>) {
         self.next_step = step.next(result.is_ok());
+        let has_failed_before = !self.errors.is_empty();
         match result {
             Ok(warning) => self.warning = self.warning.take().or(warning),
-            // The domU runs. `restore_options` has logged the error, and the next round tries
-            // again.
-            Err(_) if step == ClaimStep::RestoreOptions && self.errors.is_empty() => {}
+            // Only the options are left, which does not make the start a failure.
+            // `restore_options` has logged the error, and the next round tries again.
+            Err(_) if step == ClaimStep::RestoreOptions && !has_failed_before => {}
+            // The rollback can meet the error that has caused it. Once is enough in the message.
             Err(why) if self.errors.contains(&why) => {}
             Err(why) => self.errors.push(why),
         }
@@ -348,6 +352,8 @@ impl<'a> Claim<'a> {
                 .zip(now)
                 .ok_or_else(|| msg!("{} is gone", name))?;
             shared::check_unchanged(before, now)?;
+            // This proof rests on the dead hosts not having been connected since their declaration.
+            // For the other resources, `check_promoted` checks the same.
             if *proof == Proof::DeclaredDeadEarlier {
                 dead_hosts::check_still_absent(self.system, drbd, name, self.permit.dead_peers())?;
             }
@@ -355,6 +361,7 @@ impl<'a> Claim<'a> {
         for (name, proof) in self.permit.proofs() {
             let replica = replicas.iter().find(|r| r.resource == *name);
             let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
+            // When a cold move is rolled back, a failed disk counts as UpToDate if a peer's is.
             let used = replica_for_start(replica, self.permit.cause());
             check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())?;
         }

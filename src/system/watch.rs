@@ -22,6 +22,9 @@ use std::time::{Duration, Instant};
 /// are not memory.
 const MIN_PROGRESS_BYTES: u64 = 64 * 1024;
 
+/// At least so much of the end of each output is kept for the result, in bytes.
+const KEPT_OUTPUT_BYTES: usize = MAX_OUTPUT_BYTES / 4;
+
 /// How many of the steps that end a program signal its transport. The later ones signal the program
 /// itself.
 const TRANSPORT_KILL_STEPS: usize = 2;
@@ -66,6 +69,7 @@ pub(crate) fn watch(
         if let Some(status) = watched.program.status()? {
             break status;
         }
+        // SIGINT or SIGTERM causes a tick at once. The caller then decides whether to stop.
         let stopping = real.is_stop_requested();
         if now() >= next_tick || stopping != was_stopping {
             watched.tick();
@@ -107,12 +111,17 @@ impl<'a> CompanionProgram<'a> {
 
     /// Reports what this program has printed. Returns false once it has ended.
     fn follow(&mut self, watched: &mut WatchedProgram<'_>) -> bool {
+        // The status comes before the reading, so that no line just before the end is missed.
         let status = self.program.status();
+        // Its success means that the guest was asked to suspend. If `xl` were killed during the
+        // suspend, nothing would resume the guest.
         if matches!(status, Ok(Some(status)) if status.success()) {
             watched.grace_until = Some(now() + watched.call.grace_after_companion);
         }
         self.program.read();
-        for _ in self.program.out.take_new_lines(false, 0) {
+        let (with_unfinished_line, kept_bytes) = (false, 0);
+        let out = &mut self.program.out;
+        for _ in out.take_new_lines(with_unfinished_line, kept_bytes) {
             self.lines += 1;
             watched.emit(ProgramEvent::CompanionLines(self.lines));
         }
@@ -168,8 +177,7 @@ impl WatchedProgram<'_> {
 
     fn emit_lines(&mut self, has_ended: bool) {
         let ChildProgram { out, err, .. } = &mut self.program;
-        let lines =
-            [out, err].map(|printed| printed.take_new_lines(has_ended, MAX_OUTPUT_BYTES / 4));
+        let lines = [out, err].map(|printed| printed.take_new_lines(has_ended, KEPT_OUTPUT_BYTES));
         for line in lines.iter().flatten().filter(|line| !line.is_empty()) {
             self.last_progress_at = now();
             if let Some(after) = self.call.silence_limit_after
@@ -246,6 +254,7 @@ impl WatchedProgram<'_> {
     fn deadline(&self) -> Option<Instant> {
         let call = self.call;
         let (progress_at, sent) = (self.last_progress_at, self.sent_at_last_progress);
+        // Until the target has begun to read, the limit for waiting in its queue applies instead.
         let silence_limit = limit_of_silence(self.silence_limit, call.queue_limit, sent);
         let total_deadline = call.limit.and_then(|limit| self.started.checked_add(limit));
         let silence_deadline = silence_limit.and_then(|limit| progress_at.checked_add(limit));

@@ -19,7 +19,7 @@ use crate::core::status_file::{MigrationState, Moment, StateEntry};
 pub(crate) enum PlacementEvent<'a> {
     /// An operator stops the domU. It still runs.
     Stopped(&'a OperatorCommand),
-    /// A domU that was stopped has ended.
+    /// The domain of a domU that is off has ended.
     Ended,
     /// An operator is about to start the domU here.
     Starting,
@@ -30,7 +30,7 @@ pub(crate) enum PlacementEvent<'a> {
     /// The hosts were asked, and some may have missed a `stop` or `start`.
     MarksCompared,
     /// The domU has come to run on a host that has answered. `lost_hosts`: the hosts that cannot
-    /// run it.
+    /// run it. If its home is among them, a takeover begins.
     RunsOn {
         host: &'a HostName,
         lost_hosts: &'a [HostName],
@@ -127,7 +127,7 @@ fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite>
     writes
 }
 
-/// The writes when a stopped domU has ended. A domU that was away is at home from now on. Another
+/// The writes when a domU that is off has ended. If it was away, it is at home from now on. Another
 /// host ends the visit when it gets the mark again, and sees that the domU runs nowhere.
 fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
     let DesiredState::Stopped(mark) = &domu.placement.desired_state else {
@@ -150,28 +150,23 @@ fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
 /// files. The start would otherwise leave it to its last host.
 fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
-    let is_down = domu.location == Location::Stopped && here.seems_stopped_everywhere();
-    // After a takeover, this host stands in for the home if it has forwarded the domU.
-    let mut other_entries = domu
-        .on_other_answering_hosts()
-        .iter()
-        .filter_map(|on_host| on_host.state_entry);
-    let was_forwarded = domu.is_taken_over()
-        && here.has_state(MigrationState::Passed)
-        && other_entries.all(|entry| entry.is_visiting_from(here.host));
-    let may_end_visit = here.is_home() || was_forwarded;
-    let has_ended = is_down || domu.has_ended_on_last_host();
-    let is_worked_on = domu.is_busy() || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight);
-    if !may_end_visit || !has_ended || is_worked_on {
+    // Only the home may end the visit, or a host that stands in for it.
+    if !here.is_home() && !has_passed_on_after_takeover(domu) {
+        return Vec::new();
+    }
+    if !is_visit_over(domu) {
+        return Vec::new();
+    }
+    // The entries are still needed by the process that works on the domU, or to settle a migration.
+    if domu.is_busy() || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight) {
         return Vec::new();
     }
     let mut writes = Vec::new();
-    for on_host in domu
-        .on_other_answering_hosts()
-        .iter()
-        .filter(|on_host| !on_host.is_home())
-    {
-        if let Some(entry) = on_host.state_entry {
+    for on_host in domu.on_other_answering_hosts() {
+        // Another home keeps its entry: without it, the domU would count as at home there, too.
+        if !on_host.is_home()
+            && let Some(entry) = on_host.state_entry
+        {
             writes.push(optional_write(
                 domu,
                 on_host,
@@ -179,6 +174,7 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
             ));
         }
     }
+    // An entry here that says `away` or `passed` would prevent the start, so it must go.
     if let Some(entry) = here.state_entry
         && here.sent_to().is_some()
     {
@@ -189,6 +185,26 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
         ));
     }
     writes
+}
+
+/// Whether the domU was taken over, this host has passed it on, and all other entries are those of
+/// a visit from here. This host then stands in for the home.
+fn has_passed_on_after_takeover(domu: &Domu<'_>) -> bool {
+    let here = domu.here();
+    let mut other_entries = domu
+        .on_other_answering_hosts()
+        .iter()
+        .filter_map(|on_host| on_host.state_entry);
+    domu.is_taken_over()
+        && here.has_state(MigrationState::Passed)
+        && other_entries.all(|entry| entry.is_visiting_from(here.host))
+}
+
+/// Whether the domU runs nowhere, or at least no longer on the host that it was visiting. The
+/// latter can be known while a third host is absent. The gate still decides on the start.
+fn is_visit_over(domu: &Domu<'_>) -> bool {
+    let runs_nowhere = domu.location == Location::Stopped && domu.here().seems_stopped_everywhere();
+    runs_nowhere || domu.has_ended_on_last_host()
 }
 
 /// The writes after a start by name. A new mark is written unless it is certain that no host knows
@@ -204,6 +220,7 @@ fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWri
     if !is_certain {
         return mark_everywhere(domu, &new_start_mark(domu, command));
     }
+    // The newest mark, if there is one, is that of a `start`. Hosts that have missed it get it now.
     match domu.stop_mark() {
         Some(mark) => mark_everywhere(domu, mark),
         None => Vec::new(),
@@ -227,7 +244,8 @@ fn writes_for_received_mark(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> 
 }
 
 /// The writes that bring the newest mark to the hosts that have missed it. Only a host that has
-/// this mark itself passes it on.
+/// this mark itself passes it on. That waits while a process works on the domU: a `start`, for one,
+/// replaces the mark only at its end.
 fn writes_for_missed_mark(domu: &Domu<'_>) -> Vec<HostWrite> {
     let mut writes = Vec::new();
     if let Some(mark) = domu.stop_mark()
@@ -331,7 +349,7 @@ fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     writes
 }
 
-/// The write that ends the visit of a stopped domU, if it runs nowhere.
+/// The write that ends the visit of a domU that is off, if it runs nowhere.
 fn end_of_visit_here(domu: &Domu<'_>) -> Option<HostWrite> {
     let here = domu.here();
     let entry = here.entry_of_ended_visit()?;

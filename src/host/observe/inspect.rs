@@ -132,8 +132,8 @@ pub(crate) struct HostState {
     pub table: Table,
     pub status_file: StateFile,
     pub config_reader: ConfigReader,
-    // The cells are filled when a value is needed for the first time. Those in an `Rc` are shared
-    // with the clones of this state.
+    // The cells are filled when a value is needed for the first time. A clone of this state shares
+    // those in an `Rc`, so that neither has to read what the other has read. It copies the others.
     /// The fully qualified name of this host.
     pub(super) fqdn: Rc<OnceCell<String>>,
     pub(super) all_configs: Rc<OnceCell<Vec<ConfigSummary>>>,
@@ -180,6 +180,7 @@ pub(crate) struct HostStateCache {
     pub toolstack: Toolstack,
     /// drbd.conf as it was read before. `None`: the next inspection reads it.
     pub drbd: Option<DrbdState>,
+    /// The output of `xl info`. It is not read again, so its free memory is that of the first time.
     info: Rc<OnceCell<xen::XenInfo>>,
     config_reader: ConfigReader,
 }
@@ -381,7 +382,8 @@ impl HostState {
                 Some(DrbdVersion::V84 | DrbdVersion::V9) => {
                     drbd::parse_show_all(system.run(&drbd::argv::show_all()))
                 }
-                _ => drbd::ShowOutput::default(),
+                // 8.3 cannot show all resources in one call.
+                Some(DrbdVersion::V83) | None => drbd::ShowOutput::default(),
             });
         HostState {
             is_for_many_domus: true,
