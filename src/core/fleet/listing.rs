@@ -40,7 +40,7 @@ impl Fleet {
                 let migrates = domains
                     .iter()
                     .any(|domain| domain.name_kind != DomainNameKind::Plain);
-                // A domU without DRBD is listed only if it has a domain of a migration.
+                // For a domU without DRBD, only a domain of a migration is a reason to list it.
                 if migrates || !has_only_local_disks(domu, &indexes) {
                     others.insert(domu);
                 }
@@ -91,9 +91,11 @@ impl Fleet {
             .iter()
             .flat_map(|on_host| on_host.disks.clone())
             .collect();
-        // Other domUs may use a disk only if it is exclusive on no host that knows it.
-        let mut shareable: Vec<&ResourceName> = known_disks.iter().map(DiskOnHost::name).collect();
-        shareable.retain(|name| {
+        // The hosts' configs may disagree about whether the domU only reads a disk. It counts as
+        // read-only, on all hosts, only if none of them has it as exclusive.
+        let mut nowhere_exclusive: Vec<&ResourceName> =
+            known_disks.iter().map(DiskOnHost::name).collect();
+        nowhere_exclusive.retain(|name| {
             known_disks
                 .iter()
                 .all(|other| other.name() != *name || !other.is_exclusive())
@@ -107,7 +109,7 @@ impl Fleet {
                     disk.sharing = DiskSharing::SharedResource;
                 }
             }
-            on_host.mark_read_only(&shareable);
+            on_host.mark_read_only(&nowhere_exclusive);
             on_host.mark_disconnected_for_move();
             for disk in &mut on_host.disks {
                 index.add_inventory_facts(disk);
@@ -188,9 +190,11 @@ impl<'a> InventoryIndex<'a> {
                 .iter()
                 .map(|domu| (domu, Activity::Working)),
         );
+        // These are among the busy domUs, and get the more exact activity.
         for domu in &inventory.receiving {
             activities.insert(domu, Activity::Receiving);
         }
+        // A host sends snapshots for `status` and for `check`. If a domU has both, the latter wins.
         let snapshots_for_check = inventory.health.iter().flat_map(|health| &health.snapshots);
         let snapshots = inventory.snapshots.iter().chain(snapshots_for_check);
         let mut users = HashMap::new();

@@ -80,31 +80,18 @@ impl Fleet {
     }
 
     /// The domUs that belong to `home` according to the files of other hosts, and that no table
-    /// has. Without `home_list`, an entry may have been removed on purpose. Then a domU counts only
-    /// if another host both hosts it and has received a list with its entry.
+    /// has.
     fn domus_with_lost_entry<'a>(
         &'a self,
         home: &'a Inventory,
         home_list: Option<&DomuList>,
     ) -> BTreeSet<&'a DomuName> {
-        let mut lost = BTreeSet::new();
-        for other in self.inventories() {
-            let hosted = other.domus_hosted_for(&home.host);
-            let received_list = other.received_lists.get(&home.host).into_iter();
-            for (domu, list_item) in received_list.flat_map(DomuList::current_records) {
-                let is_hosted = hosted.contains(&domu) || other.taken_over.contains_key(domu);
-                if list_item.entry.is_some() && (is_hosted || home_list.is_some()) {
-                    lost.insert(domu);
-                }
-            }
-            if home_list.is_some() {
-                lost.extend(hosted);
-            }
-        }
-        if let Some(home_list) = home_list {
-            lost.extend(home.hosted_elsewhere_by_lists());
-            lost.retain(|domu| !home_list.domus.contains_key(*domu));
-        }
+        let mut lost = match home_list {
+            Some(home_list) => self.domus_missing_from_list(home, home_list),
+            // Without the list, an entry may have been removed on purpose. So it takes more
+            // evidence that the domU is still wanted.
+            None => self.domus_listed_and_hosted(&home.host),
+        };
         // Nothing is lost if `home` still has the domU in a file, or another host is its home now.
         lost.retain(|domu| {
             home.state_entry(domu).is_none()
@@ -113,9 +100,50 @@ impl Fleet {
         });
         lost
     }
+
+    /// The domUs that other hosts attribute to `home`, and of which `home_list` has no record, not
+    /// even that they were removed.
+    fn domus_missing_from_list<'a>(
+        &'a self,
+        home: &'a Inventory,
+        home_list: &DomuList,
+    ) -> BTreeSet<&'a DomuName> {
+        let mut domus = BTreeSet::new();
+        for other in self.inventories() {
+            domus.extend(other.domus_with_entry_in_list_of(&home.host));
+            domus.extend(other.domus_hosted_for(&home.host));
+        }
+        domus.extend(home.hosted_elsewhere_by_lists());
+        domus.retain(|domu| !home_list.domus.contains_key(*domu));
+        domus
+    }
+
+    /// The domUs that another host hosts, and whose table entry is in that host's list from `home`.
+    fn domus_listed_and_hosted(&self, home: &HostName) -> BTreeSet<&DomuName> {
+        let mut domus = BTreeSet::new();
+        for other in self.inventories() {
+            let hosted = other.domus_hosted_for(home);
+            for domu in other.domus_with_entry_in_list_of(home) {
+                // Any takeover counts, because one need not name the home.
+                if hosted.contains(&domu) || other.taken_over.contains_key(domu) {
+                    domus.insert(domu);
+                }
+            }
+        }
+        domus
+    }
 }
 
 impl Inventory {
+    /// The domUs that `home` had in its table, by the last list that it has sent to this host.
+    fn domus_with_entry_in_list_of(&self, home: &HostName) -> Vec<&DomuName> {
+        let list = self.received_lists.get(home).into_iter();
+        list.flat_map(DomuList::current_records)
+            .filter(|(_, listed)| listed.entry.is_some())
+            .map(|(domu, _)| domu)
+            .collect()
+    }
+
     /// The domUs that visit this host from `home`, or that it has taken over from there.
     pub(crate) fn domus_hosted_for(&self, home: &HostName) -> Vec<&DomuName> {
         let mut domus = Vec::new();

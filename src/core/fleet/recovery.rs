@@ -103,7 +103,8 @@ impl Domu<'_> {
     }
 
     /// The host on the other side of a split brain, if both sides are still connected to a third
-    /// host. A replica that is disconnected from all others counts as a stray one, not as a side.
+    /// host. That happens to two standbys, while the home is connected to both. A replica that is
+    /// disconnected from all others counts as a stray one, not as a side.
     fn other_side_of_split(&self) -> Option<&HostName> {
         let here = self.here();
         let has_connected_peer =
@@ -120,18 +121,17 @@ impl Domu<'_> {
     /// host that it names.
     pub(crate) fn state_entry_correction(&self) -> Option<EntryCorrection> {
         let here = self.here();
+        // An unfinished migration has to be settled with the host that its entry names.
         let entry = here.state_entry.filter(|entry| !entry.is_unfinished())?;
-        let host = self.location.host()?;
-        let domain_count: usize = self.hosts.iter().map(|on_host| on_host.domains.len()).sum();
-        let is_location_certain = match self.location {
-            Location::On(_, domain) => domain.state.is_executing() && domain_count == 1,
-            _ => self.is_shown_by_drbd(),
-        };
+        // Only an entry that says where the domU went is corrected. If the domU is back at home, or
+        // in a migration, another host name would not make the entry right.
         let was_sent_away = here.sent_to().is_some();
-        if !was_sent_away || !is_location_certain || self.is_in_migration() || self.is_at_home() {
+        if !was_sent_away || self.is_in_migration() || self.is_at_home() {
             return None;
         }
-        if !self.is_entry_outdated(here, entry) {
+        let host = self.location.host()?;
+        // The entry is not outdated if the host that it names has the domU, or has forwarded it.
+        if !self.is_location_certain() || !self.is_entry_outdated(here, entry) {
             return None;
         }
         let former_hosts = self
@@ -148,5 +148,14 @@ impl Domu<'_> {
             },
             former_hosts: former_hosts.collect(),
         })
+    }
+
+    /// Whether the domU executes in its only domain, or DRBD shows the host that uses its disks.
+    fn is_location_certain(&self) -> bool {
+        let domain_count: usize = self.hosts.iter().map(|on_host| on_host.domains.len()).sum();
+        match self.location {
+            Location::On(_, domain) => domain.state.is_executing() && domain_count == 1,
+            _ => self.is_shown_by_drbd(),
+        }
     }
 }

@@ -52,6 +52,7 @@ impl Rehearsal {
     ) -> Rehearsal {
         let mut guests = GuestsByHost::new();
         for domu in domus {
+            // While a domU is moved or started, what the hosts show of it is about to change.
             if let Location::On(host, _) = domu.location
                 && !domu.is_busy()
                 && !domu.is_in_migration()
@@ -275,7 +276,8 @@ impl<'a> RehearsedHosts<'a> {
         let has_primary =
             |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
         let has_no_drbd_disk = domu.disks().next().is_none();
-        // What the config says does not count while the domU uses a resource of its own.
+        // The config may differ from the running domU. A domU that uses a resource of its own is
+        // rehearsed, whatever its config says.
         let stays_by_config = needs.is_some_and(|needs| needs.stays_on_its_host);
         has_no_drbd_disk || (stays_by_config && !domu.on(host).is_some_and(has_primary))
     }
@@ -435,6 +437,8 @@ impl RehearsedGuest<'_, '_> {
             }
             return Ok(Some(host.clone()));
         }
+        // The plan does not start the domU here, and its lists say why. A skip is an obstacle only
+        // on the host that would have started the domU. A fault of the config is reported first.
         for (skipped, reason) in plan.skipped {
             let is_for_this_host = skipped.start_on.as_ref().is_none_or(|other| other == host);
             if is_for_this_host && here.has_config {
@@ -445,6 +449,7 @@ impl RehearsedGuest<'_, '_> {
         if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
             return Err(FailoverObstacle::MarkedAsStopped);
         }
+        // Its home survives and does not wait to start it, so it looks as if stopped on purpose.
         if plan
             .stopped_at_home
             .iter()
@@ -452,6 +457,7 @@ impl RehearsedGuest<'_, '_> {
         {
             return Err(FailoverObstacle::UnknownAtHome(host.clone()));
         }
+        // Another survivor may start it. If none does, `why_no_host_starts` finds the reason.
         Ok(None)
     }
 
@@ -512,6 +518,7 @@ impl RehearsedGuest<'_, '_> {
         if let Some(obstacle) = self.config_obstacle(&host) {
             return obstacle;
         }
+        // The standby has all that can be checked here, so only the most general reason is left.
         if standby.has_config {
             return FailoverObstacle::NotReplicated(host);
         }

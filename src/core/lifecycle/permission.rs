@@ -44,6 +44,7 @@ pub(crate) fn permit(
         }
         // A mark that is not newer than the one here has no effect, so anybody may send it.
         LifecycleRequest::Mark(mark) => !mark.replaces(here.mark()) || belongs_to(here, peer),
+        // A `stop` sends its mark first, so the domU must be off here already.
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
         LifecycleRequest::HaltForColdMove(..) => belongs_to(here, peer),
         LifecycleRequest::Forget | LifecycleRequest::HideConfig => {
@@ -67,6 +68,8 @@ pub(crate) fn permit(
         LifecycleRequest::ConfirmColdMove => {
             is_leaving && here.domains.is_empty() && is_used_by(here, peer)
         }
+        // Both say that the domU was started elsewhere. So it must have no domain here, and the
+        // peer must be a host on which it can run.
         LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
             here.domains.is_empty() && peer_has_all_resources(here, peer)
         }
@@ -99,8 +102,11 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
     msg!("permission denied: {} is not a domU of {}", here.domu, peer)
 }
 
-/// Whether the domU is the peer's own: the peer is its home, or runs it.
+/// Whether the domU may be the peer's own: as far as this host can tell, the peer is its home, or
+/// runs it.
 fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
+    // The domU is on this host, so the peer does not run it. At home it is nobody else's, and
+    // elsewhere it belongs to those who may fetch it.
     if !here.domains.is_empty() {
         return !here.is_at_home() && here.may_be_fetched_by(peer);
     }
@@ -109,7 +115,7 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
     match &here.state_entry {
         Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
-        // A standby has no file that names the home. It is one of the hosts with the disks.
+        // A standby has no file that names the home, so any host with the disks may be the home.
         None => !here.is_at_home() && peer_has_all_disks(here, peer),
     }
 }
@@ -137,6 +143,8 @@ pub(crate) fn refusal_to_boot(
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
     // Judge by the target as it will be once the move has been announced to it.
     let mut announced = target.clone();
+    // A target that has no config yet shows the domU's resources only in its details. They may go
+    // into either list of replicas, because `may_come_from` looks at both alike.
     let inquired_replicas = target
         .details()
         .into_iter()

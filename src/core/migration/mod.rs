@@ -120,8 +120,13 @@ impl Migration {
             MigrationState::Visiting | MigrationState::Arriving => {
                 (visitor_home(), Some(entry.host.clone()))
             }
+            // This entry names the host to which the domU went. The one that it came from is no
+            // longer known, so the home stands in for it.
             MigrationState::Passed => (visitor_home(), visitor_home()),
-            _ => (entry.home.clone(), entry.previous_host.clone()),
+            MigrationState::Leaving
+            | MigrationState::Away
+            | MigrationState::Returning
+            | MigrationState::Here => (entry.home.clone(), entry.previous_host.clone()),
         };
         Migration {
             home,
@@ -145,8 +150,8 @@ impl Migration {
         }
     }
 
-    /// Whether the target gets a copy of the source's config before the transfer. A target that
-    /// fetches a domU cold asks for none.
+    /// Whether the target gets a copy of the source's config before the transfer. In a cold
+    /// `reverse` the target does the work, fetches no config, and starts the domU from its own.
     pub(crate) fn copies_config(&self, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
         let is_fetched_cold = self.is_reverse && self.transfer == Transfer::Cold;
         !is_fetched_cold && source.should_send_config_to(target)
@@ -232,7 +237,8 @@ fn is_promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &Resou
     here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen_version, "4.6") && needs_migrate2())
 }
 
-/// Whether version `a` is older than `b`, by the first two numbers.
+/// Whether version `a` is older than `b`, by the first two numbers. An unknown version is empty,
+/// and counts as older than any known one.
 pub(crate) fn is_older_xen(a: &str, b: &str) -> bool {
     let numbers = |v: &str| {
         v.split(['.', '-', '+'])
