@@ -92,6 +92,8 @@ impl BatchRun<'_> {
         let domus = self.domus_to_migrate();
         let mut entries: Vec<&StateEntry> = self.here.status_file.state_entries.iter().collect();
         entries.retain(|entry| domus.contains(&entry.domu));
+        // An entry that is finished here may be unfinished on the target. A dry run does not ask
+        // the targets, and goes by the state file here alone.
         let still_expected = if self.request.is_dry_run() {
             vec![]
         } else {
@@ -123,7 +125,8 @@ impl BatchRun<'_> {
                     Err(failure) => RecoverySetback::Failed(failure),
                 },
             };
-            // Waiting helps only if another process is at work, or the recovery was refused.
+            // Waiting helps only if another process is at work. A refusal may mean that too: the
+            // recovery is refused if a process has taken the domU's lock since the check above.
             let is_worth_waiting = match &setback {
                 RecoverySetback::Busy(_) => true,
                 RecoverySetback::Failed(failure) => failure.exit == Exit::Refused,
@@ -164,6 +167,7 @@ fn still_expected_by_target(
     us: &HostName,
     entries: &[&StateEntry],
 ) -> Vec<DomuName> {
+    // An entry with resources to restore is unfinished, and is recovered without this question.
     let mut away = entries.to_vec();
     away.retain(|entry| {
         entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()

@@ -52,6 +52,8 @@ pub(super) fn save_declaration(
     for host in &declaration.hosts {
         // `unproved` collects the disks for which the host will not count as dead.
         let (proved, mut unproved) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
+        // The declaration must not cover disks whose data may be old, or the daemon would start
+        // their domUs. The host counts as dead for them only if an earlier declaration says so.
         unproved.extend(disks_not_yet_declared(
             system,
             &drbd,
@@ -64,7 +66,8 @@ pub(super) fn save_declaration(
                 unproved.push(resource);
             }
         }
-        // Two domUs may read the same disk, so it can be in both lists. Then its proof counts.
+        // Two domUs may read the same disk, so it can be both proved and possibly stale. Then its
+        // proof counts.
         unproved.retain(|name| !proved.contains_key(name));
         let dead = DeadHost {
             host: host.clone(),
@@ -179,7 +182,8 @@ fn prove_disks_ahead<'a>(
 }
 
 /// Makes the disks of a stopped domU Primary for a moment, so that they begin a new data
-/// generation. Does nothing if they are ahead of the hosts already, or on DRBD 8.3.
+/// generation. Does nothing if they are ahead of the hosts already. Nor on DRBD 8.3, for whose
+/// disks a host never counts as dead.
 fn begin_data_generations(
     context: Context<'_>,
     us: &HostName,
@@ -209,6 +213,8 @@ fn begin_data_generations(
     if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
         return Ok(());
     }
+    // The declaration was planned before the domU was locked. The disks must still be good, and no
+    // other host may be missing, or they would go on without that one too.
     if !disks
         .iter()
         .all(|name| is_up_to_date_with_only_dead_absent(drbd, name, hosts))

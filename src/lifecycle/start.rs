@@ -37,6 +37,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let locked = LockedDomu::lock_known_and_not_migrating(context, name, "start")?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     let domu = fleet.domu(name);
+    // A domU that was created by hand has its processes in the operator's login session, and they
+    // could be killed with it.
     if let Some(domain) = domu.here().running_domain() {
         login_scope::move_domu_out_of_login_session(context.system, name, domain);
     }
@@ -49,12 +51,15 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     if let Some(on_host) = running_on {
         context.out(msg!("{} is already running on {}.", name, on_host.host));
     } else {
+        // A domU that has ended while it was away is taken out of the state files first. The start
+        // would otherwise leave it to its last host.
         let change = changes(&domu, PlacementEvent::Starting);
         for unsaved in placement::save(context.system, &change)? {
             context.warn(msg!("Warning: {}", unsaved.error.message()));
         }
         // The start takes the lock itself, and decides again under it.
         drop(locked);
+        // The start is told which hosts have just answered, because that is a sign of life.
         let answering: Vec<_> = domu
             .on_other_answering_hosts()
             .iter()
@@ -77,6 +82,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     let order = placement::stop_or_start_order(context, domu.here().host);
     let change = changes(&domu, PlacementEvent::Started(&order));
     let unsaved = placement::save(context.system, &change)?;
+    // `domu` is from before the start. If it had no mark, no `stop` is known by which a host that
+    // misses this start would keep the domU off.
     if domu.stop_mark().is_some() {
         marks::warn_of_unnotified(context, &domu, MarkingCommand::Start, &unsaved);
     }

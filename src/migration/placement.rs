@@ -73,6 +73,8 @@ pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &
             msg!("{} does not answer", to),
         );
     }
+    // The target's list is not consulted, so it counts as the home only if the takeover names it.
+    // Then the takeover ends, which takes only a write here.
     let event = PlacementEvent::RunsOnUnasked {
         host: to,
         has_entry: false,
@@ -80,6 +82,7 @@ pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &
     let here = session.inspect_here();
     match here.map(|here| changes(&Domu::of(&here), event)) {
         Ok(change) if !change.writes.is_empty() => placement::save_or_warn(context, &change),
+        // The takeover would have to be saved on the target, or this host could not be inspected.
         _ => {
             let why = msg!("there is no migration key for {}", to);
             placement::warn_of_unsaved_takeover(context, &domu, to, why);

@@ -60,6 +60,7 @@ pub(crate) fn sync_after_command(context: Context<'_>) {
         let text = msg!("cannot send the list of domUs: {}", why);
         context.system.log(&text.english());
     }
+    // The standbys' receipts may show that this host has lost configs that used to start at boot.
     if let Some(lost) = domu_lists::read_own(context.system).lost_starts_at_boot() {
         let (text, advice) = (msg!("Warning: {}", lost.what), lost.advice());
         context
@@ -107,6 +108,8 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
         &host_state.config_reader.export_cache(),
     );
     own.list = list;
+    // This host is a standby too. Add the copies that it lacks of other hosts' configs, and hide
+    // those of the domUs whose home it has become.
     copies::make_missing(system, &host_state);
     copies::hide_replaced(system, &host_state, &own.list)?;
     // The list is saved before it is sent, so that no standby gets a config that this host could
@@ -225,6 +228,8 @@ fn deliver(
                 DeliveryResult::TakesNoList
             }
             Err(error) if own.is_standby(host) => DeliveryResult::Failed(error.reason()),
+            // Only drbd.conf names the host, and it has never taken a list. That is no problem: it
+            // need not have a migration key or this program.
             Err(_) => DeliveryResult::NoStandby,
         };
         let delivery = Delivery {
@@ -267,6 +272,8 @@ fn transfer_for(
                 transfer.configs.insert(config.digest.clone(), text.clone());
             }
         } else if is_named_in_drbd_conf || record.is_removed {
+            // The domU is gone, or drbd.conf shows that the host lacks one of its disks. Of a host
+            // that drbd.conf does not name the latter is not known, so the domU is not mentioned.
             transfer.removed_domus.push(domu.clone());
         }
     }

@@ -47,11 +47,13 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.is_executing() => DomuState::Running,
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
             Location::PrimaryOn(host) => self.state_on_primary(host.as_ref()),
+            // Only a state file says where the domU is, so it depends on why that host is unseen.
             Location::ByStateFile(host) => match self.reach(host) {
                 AnswerStatus::NotAsked => DomuState::Away,
                 AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
-                _ => DomuState::Unreachable,
+                AnswerStatus::Unanswered | AnswerStatus::Answered => DomuState::Unreachable,
             },
+            // A domU that was stopped on purpose is off, even if not every host has been seen.
             Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
                 DomuState::Off
             }
@@ -63,6 +65,8 @@ impl Domu<'_> {
         }
     }
 
+    /// The state of a domU whose migration has not ended. It is still going on if a process works
+    /// on the domU, and was interrupted otherwise.
     fn state_in_migration(&self) -> DomuState {
         if self.is_busy() {
             return DomuState::Migrating;
@@ -71,9 +75,9 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.is_executing() => {
                 DomuState::RunningAfterInterruption
             }
-            // A source gives up its domain only when the target runs. So if the Primary that has
-            // not answered is the target, it runs the domU. If it is the source, it may have a
-            // frozen domain.
+            // If no host that has answered is receiving the domU, the unseen Primary is the target.
+            // It runs the domU, because a source gives up its domain only when the target runs.
+            // Otherwise that Primary is the source, which may have no more than a frozen domain.
             Location::PrimaryOn(host)
                 if !self.state_entries().any(|entry| entry.state.is_incoming()) =>
             {
@@ -83,15 +87,23 @@ impl Domu<'_> {
         }
     }
 
-    /// The state of a domU whose disks are Primary on a host that has not answered.
+    /// The state of a domU whose disks are Primary on an unseen host. `host` is `None` if nothing
+    /// names that host, which then cannot have been asked.
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
-        let here = self.here();
         let was_asked = host.is_some_and(|host| self.reach(host) != AnswerStatus::NotAsked);
+        if was_asked {
+            // The host has not answered, but counts as running the domU while DRBD is connected.
+            return if self.is_shown_by_drbd() {
+                DomuState::Running
+            } else {
+                DomuState::Unreachable
+            };
+        }
+        // Nothing speaks against what DRBD shows. The domU is away only for a host that it has
+        // left: its home, or one that has sent it on. For a mere standby it is running.
+        let here = self.here();
         let has_left_this_host = !self.is_at_home() && (here.is_home() || here.sent_to().is_some());
-        // A host that has not answered still counts as running the domU while DRBD is connected.
-        if was_asked && !self.is_shown_by_drbd() {
-            DomuState::Unreachable
-        } else if !was_asked && has_left_this_host {
+        if has_left_this_host {
             DomuState::Away
         } else {
             DomuState::Running

@@ -60,6 +60,7 @@ fn check_domu(
             Problem::RunningOnSecondary(_) => {
                 return findings.push(Finding::fault(domu, "drbd", note));
             }
+            // The other problems are left to the checks below, and to `status`.
             _ => {}
         }
     }
@@ -82,12 +83,14 @@ fn check_domu(
     {
         return check_return(facts, checked, on_host.host, there, here, findings);
     }
+    // This host only has the disks of another host's domU, so there is no migration to check.
     if let Some(host) = on_all_hosts.primary_host_if_standby() {
         return findings.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
     }
     if checked.partners.is_empty() {
         return check_without_valid_entry(facts, checked, here, findings);
     }
+    // An entry for a domU of which no host knows anything may have a mistyped name.
     if let Some(line) = checked.table_line
         && on_all_hosts.location == Location::NotFound
         && !on_all_hosts.is_kept_off()
@@ -191,20 +194,13 @@ fn check_migrations_to_partners(
     let partners: Vec<PartnerCheck<'_>> = partners
         .map(|host| PartnerCheck::new(facts, checked, host, here))
         .collect();
-    // A problem of this host prevents the migration to every peer, and is reported once.
-    let common: Vec<&Objection> = match partners.as_slice() {
-        [first, others @ ..] if !others.is_empty() => {
-            let is_common =
-                |objection: &&Objection| others.iter().all(|other| other.has(objection));
-            first.objections.iter().filter(is_common).collect()
-        }
-        _ => vec![],
-    };
+    let common = common_objections(&partners);
     findings.extend(
         common
             .iter()
             .map(|objection| finding(&domu.into(), objection)),
     );
+    // The domU has migrated away, and has ended there without a `stop`.
     let is_stopped_away = on_all_hosts.here().has_state(MigrationState::Away)
         && on_all_hosts.location == Location::Stopped
         && !on_all_hosts.is_kept_off();
@@ -220,6 +216,8 @@ fn check_migrations_to_partners(
         .table_faults
         .iter()
         .any(|fault| Some(fault.line) == checked.table_line);
+    // Neither is an objection, so both have to be ruled out before the domU is called ready.
+    let may_be_ready = !has_faulty_entry && !is_stopped_away;
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
         for objection in &partner.objections {
@@ -234,15 +232,7 @@ fn check_migrations_to_partners(
             continue;
         };
         warn_about_partner(facts, domu, partner.host, here, there, findings);
-        let has_no_lasting_objection = partner
-            .objections
-            .iter()
-            .all(|objection| objection.check == Check::Busy);
-        if has_no_lasting_objection
-            && there.maintenance.is_none()
-            && !has_faulty_entry
-            && !is_stopped_away
-        {
+        if may_be_ready && partner.would_take_domu() {
             let what = match here.running_domain() {
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
@@ -256,6 +246,19 @@ fn check_migrations_to_partners(
     if here.running_domain().is_some() && partners.iter().all(is_unseen) {
         let what = msg!("not checked, its peers are unreachable");
         findings.push(Finding::ok(domu, "domu", what));
+    }
+}
+
+/// The objections that all partners have, if there are several partners. They come from a problem
+/// of this host, and are reported once.
+fn common_objections<'a>(partners: &'a [PartnerCheck<'_>]) -> Vec<&'a Objection> {
+    match partners {
+        [first, others @ ..] if !others.is_empty() => {
+            let is_common =
+                |objection: &&Objection| others.iter().all(|other| other.has(objection));
+            first.objections.iter().filter(is_common).collect()
+        }
+        _ => vec![],
     }
 }
 
@@ -288,7 +291,8 @@ fn warn_about_partner(
     for what in precheck::cautions(here, there) {
         findings.push(Finding::warning(&about, "guest", what));
     }
-    if precheck::has_no_way_back(here, there) && !facts.lacks_way_back(partner) {
+    // A partner that cannot reach this host at all has one finding for all domUs.
+    if precheck::has_no_way_back(here, there) && !facts.has_reverse_ssh_error(partner) {
         let what = msg!(
             "{} has no migration key, so {} cannot come back",
             partner,
@@ -358,6 +362,14 @@ impl<'a> PartnerCheck<'a> {
             there,
             objections,
         }
+    }
+
+    /// Whether the host has answered, is not in maintenance, and has no objection that lasts. That
+    /// the domU is busy ends by itself.
+    fn would_take_domu(&self) -> bool {
+        let mut objections = self.objections.iter();
+        self.there.is_some_and(|there| there.maintenance.is_none())
+            && objections.all(|objection| objection.check == Check::Busy)
     }
 
     fn has(&self, objection: &Objection) -> bool {
@@ -466,7 +478,7 @@ impl HostFacts<'_> {
     }
 
     /// Whether no domU can return from that host. That is a finding about the host.
-    fn lacks_way_back(&self, host: &HostName) -> bool {
+    fn has_reverse_ssh_error(&self, host: &HostName) -> bool {
         self.answer(host)
             .and_then(|(_, health)| health.reverse_ssh_error.as_ref())
             .is_some()

@@ -20,8 +20,7 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
         return vec![];
     };
     let is_expected = entry.state.is_incoming() && entry.host.same_host(peer);
-    let is_here_alone = here.running_domain().is_some() && here.domains.len() == 1;
-    if !is_expected || !is_here_alone || here.nameless_domain_count != 0 {
+    if !is_expected || !has_arrived_cleanly(here) {
         return vec![];
     }
     // The options are restored only while every resource is connected. Otherwise they would differ
@@ -31,26 +30,35 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
             resource.replica.is_connected() && !resource.replica.peer_is_primary()
         })
     };
-    if !here.read_errors.is_empty()
-        || !entry.resources_to_restore.iter().all(can_restore_options)
-        || !disk_problems(here).is_empty()
-    {
+    if !entry.resources_to_restore.iter().all(can_restore_options) {
         return vec![];
     }
     let changed = cleanup::resources_with_changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
-    // A visitor's arrival is saved in its state entry. At its home the domU needs no entry, but it
-    // is not removed yet, because the source has to restore its own options first. If the link is
-    // cut before that, `recover` finds the reason in the entry.
+    // Only an entry that names another host as the home proves that the domU is a visitor. For an
+    // entry that names none, recording the arrival is left to the source.
     let comes_home = entry.state == MigrationState::Returning
         || entry
             .home
             .as_ref()
             .is_none_or(|home| home.same_host(&here.host));
+    // A visitor's arrival is saved in its state entry. At its home the domU needs no entry, but it
+    // is not removed yet, because the source has to restore its own options first. If the link is
+    // cut before that, `recover` finds the reason in the entry.
     if !comes_home {
         steps.push(Action::RecordArrival);
     }
     steps
+}
+
+/// Whether the domU runs here in a single domain, with its disks in order, and everything could be
+/// read. A nameless domain is being created or destroyed, and may be a second one of this domU.
+fn has_arrived_cleanly(here: &DomuSnapshot) -> bool {
+    here.running_domain().is_some()
+        && here.domains.len() == 1
+        && here.nameless_domain_count == 0
+        && here.read_errors.is_empty()
+        && disk_problems(here).is_empty()
 }
 
 /// Whether the domU has crashed on the target between these two snapshots. Depending on `on_crash`

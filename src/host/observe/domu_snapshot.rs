@@ -36,11 +36,14 @@ use std::path::Path;
 /// What a snapshot is for. Programs that the purpose does not need are not run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotPurpose {
+    /// Everything is read.
     General,
     /// This process holds the lock of the domU, and migrates it to another host. Then the free
     /// memory of this host does not matter, nor do the block devices, which only a peer needs.
     Sending,
-    /// The domU has just arrived, and is only to be checked.
+    /// The domU has just arrived, and only its domains and replicas are to be checked. What a start
+    /// or a further migration would need is left out: the version of Xen, `xl info`, the config,
+    /// the other users of its disks, absent hosts and data generations.
     Arrival,
 }
 
@@ -49,8 +52,8 @@ fn has_third_host(resource: &ResourceSnapshot) -> bool {
 }
 
 impl HostState {
-    /// The full snapshot of one domU. `known_resources` are the resources that another host says
-    /// the domU has.
+    /// The snapshot of one domU, with all that `purpose` needs. `known_resources` are the resources
+    /// that another host says the domU has.
     pub(crate) fn snapshot(
         &self,
         system: &dyn System,
@@ -58,6 +61,7 @@ impl HostState {
         known_resources: &[ResourceName],
         purpose: SnapshotPurpose,
     ) -> Result<DomuSnapshot, InspectError> {
+        let is_full = purpose != SnapshotPurpose::Arrival;
         let mut snapshot = self.minimal_snapshot(system, domu, known_resources);
         let has_domain = !snapshot.domains.is_empty();
         self.prefetch_in_parallel(system, domu, has_domain, purpose)?;
@@ -65,7 +69,7 @@ impl HostState {
             // The holder of the lock is this process itself.
             snapshot.locked_by = None;
         }
-        if purpose != SnapshotPurpose::Arrival {
+        if is_full {
             let cached = self.info.get().map(|info| info.xen_version.clone());
             let version = cached.or_else(|| xen::version(system));
             snapshot.xen_version = version.unwrap_or_default();
@@ -78,13 +82,16 @@ impl HostState {
             // for `add_host_facts`.
             self.info(system)?;
         }
-        if purpose != SnapshotPurpose::Arrival {
+        if is_full {
             let (config, disks) = self.find_config(system, domu);
             snapshot.config = IfRequested::Known(config);
+            // A domain has given its disks above, and they may differ from those of the config.
             if !has_domain {
                 snapshot.disks = IfRequested::Known(disks);
             }
         }
+
+        // The disks are known now, so add what DRBD shows of them.
         self.add_replicas(system, known_resources, &mut snapshot);
         self.add_other_replicas_of_config(&mut snapshot);
         let of_config = snapshot
@@ -92,25 +99,26 @@ impl HostState {
             .into_iter()
             .flat_map(|requirements| &requirements.disks);
         snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
-        if purpose != SnapshotPurpose::Arrival {
+        if is_full {
             snapshot.disk_users = self.conflicting_disk_users(system, &snapshot);
         }
         snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
             snapshot.shared_replica(name).is_some()
                 || (snapshot.replica(name).is_some() && self.has_guest_on_top(system, name))
         });
-        if purpose != SnapshotPurpose::Arrival {
+        if is_full {
             self.add_absent_hosts(system, &mut snapshot);
         }
         // For many domUs, a caller that needs the data generations reads them all together.
-        if purpose != SnapshotPurpose::Arrival && !self.is_for_many_domus {
+        if is_full && !self.is_for_many_domus {
             self.drbd
                 .add_generations(system, generations::replicas_of(&mut snapshot));
         }
+
         self.add_why_not_running(system, domu, &mut snapshot);
-        // If the domU migrated, another domU here would lose these resources. Without a domain here
-        // there is nothing to migrate.
-        let may_migrate = has_domain && purpose != SnapshotPurpose::Arrival;
+        // If the domU migrated, another domU here would lose these resources. A report on many
+        // domUs needs them even without a domain, to say who uses the disks of a stopped domU.
+        let may_migrate = has_domain && is_full;
         if may_migrate || self.is_for_many_domus {
             snapshot.resources_used_by_others =
                 IfRequested::Known(self.other_users_of_resources(system, domu, &snapshot.replicas));
@@ -165,6 +173,7 @@ impl HostState {
 
     /// For the resources with more than two hosts, adds the hosts that count as dead, and the
     /// absent hosts that the disk here has gone on without.
+    /// Only there can a connected peer need to know what this host knows about an absent one.
     fn add_absent_hosts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         let with_thirds = snapshot
             .all_replicas()
@@ -196,10 +205,12 @@ impl HostState {
         if snapshot.seems_stopped_everywhere() && snapshot.locked_by.is_none() {
             snapshot.old_data = generations::old_data_of_domu(system, snapshot);
         }
+        // A guest that reboots has no running domain for a moment, and must not count as stopped.
         snapshot.is_rebooting = self.toolstack == Toolstack::Xl
             && snapshot.running_domain().is_none()
             && (xen::is_restarting(system, domu.as_str())
                 || self.has_just_rebooted(system, snapshot));
+        // The boot state tells a domU that was shut down from one that has not run since the boot.
         if snapshot.state_entry.is_none()
             && snapshot.is_at_home()
             && snapshot.seems_stopped_everywhere()
@@ -253,6 +264,8 @@ impl HostState {
     ) -> Result<(), InspectError> {
         let toolstack = self.toolstack;
         let has_arrived = purpose == SnapshotPurpose::Arrival;
+        // A sender does not need the free memory. It runs `xl info` here only for the version of
+        // Xen, if sysfs does not have that.
         let wants_info = !has_arrived
             && self.info.get().is_none()
             && (purpose == SnapshotPurpose::General || xen::version(system).is_none());
@@ -419,8 +432,11 @@ impl HostState {
         for observed in &mut snapshot.domains {
             let (toolstack, id) = (self.toolstack, observed.domain.id);
             let has_plain_name = observed.name_kind == DomainNameKind::Plain;
+            // The block devices are only needed to check a domU at the end of its migration.
             if purpose != SnapshotPurpose::Sending && !self.is_for_many_domus {
                 let blocks = xen::block_devices(system, toolstack, id);
+                // It is no error if the domain has ended since it was listed, or if it is only one
+                // of a migration, such as `web--incoming`.
                 if let Err(error) = &blocks
                     && has_plain_name
                     && !matches!(error, XenError::UnknownDomain(_))
@@ -447,6 +463,7 @@ impl HostState {
                     observed.domain.uuid =
                         xen::uuid(system, toolstack, &snapshot.xen_version, &stored);
                     observed.guest_type = stored.kind;
+                    // Of several domains, the first that has disks gives them.
                     if snapshot.disks.known().is_none_or(Vec::is_empty) {
                         let disks =
                             self.running_disks(system, &stored.disks, &mut snapshot.read_errors);
@@ -458,6 +475,8 @@ impl HostState {
                     let exists = |path: &String| system.access(Path::new(path)).is_ok();
                     snapshot.needs.boot_files.retain(exists);
                 }
+                // Only the domain that runs the domU has to be readable. Any other may be in the
+                // middle of its creation or its end.
                 Err(error) if has_plain_name && observed.domain.state.is_executing() => {
                     snapshot.read_errors.push(error.to_string());
                 }

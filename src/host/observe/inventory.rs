@@ -21,6 +21,8 @@ pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
 /// The inventory of this host, limited to the domUs of `scope`. `asker` is the peer that has asked
 /// for it. DRBD's metadata is read only for the resources that `is_wanted` accepts.
+///
+/// The fields that only some commands need are left empty, and `crate::fleet` adds them.
 pub(crate) fn take_inventory(
     context: Context<'_>,
     host_state: HostState,
@@ -48,8 +50,9 @@ pub(crate) fn take_inventory(
     } else {
         None
     };
+    let is_for_all_domus = scope.domus.is_empty();
     let is_resource_in_scope = |name: &ResourceName| {
-        scope.domus.is_empty()
+        is_for_all_domus
             || configs
                 .iter()
                 .flat_map(ConfigSummary::all_resources)
@@ -124,16 +127,11 @@ pub(crate) fn take_inventory(
         taken_over,
         consistent_but_newest,
         guests_while_disconnected,
-        failover_refusals: BTreeMap::new(),
-        unmanaged_domains: vec![],
-        disk_users: vec![],
         bridges,
         received_lists,
         busy_domus,
         receiving,
         awaiting_autostart,
-        snapshots: vec![],
-        problems: vec![],
         peers,
         peers_with_unknown_role: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
         drbd_addresses: drbd.conf.addresses,
@@ -150,9 +148,15 @@ pub(crate) fn take_inventory(
         maintenance: maintenance::description(system),
         may_go_down: shutdown_mark::may_go_down(system),
         configs,
-        capacity: None,
         health: health.map(Box::new),
         host: host_state.host,
+        // Added by the commands that need them.
+        failover_refusals: BTreeMap::new(),
+        unmanaged_domains: vec![],
+        disk_users: vec![],
+        snapshots: vec![],
+        problems: vec![],
+        capacity: None,
     })
 }
 
@@ -177,6 +181,8 @@ fn users_of_disks(
     configs: &[ConfigSummary],
     scope: &InventoryScope,
 ) -> Vec<DomuName> {
+    // No domU is outside a scope of all domUs. An inventory for `check` keeps to the domUs that are
+    // checked, and has a snapshot of each.
     if scope.domus.is_empty() || scope.health {
         return Vec::new();
     }
