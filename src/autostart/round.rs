@@ -79,6 +79,8 @@ pub(crate) fn run(
     let system = context.system;
     let is_start = matches!(trigger, RoundTrigger::Start(_));
     let mut boot_state = begin_boot_state(context, trigger, checks_all);
+    // The cache fails if the toolstack has been replaced. So after any error with it, this host is
+    // inspected from scratch.
     let inspected = match cache.and_then(|cache| cache.inspect(system).ok()) {
         Some(host_state) => Ok(host_state),
         None => inspect::host_state(system, context.toolstack),
@@ -96,6 +98,7 @@ pub(crate) fn run(
     };
     let configs = match autostart_files::configs(system, &host_state) {
         Ok(configs) => configs,
+        // A `start` fails to its caller. The daemon goes on, and checks again later.
         Err(why) if is_start => return Err(failed(why)),
         Err(why) => return Ok(let_all_wait(context, boot_state, checks_all, why)),
     };
@@ -105,6 +108,8 @@ pub(crate) fn run(
     let mut round = Round::new(boot_state);
     round.renew_absence_proofs(system, &host_state, checks_all);
     let taken_over_elsewhere = round.check_configs(context, &host_state, &configs, checks_all);
+    // A domU that was taken over may run on another host by now, or have just been started here.
+    // Its takeover has to follow it, or end if it is at home.
     if !system.is_stop_requested() {
         placement::relocate_takeovers(context, &host_state, &taken_over_elsewhere);
     }
@@ -113,6 +118,7 @@ pub(crate) fn run(
         round.boot_state.has_unfinished_round = false;
     }
     undo_interrupted_claims(context, &mut round.boot_state);
+    // What could not be undone is tried again when its resource changes.
     let unrestored = round.boot_state.options_to_restore.keys().cloned();
     round.watched_resources.extend(unrestored);
     if round.waits_without_event {
@@ -272,6 +278,7 @@ impl Round {
         let system = context.system;
         let mut claims = Vec::new();
         let mut taken_over_elsewhere = Vec::new();
+        // All domUs are checked at boot, or when an admin asks. Otherwise the daemon only retries.
         let cause = if checks_all {
             StartCause::Boot
         } else {
@@ -321,6 +328,8 @@ impl Round {
             }
         }
         self.create(context, claims, pause);
+        // The domUs outside the boot folder may have been stopped or started while this host was
+        // down. A later failover has to know that.
         if checks_all && !system.is_stop_requested() {
             let planned: Vec<_> = configs.iter().flat_map(|(_, planned)| planned).collect();
             inquiry.learn_missed_marks(system, host_state, &planned);
@@ -383,20 +392,21 @@ impl Round {
         if is_fault {
             self.exit = Exit::Usage;
         }
-        let is_settled = is_fault
+        let needs_no_watching = is_fault
             || matches!(
                 result,
                 StartOutcome::Started(_) | StartOutcome::Decided(Decision::Exists(_))
             );
-        if !is_settled && let Some(planned) = planned {
+        if !needs_no_watching && let Some(planned) = planned {
             let resources = all_resources_of(&planned.disks);
             self.watched_resources
                 .extend(resources.into_iter().cloned());
-            let has_shared = planned
+            // A missing disk is a path that may appear once a shared resource is ready.
+            let may_use_shared = planned
                 .disks
                 .iter()
                 .any(|disk| disk.is_missing() || disk.stack.is_some());
-            self.waits_without_event |= has_shared;
+            self.waits_without_event |= may_use_shared;
         }
         let was_claimed = !matches!(result, StartOutcome::Decided(_));
         let now = Moment::from(system.now());
@@ -445,6 +455,7 @@ fn undo_interrupted_claims(context: Context<'_>, boot_state: &mut BootState) {
     let system = context.system;
     for (name, domu) in boot_state.options_to_restore.clone() {
         let purpose = format!("xen-drbd-auto: the options of {name} again");
+        // If another command is working on the domU, a later round tries again.
         let Ok(_lock) = system.lock(&domu_lock::lock_name(&domu), &purpose) else {
             continue;
         };
@@ -465,8 +476,10 @@ fn undo_interrupted_claims(context: Context<'_>, boot_state: &mut BootState) {
         }
         let resource = host_state.drbd.replica_without_options(&name);
         let is_up = resource.is_some_and(|resource| resource.replica.is_up());
+        // After a read error, a resource may only seem to be down.
         let may_be_up = is_up || !host_state.drbd.read_errors.is_empty();
         let restore = || {
+            // A domain of the domU still needs its disk to be Primary.
             if domains_of_domu(&host_state, &domu).is_empty() {
                 actions::demote(system, &name)?;
             }

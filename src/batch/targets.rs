@@ -25,7 +25,12 @@ pub(super) fn snapshot_or_objection(
     Err(match peers.state(host) {
         PeerState::NoKey => precheck::no_key_objection(host),
         PeerState::Failed(error) | PeerState::Silent(error) => error.objection(),
-        _ => {
+        // There is no error that would say more.
+        PeerState::NotAsked
+        | PeerState::Skipped
+        | PeerState::Answered
+        | PeerState::ReachedByProbe
+        | PeerState::NotReachedByProbe => {
             let ping = OwnCommand::Ping(host.as_str()).as_see();
             Objection::unreachable(msg!("{} is unreachable", host), ping)
         }
@@ -56,8 +61,16 @@ pub(super) fn is_worth_waiting(
     match peers.state(&choice.host) {
         PeerState::Silent(_) if has_host(dead, &choice.host) => false,
         PeerState::Silent(error) | PeerState::Failed(error) => {
-            error.is_transient() || error.fault == PeerFault::Unreachable(ssh::SshFailure::SlowSshd)
+            // A slow sshd shows that the host is up and only busy, which may pass as well.
+            let is_busy = error.fault == PeerFault::Unreachable(ssh::SshFailure::SlowSshd);
+            error.is_transient() || is_busy
         }
-        _ => false,
+        // No request to the host has failed, so there is no failure that could pass.
+        PeerState::NotAsked
+        | PeerState::NoKey
+        | PeerState::Skipped
+        | PeerState::Answered
+        | PeerState::ReachedByProbe
+        | PeerState::NotReachedByProbe => false,
     }
 }

@@ -1,7 +1,7 @@
 //! Compares with the other survivors since when a host has been absent.
 //!
 //! The *survivors* of a resource are the hosts with a disk that are still connected while another
-//! host is away. Their *proof* that a dead host has not been back is its bitmap UUID in DRBD's
+//! host is absent. Their *proof* that a dead host has not been back is its bitmap UUID in DRBD's
 //! metadata. A resync between survivors rewrites that UUID on its target. So they exchange their
 //! *views*, one [`PeerAbsence`] for each resource and absent host, and the target saves what its
 //! new UUID stands for. [`crate::core::absence`] has the details.
@@ -45,7 +45,7 @@ pub(crate) fn renew_absence_proofs(
         match RemoteHost::new(system, this_host, host).exchange_absences(&our_view) {
             Ok(their_view) => {
                 if their_view != our_view {
-                    // Learn from its view. The answer that this returns is not needed.
+                    // This saves what its view proves. The peer expects no answer to it.
                     answer_absences(system, drbd, host, &their_view);
                 }
                 let proved = their_view
@@ -58,6 +58,8 @@ pub(crate) fn renew_absence_proofs(
             Err(error) => system.log(&error.reason()),
         }
     }
+    // A resync rewrites the UUID only on its target, and without a declaration there is no proof to
+    // keep.
     resources.retain(|name| with_dead_host.contains(name) && is_resync_target(drbd, name));
     resources.into_iter().cloned().collect()
 }
@@ -84,6 +86,7 @@ fn compare_absences(
     let dead_hosts = dead_hosts::read(system);
     let mut our_view = Vec::new();
     for &name in resources {
+        // Views are exchanged only between the survivors of the same resource.
         if !has_host(&survivors(drbd, name), peer) {
             continue;
         }

@@ -44,7 +44,7 @@ pub(crate) struct Restoration {
     pub outside_boot_folder: BTreeMap<DomuName, String>,
     /// The domUs in `entries` of which no standby has a list, and so no config.
     pub entries_without_list: Vec<DomuName>,
-    /// The domUs whose entry could not be taken from the list of that standby.
+    /// The domUs whose entry could not be fetched, each with a standby whose list has it.
     pub unfetched_entries: BTreeMap<DomuName, HostName>,
     /// What this host's own list has lost about each domU, as a standby still has it.
     lost_records: BTreeMap<DomuName, ListedDomu>,
@@ -67,6 +67,7 @@ pub(crate) fn plan_restoration(
     fleet: &Fleet,
 ) -> Restoration {
     let mut restoration = Restoration::default();
+    // `xm` runs a config as a program, so none is taken from a peer.
     if host_state.toolstack == Toolstack::Xm {
         return restoration;
     }
@@ -79,8 +80,12 @@ pub(crate) fn plan_restoration(
         .map(|standby| fleet.address_of(&standby.host))
     {
         let peer = RemoteHost::new(system, &host_state.host, host);
+        // A standby that does not send the list counts as having an empty one. If it has an entry
+        // that is needed, `add_entries_without_list` notes that.
         let transfer = peer.stored_list().unwrap_or_default();
         for (domu, standby_record) in transfer.list.current_records() {
+            // The record comes from a peer, which can be a standby only for disks that it shares
+            // with this host.
             if !shares_all_resources_with(host_state, host, standby_record) {
                 continue;
             }
@@ -167,6 +172,8 @@ impl Restoration {
         let mut failures = Vec::new();
         for (domu, config) in &self.configs {
             let written = config.write(context, domu);
+            // The own list must not know a version of the config that is not in place. A missing
+            // file would then count as removed on purpose, and an older one as the next edit.
             if written.is_err() || config.older_file.is_some() {
                 records.remove(domu);
             }
@@ -191,10 +198,12 @@ impl Restoration {
         standby_record: &ListedDomu,
         transfer: &ListTransfer,
     ) {
+        // A domU that runs here needs a config, even if the own list knows the standby's version.
         let runs_without_config =
             host_state.has_domain(domu) && config_here(system, host_state, domu).is_none();
         let has_lost_boot_start =
             own_record.is_some_and(|record| record.has_lost_start_at_boot(standby_record));
+        // With `was_in_boot_folder` set again, the loss is not reported a second time.
         if has_lost_boot_start && let Some(own_record) = own_record {
             let repaired = ListedDomu {
                 was_in_boot_folder: true,
@@ -203,6 +212,8 @@ impl Restoration {
             self.lost_records.insert(domu.clone(), repaired);
         }
         let is_unlisted_here = own_record.is_none();
+        // The domU used to start at boot. If the operator's file is elsewhere, it is not moved, so
+        // the operator has to be told.
         if has_lost_boot_start || (is_unlisted_here && standby_record.starts_from_boot_folder()) {
             self.note_if_outside_boot_folder(system, host_state, domu);
         }
@@ -212,6 +223,8 @@ impl Restoration {
         {
             self.add_config(system, host_state, domu, standby_record, transfer);
         }
+        // If the own list knows the domU and the table has other entries, a missing entry was
+        // removed on purpose.
         if is_unlisted_here || host_state.table.is_missing_or_empty() {
             self.add_entry(host_state, domu, standby_record);
         }
@@ -250,11 +263,13 @@ impl Restoration {
     fn add_entries_without_list(&mut self, host_state: &HostState, fleet: &Fleet, own: &DomuList) {
         for keeper in fleet.inventories().into_iter().skip(1) {
             for domu in keeper.domus_hosted_for(&host_state.host) {
-                let lost_entry = fleet.lost_entry_note(&host_state.host, domu, Some(own));
-                if lost_entry.is_none()
-                    || self.entries.contains_key(domu)
-                    || host_state.table.faulty_line(domu).is_some()
-                {
+                let is_entry_lost = fleet
+                    .lost_entry_note(&host_state.host, domu, Some(own))
+                    .is_some();
+                let is_restored_already = self.entries.contains_key(domu);
+                // A line with an error is for the operator to correct, and gets no second one.
+                let has_faulty_line = host_state.table.faulty_line(domu).is_some();
+                if !is_entry_lost || is_restored_already || has_faulty_line {
                     continue;
                 }
                 // If a standby has the real entry but has not sent it, no entry is guessed. A guess
@@ -335,6 +350,8 @@ impl Restoration {
                 continue;
             };
             let placement = host_state.placement(system, domu, Some(&copy.path));
+            // An entry in the table does not prove that this host is the home: a visitor can have
+            // one too. So the own list must agree, and no other host's list may contradict it.
             let is_listed_with_entry = host_state.own_list(system).has_entry(domu);
             if !is_listed_with_entry || host_state.has_other_home(system, domu) {
                 continue;

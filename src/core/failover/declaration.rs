@@ -6,8 +6,8 @@
 //!
 //! This module goes through all domUs, and collects in a [`Declaration`] which disks may be
 //! covered, what else has to be recorded, and what the operator must be told. A *survivor* is a
-//! host that has answered. "Stopped" means here that a domU was, or may have been, stopped on
-//! purpose.
+//! host that has answered. A domU is *left down* if the failover does not start it because it was,
+//! or may have been, stopped on purpose.
 
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DrbdLink, Fleet, Orphans};
@@ -33,15 +33,15 @@ pub(crate) struct Declaration {
     /// not cover them, because the daemon would then start such a domU. Only a failover of that
     /// domU may add them.
     pub possibly_stale_disks: Vec<ResourceName>,
-    /// The takeovers of the domUs that run or are stopped on purpose, and whose homes are dead.
+    /// The takeovers of the domUs that run or are left down, and whose homes are or may be dead.
     pub takeovers: Vec<PlacementChange>,
     /// Each running domU whose migration waits for a dead host, with the host that has it.
     pub interrupted_migrations: Vec<(DomuName, HostName)>,
-    /// Stopped domUs. Their disks must begin a data generation before the declaration can count for
-    /// them.
+    /// The domUs that are left down, with their newest data here. Their disks must begin a data
+    /// generation before the declaration can count for them.
     pub stopped_domus: Vec<DomuName>,
-    /// The stopped domUs for which one of the hosts did not count as dead before. They may have run
-    /// on that host while DRBD was disconnected.
+    /// Those of the domUs above for which one of the hosts did not count as dead before. They may
+    /// have run on that host while DRBD was disconnected.
     pub possibly_stale_domus: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
     /// that.
@@ -53,8 +53,33 @@ pub(crate) struct Declaration {
     /// such a host: it has no disk, so no metadata would show that it has been back and runs a
     /// domU.
     pub shared_tiebreakers: Vec<(HostName, ResourceName)>,
-    /// This run has already declared the hosts dead for another domU, and has said so.
+    /// This run has already declared the hosts dead for another domU, and has said so. Only
+    /// `failover/running.rs` sets this, to avoid a repeated message.
     pub is_addition: bool,
+}
+
+/// Whether a domU is down after the death of the hosts, and what is known of its data here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DomuAfterDeath {
+    /// It runs on a survivor, or does not depend on a dead host.
+    NoOrphan,
+    /// It is left down, and its newest data is here.
+    LeftDownWithNewestData,
+    /// It is any other orphan. Only its own failover judges whether the data here will do.
+    DownWithUnprovedData,
+}
+
+impl DomuAfterDeath {
+    fn of(domu: &Domu<'_>, orphans: &Orphans, dead: &[HostName]) -> DomuAfterDeath {
+        let is_left_down = orphans.counts_as_stopped_on_purpose(&domu.name);
+        if is_left_down && is_newest_here(domu, dead) {
+            DomuAfterDeath::LeftDownWithNewestData
+        } else if is_left_down || orphans.names().any(|name| *name == domu.name) {
+            DomuAfterDeath::DownWithUnprovedData
+        } else {
+            DomuAfterDeath::NoOrphan
+        }
+    }
 }
 
 impl Declaration {
@@ -79,10 +104,8 @@ impl Declaration {
     /// Adds everything that follows for one domU from the death of the hosts.
     fn add_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, orphans: &Orphans) {
         let here = domu.here();
-        let is_stopped = orphans.counts_as_stopped_on_purpose(&domu.name);
-        let is_stopped_with_newest_data = is_stopped && is_newest_here(domu, &self.hosts);
-        let is_down = is_stopped || orphans.names().any(|name| *name == domu.name);
-        if is_down && !is_stopped_with_newest_data {
+        let case = DomuAfterDeath::of(domu, orphans, &self.hosts);
+        if case == DomuAfterDeath::DownWithUnprovedData {
             let disks = here.disks.iter().map(DiskOnHost::name).cloned();
             self.possibly_stale_disks.extend(disks);
         } else {
@@ -91,11 +114,12 @@ impl Declaration {
 
         if let Some(runner) = domu.current_host() {
             self.add_running_domu(fleet, domu, runner);
-        } else if is_stopped_with_newest_data && !domu.is_taken_over() {
+        } else if case == DomuAfterDeath::LeftDownWithNewestData && !domu.is_taken_over() {
+            // `changes` begins a takeover only if the home is or may be one of the dead hosts.
             self.takeovers.push(takeover(domu, here.host, &self.hosts));
         }
-        if is_stopped_with_newest_data {
-            self.add_stopped_domu(fleet, domu);
+        if case == DomuAfterDeath::LeftDownWithNewestData {
+            self.add_domu_left_down(fleet, domu);
         }
 
         self.add_other_absent_hosts(fleet, domu);
@@ -142,9 +166,9 @@ impl Declaration {
         }
     }
 
-    /// Adds a stopped domU whose newest data is here. It is left to its home instead, if that is
-    /// another host that has answered.
-    fn add_stopped_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
+    /// Adds a domU that is left down, and whose newest data is here. If its home is another host
+    /// that has answered, the domU is that host's business instead.
+    fn add_domu_left_down(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
         let here = domu.here();
         let has_other_home = domu
             .home()
@@ -227,28 +251,35 @@ fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) ->
             .disks
             .iter()
             .any(|disk| domu.here().disk(disk.name()).is_none());
-        let inventory = inventory_of(fleet, on_host.host);
-        // A survivor needs the declaration if it has none for that host, or one that leaves out a
-        // domU that runs there. For a domU that is down, the declaration may be unable to count, so
-        // repeating it would not help.
-        let needs_declaration = |host: &HostName| {
-            let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
-            let declaration = declarations.find(|declaration| declaration.host.same_host(host));
-            has_host(dead, host)
-                && declaration.is_none_or(|known| {
-                    on_host.running_domain().is_some() && !known.domus.contains(&domu.name)
-                })
+        let waits_for = |host: &HostName| {
+            has_host(dead, host) && lacks_declaration(fleet, on_host, &domu.name, host)
         };
         if has_other_disk
             && on_host
                 .absent_hosts_not_declared_dead()
                 .iter()
-                .any(needs_declaration)
+                .any(waits_for)
         {
             survivors.push(on_host.host);
         }
     }
     survivors
+}
+
+/// Whether the survivor has no declaration that `dead` is dead, or one that leaves out the domU
+/// although it runs there. For a domU that is down, the declaration may be unable to count, so
+/// repeating it would not help.
+fn lacks_declaration(
+    fleet: &Fleet,
+    survivor: &DomuOnHost<'_>,
+    domu: &DomuName,
+    dead: &HostName,
+) -> bool {
+    let inventory = inventory_of(fleet, survivor.host);
+    let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
+    let declaration = declarations.find(|declaration| declaration.host.same_host(dead));
+    declaration
+        .is_none_or(|known| survivor.running_domain().is_some() && !known.domus.contains(domu))
 }
 
 /// Whether any host that has answered has declared `host` dead for a disk of the domU. A start asks
@@ -273,6 +304,8 @@ fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> 
 /// its disks begin a new data generation, which would otherwise compete with that data.
 fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let here = domu.here();
+    // UpToDate is not enough: other hosts may have gone on without a disk that is StandAlone, or
+    // that lacks its quorum.
     let has_good_data = |disk: &DiskOnHost<'_>| {
         disk.replica.is_up_to_date()
             && !disk.replica.is_standalone()
@@ -283,9 +316,11 @@ fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let mut absent_replicas = here
         .links()
         .filter(|link| !link.is_connected() && !link.is_diskless);
+    // A domU that has left this host, or is migrating, may have written its last data elsewhere.
+    let may_have_moved = here.sent_to().is_some() || domu.is_in_migration();
     here.can_start()
-        && here.sent_to().is_none()
-        && !domu.is_in_migration()
+        && !may_have_moved
         && here.disks.iter().all(has_good_data)
+        // An absent host that is not declared dead may have newer data.
         && absent_replicas.all(|link| link.host().is_some_and(|host| has_host(dead, host)))
 }

@@ -61,8 +61,22 @@ pub struct Orphan {
     pub start_on: Option<HostName>,
     /// The state of a disk on that host whose last writes may be missing, if there is such a host
     /// and such a disk. Even that can be UpToDate: see [`DiskOnHost::may_have_stale_data`].
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
     pub disk: Option<Disk>,
+}
+
+/// Where an orphan that is not off was last, and who wants it to run.
+enum OrphanCase {
+    /// It may be running on these hosts, which are not dead and have not answered.
+    MaybeRunningOn(Vec<HostName>),
+    /// A state file or a list shows that it was in use with a dead host.
+    Wanted,
+    /// Its home has not answered, so cannot say whether it should run.
+    HomeIsAbsent,
+    /// `xen-drbd-auto` on a survivor waits to start it.
+    AwaitsAutostart,
+    /// Its home has answered, and nothing shows that it was running.
+    StoppedAtHome,
 }
 
 impl Orphans {
@@ -72,7 +86,6 @@ impl Orphans {
         domus: impl IntoIterator<Item = &'d Domu<'a>>,
         dead: &[HostName],
     ) -> Orphans {
-        let is_dead = |host: &HostName| has_host(dead, host);
         let mut orphans = Orphans::default();
         // These are added last, so that they start after the others.
         let mut awaiting_autostart = Vec::new();
@@ -97,32 +110,16 @@ impl Orphans {
                     continue;
                 }
             }
-            let mut other_possible_hosts = domu.possible_unseen_hosts();
-            other_possible_hosts.retain(|host| !is_dead(host));
-            let entry_names_dead_host = domu.state_entries().any(|entry| is_dead(&entry.host));
-            let has_home_answered = domu.hosts.iter().any(DomuOnHost::is_home);
-            // The others are sorted by where they were last, and by who wants them to run.
-            if let Location::ByStateFile(host) = domu.location
-                && !is_dead(host)
-            {
-                let hosts = vec![host.clone()];
-                orphans
-                    .maybe_running_elsewhere
-                    .push((domu.name.clone(), hosts));
-            } else if entry_names_dead_host {
-                orphans.add_wanted(domu);
-            } else if !has_home_answered {
-                orphans.add_with_absent_home(domu);
-            } else if domu.awaits_autostart() {
-                awaiting_autostart.push(domu);
-            } else if other_possible_hosts.is_empty() && domu.was_kept_by_dead_host() {
-                orphans.add_wanted(domu);
-            } else if other_possible_hosts.is_empty() {
-                orphans.stopped_at_home.push(domu.to_orphan());
-            } else {
-                orphans
-                    .maybe_running_elsewhere
-                    .push((domu.name.clone(), other_possible_hosts));
+            match domu.orphan_case(dead) {
+                OrphanCase::MaybeRunningOn(hosts) => {
+                    orphans
+                        .maybe_running_elsewhere
+                        .push((domu.name.clone(), hosts));
+                }
+                OrphanCase::Wanted => orphans.add_wanted(domu),
+                OrphanCase::HomeIsAbsent => orphans.add_with_absent_home(domu),
+                OrphanCase::AwaitsAutostart => awaiting_autostart.push(domu),
+                OrphanCase::StoppedAtHome => orphans.stopped_at_home.push(domu.to_orphan()),
             }
         }
         for domu in awaiting_autostart {
@@ -151,7 +148,7 @@ impl Orphans {
         }
     }
 
-    /// Adds a domU that a living host wants to run. The lists cannot overrule that, except by
+    /// Adds a domU that is known to be wanted. The lists cannot overrule that, except by
     /// showing that its config has the wrong disks.
     fn add_wanted(&mut self, domu: &Domu<'_>) {
         let orphan = domu.to_orphan();
@@ -209,7 +206,7 @@ impl Orphans {
 
 impl Fleet {
     /// The domUs that were running on these hosts by their lists, and of which no host that answers
-    /// has a usable config.
+    /// has a config, or anything else but an entry in its table. Those that are off are left out.
     pub(crate) fn wanted_domus_without_config(&self, dead: &[HostName]) -> Vec<DomuName> {
         let mut wanted = BTreeSet::new();
         for (_, list) in self
@@ -238,7 +235,8 @@ impl Orphan {
     }
 
     /// Whether the domU can start on this host, and DRBD cannot tell whether its data there is the
-    /// newest, as after a power failure of all hosts, or a split brain.
+    /// newest. It is Consistent after a power failure of all hosts, and UpToDate but StandAlone
+    /// after a split brain. An Outdated disk is not uncertain: it is known to be old.
     pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host)
             && matches!(self.disk, Some(Disk::Consistent | Disk::UpToDate))
@@ -251,6 +249,37 @@ impl Orphan {
 }
 
 impl Domu<'_> {
+    /// The case of an orphan that is not off. The first that fits counts.
+    fn orphan_case(&self, dead: &[HostName]) -> OrphanCase {
+        let is_dead = |host: &HostName| has_host(dead, host);
+        if let Location::ByStateFile(host) = self.location
+            && !is_dead(host)
+        {
+            return OrphanCase::MaybeRunningOn(vec![host.clone()]);
+        }
+        // It has migrated to or from a dead host, or was doing so.
+        if self.state_entries().any(|entry| is_dead(&entry.host)) {
+            return OrphanCase::Wanted;
+        }
+        if !self.hosts.iter().any(DomuOnHost::is_home) {
+            return OrphanCase::HomeIsAbsent;
+        }
+        if self.awaits_autostart() {
+            return OrphanCase::AwaitsAutostart;
+        }
+        // Its home has answered, but neither runs it nor waits to. Another host may have taken it
+        // over without the home's knowledge.
+        let mut other_possible_hosts = self.possible_unseen_hosts();
+        other_possible_hosts.retain(|host| !is_dead(host));
+        if !other_possible_hosts.is_empty() {
+            OrphanCase::MaybeRunningOn(other_possible_hosts)
+        } else if self.was_kept_by_dead_host() {
+            OrphanCase::Wanted
+        } else {
+            OrphanCase::StoppedAtHome
+        }
+    }
+
     /// What the lists on a host say about starting the domU. `None` stands for this host.
     pub(crate) fn failover_selection(&self, host: Option<&HostName>) -> Selection {
         let host = host.unwrap_or(self.here().host);
@@ -322,11 +351,13 @@ impl Domu<'_> {
         Some(inventory.failover_refusals.get(&self.name)?.to_note())
     }
 
-    /// The reason to skip a stopped domU that has been removed since, so that only a leftover
+    /// The reason to skip a domU that is off and has been removed since, so that only a leftover
     /// config here still names it.
     fn skip_reason_if_removed(&self) -> Option<SkipReason> {
-        let is_claimed = self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home);
-        if !self.is_kept_off() || is_claimed {
+        // A domU still exists if a survivor is its home, or has taken it over.
+        let belongs_to_survivor =
+            self.is_taken_over() || self.hosts.iter().any(DomuOnHost::is_home);
+        if !self.is_kept_off() || belongs_to_survivor {
             return None;
         }
         match self.failover_selection(Some(self.here().host)) {
@@ -388,10 +419,12 @@ impl Domu<'_> {
 
     /// Whether a host that is not dead has a domain that runs or can go on, or is Primary.
     fn is_alive_without(&self, dead: &[HostName]) -> bool {
+        // `xl` is about to create its next domain.
         if self.is_rebooting() {
             return true;
         }
         if let Location::PrimaryOn(host) = &self.location {
+            // A Primary that nothing names cannot be shown to be one of the dead hosts.
             return host.as_ref().is_none_or(|host| !has_host(dead, host));
         }
         self.hosts.iter().any(|on_host| {
@@ -454,7 +487,12 @@ impl DomuOnHost<'_> {
 
 impl DiskOnHost<'_> {
     /// Whether another host may have newer data than this disk. Without fencing, DRBD calls it
-    /// UpToDate however long another host has gone on without it.
+    /// UpToDate however long another host has gone on without it. So a StandAlone disk is suspect,
+    /// except in these cases:
+    ///
+    /// * It is shared. [`DomuOnHost::can_start`] rules that out altogether while it is StandAlone.
+    /// * It is Primary, so this host is the one that has gone on.
+    /// * An unfinished migration has disconnected it, and only from third hosts.
     pub(crate) fn may_have_stale_data(&self) -> bool {
         !self.is_shared()
             && !self.is_primary()

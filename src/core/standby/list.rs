@@ -195,7 +195,8 @@ impl DomuList {
 }
 
 impl ListedDomu {
-    /// Whether the domU starts at boot because its config is in the boot folder.
+    /// Whether the domU starts at boot because its config is in the boot folder, and not just
+    /// because of a takeover, which sets `starts_at_boot` as well.
     pub(crate) fn starts_from_boot_folder(&self) -> bool {
         self.starts_at_boot && self.was_in_boot_folder
     }
@@ -213,6 +214,7 @@ impl ListedDomu {
 
     /// The path at which the domU's config belongs at its home. The listed file name comes from a
     /// peer, so it is used only in the boot folder. In `/etc/xen` it could name an unrelated file.
+    /// A name with `=` is never used, because the toolstack would take it for an assignment.
     pub(crate) fn config_path_at_home(&self, domu: &DomuName) -> String {
         if !self.starts_at_boot {
             format!("/etc/xen/{domu}.cfg")
