@@ -25,7 +25,8 @@ use crate::system::To;
 use std::cell::LazyCell;
 
 /// Prints the reports of this module, except that on broken configs, and returns whether a domU may
-/// be down. `known` has the domUs that the failover has handled.
+/// be down. `known` has the domUs that the failover has chosen from: those of the fleet, without
+/// those of `--except`.
 pub(super) fn report_overlooked_domus(
     context: Context<'_>,
     args: &FailoverArgs,
@@ -53,8 +54,8 @@ fn report_down_resources(
 ) -> bool {
     let mut may_be_down = false;
     let has_a_disk_up = |domu: &&Domu<'_>| domu.disks().any(|disk| disk.replica.is_up());
-    // The domUs that need no report: the failover has dealt with them, the operator has excepted
-    // them, or they were reported for an earlier host.
+    // The domUs that need no report: the failover could judge them by a disk that is up, the
+    // operator has excepted them, or they were reported for an earlier host.
     let mut handled: Vec<&DomuName> = known
         .iter()
         .filter(has_a_disk_up)
@@ -62,10 +63,11 @@ fn report_down_resources(
         .collect();
     handled.extend(&args.except);
     for inventory in fleet.inventories() {
+        // A resource may only seem to be down there. `report_incomplete_answers` has the errors.
         if !inventory.read_errors.is_empty() {
             continue;
         }
-        let resources = resources_shared_with(inventory, dead);
+        let resources = resources_mirrored_with(inventory, dead);
         // A domU whose disks are all down, and that no table has, is not in `known`. Only its
         // config shows it.
         for config in &inventory.configs {
@@ -118,7 +120,7 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
         // The read errors of another host do not matter if its drbd.conf shows that it has no
         // resource with the dead hosts.
         let is_unaffected =
-            !host.configured.is_empty() && resources_shared_with(host, dead).is_empty();
+            !host.configured.is_empty() && resources_mirrored_with(host, dead).is_empty();
         if host.host == fleet.here.host || !is_unaffected {
             for what in &host.read_errors {
                 print(msg!("{}: {}", host.host, what));
@@ -137,9 +139,12 @@ fn report_incomplete_answers(context: Context<'_>, fleet: &Fleet, dead: &[HostNa
     may_be_down
 }
 
-/// The resources that a host shares with the dead ones. A `floating` resource has addresses instead
-/// of host names in drbd.conf, so it may be shared with any host.
-fn resources_shared_with<'a>(inventory: &'a Inventory, dead: &[HostName]) -> Vec<&'a ResourceName> {
+/// The resources that a host mirrors with the dead ones. A `floating` resource has addresses
+/// instead of host names in drbd.conf, so its peer may be any host.
+fn resources_mirrored_with<'a>(
+    inventory: &'a Inventory,
+    dead: &[HostName],
+) -> Vec<&'a ResourceName> {
     inventory
         .configured
         .iter()
@@ -221,9 +226,12 @@ fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostNam
         let mut files = here.configured.iter();
         files.any(|file| file.resource == *name && file.is_diskless())
     };
-    let mut unused = resources_shared_with(here, dead);
+    let mut unused = resources_mirrored_with(here, dead);
+    // A host without the disk, such as a tiebreaker, is not expected to have the config.
     unused.retain(|name| !is_diskless(name));
+    // A resource that is Primary on a surviving host is in use, with or without a config.
     unused.retain(|name| !has_config(name) && !here.replica(name).is_some_and(is_in_use));
+    // Read errors make the list unreliable, and `report_incomplete_answers` has printed them.
     if here.read_errors.is_empty() && !unused.is_empty() {
         context.warn(msg!(
             "Warning: no domU can be started on these DRBD resources of {}, because no readable config names them: {}",
@@ -236,12 +244,13 @@ fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostNam
 /// Warns of the logical volumes on a shared resource that no config names. There is no such warning
 /// for disk images, because they cannot be told from other files.
 fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostName]) {
+    // A shared resource is Primary on two hosts, so drbd.conf must allow that.
     let allows_two_primaries = |name: &&ResourceName| {
         let mut files = here.configured.iter();
         files.any(|file| file.resource == **name && file.options.two_primaries)
     };
     let host_state = LazyCell::new(|| session::host_state(context));
-    for name in resources_shared_with(here, dead)
+    for name in resources_mirrored_with(here, dead)
         .into_iter()
         .filter(allows_two_primaries)
     {
@@ -264,6 +273,7 @@ pub(super) fn report_broken_configs(
     args: &FailoverArgs,
     this_host: HostStateCache,
 ) -> bool {
+    // The starts are over by now. A failure of this extra inspection does not change their result.
     let Ok(here) = this_host.inspect(context.system) else {
         return false;
     };

@@ -110,8 +110,22 @@ pub(super) fn fetch_live(
         context.out(msg!("{} is now running on {} ({}).", domu, us, reply.took));
         return Ok(Exit::Done);
     }
+    handle_no_arrival(session, &found.peer, here, &after, reply, recording)
+}
 
-    // From here on, the domU is not known to have arrived.
+/// Ends a `reverse` whose domU is not known to have arrived: prints what the peer has said, and
+/// takes back the preparation if that is safe. `before` and `after` are this host before and after
+/// the attempt.
+fn handle_no_arrival(
+    session: &Session<'_>,
+    peer: &RemoteHost<'_>,
+    before: &DomuSnapshot,
+    after: &DomuSnapshot,
+    reply: FetchReply,
+    recording: &mut HistoryRecorder<'_>,
+) -> CommandResult {
+    let (context, host) = (session.context, &peer.host);
+    let (us, domu) = (&before.host, &before.domu);
     if reply.was_cancelled {
         recording.note_cancelled();
     }
@@ -127,12 +141,14 @@ pub(super) fn fetch_live(
         Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
         Err(error) => error.has_changed_nothing(),
     };
-    undo_preparation(session, &found.peer, here, &after, is_peer_unchanged)?;
+    undo_preparation(session, peer, before, after, is_peer_unchanged)?;
     let (exit, text) = match reply.answer {
+        // The peer reports a success that this host does not show.
         Ok(0) => (
             Exit::Undecided,
             msg!("{}: {}", us, after.describe_domains()),
         ),
+        // The peer's lines, printed above, have explained the failure.
         Ok(code) if !reply.printed_lines.is_empty() => return Ok(Exit::from_code(code)),
         Ok(code) => {
             let why = msg!(
@@ -192,8 +208,8 @@ fn undo_preparation(
     Ok(())
 }
 
-/// Asks the peer whether it still runs the domU, and has ended its attempt. A keyless peer cannot
-/// tell this host that by itself.
+/// Asks the peer whether it still runs the domU, and has ended its attempt. A peer with a
+/// migration key cleans up here after a failure, but a keyless one cannot.
 fn has_stayed_on(peer: &RemoteHost<'_>, domu: &DomuName) -> bool {
     peer.inspect(domu, &[]).is_ok_and(|there| {
         there.running_domain().is_some()
@@ -224,6 +240,7 @@ fn prepare(
                 here.replica(name)
                     .is_some_and(|resource| resource.replica.is_up())
             });
+            // `finish_for_keyless_peer` rebuilds the migration, with its home, from this entry.
             entry.home = here
                 .state_entry
                 .as_ref()

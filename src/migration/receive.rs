@@ -176,6 +176,7 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[St
     {
         arrival::remove(system, &receiver.incoming.domu);
     }
+    // An error text reaches the source as a refusal, but does not change the exit code.
     if let Ok(output) = &ended
         && !output.stderr.is_empty()
     {
@@ -255,12 +256,13 @@ impl Receiver<'_> {
         }
         let checked = self.check(stage);
         // From the moment at which the memory is complete until the permission above, it is certain
-        // that the domU has not run here.
+        // that the domU has not run here. In a stream of unknown format that moment is not seen.
         match stage {
             StreamStage::MemoryComplete => self.never_ran = true,
             StreamStage::UnknownFormat => self.never_ran = false,
             StreamStage::ReceiverReady | StreamStage::PermissionToRun => {}
         }
+        // A request to stop, as from `reverse --timeout`, refuses the domU whatever the check says.
         let checked = if self.context.should_stop() {
             Err(Message::plain(STOPPED_AS_ASKED))
         } else {
@@ -290,8 +292,10 @@ impl Receiver<'_> {
             return Err(why);
         }
         match stage {
+            // With an unknown format, the beginning is the only chance to promote.
             StreamStage::UnknownFormat | StreamStage::MemoryComplete => self.promote(),
             StreamStage::ReceiverReady => self.may_say_ready(),
+            // `on_stage` has dealt with a permission that follows "ready".
             StreamStage::PermissionToRun => {
                 Err(msg!("the permission came before it was asked for"))
             }
@@ -306,6 +310,7 @@ impl Receiver<'_> {
         self.refresh()?;
         for name in self.incoming.checks.to_promote.clone() {
             receive_checks::may_promote(&self.snapshot(&name)?, self.drbd.major_version)?;
+            // Noted first, so that the cleanup also covers a promotion that has reported an error.
             self.promoted.push(name.clone());
             actions::promote(self.context.system, &name)?;
             self.log(&format!(
@@ -425,8 +430,9 @@ impl FailedReceive {
         }
     }
 
-    /// Marks in the state file that the domU never ran here. The source cannot know that if the
-    /// connection was lost, and may resume its own domain only then.
+    /// Marks in the state file that the domU never ran here. After a lost connection the source
+    /// cannot know that by itself. If its `xl` may have sent the permission to run, it resumes its
+    /// own domain only if it finds this note.
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
         let noted = status_file::update(system, |status_file| {

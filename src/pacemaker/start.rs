@@ -28,6 +28,10 @@ use std::time::Duration;
 /// The time between two attempts. DRBD may connect, or a host be fenced, within seconds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A quorum keeps a missing host from writing, but the domU may still run there. So the agent does
+/// not accept it in place of that host.
+const TRUST_QUORUM: bool = false;
+
 /// Tries to start the domU until that succeeds, or Pacemaker's timeout is nearly over.
 pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
     let system = context.system;
@@ -55,7 +59,7 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
 /// Tries once to start the domU: as usual, or as a failover if its missing hosts were fenced.
 fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     match read_state_entry(context, domu)? {
-        // A migration was interrupted.
+        // A migration was interrupted. If it cannot be ended, the gate judges what is left of it.
         Some(entry) if entry.is_unfinished() => {
             if let Err(why) = recover::end_interrupted_migration(context, domu) {
                 context.system.log(&why.text().english());
@@ -65,10 +69,19 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         Some(_) => remove_state_entry(context, domu)?,
         None => {}
     }
-    let trust_quorum = false;
-    let Err(refused) = single::start(context, domu, StartCause::Cluster, trust_quorum) else {
+    let Err(refused) = single::start(context, domu, StartCause::Cluster, TRUST_QUORUM) else {
         return Ok(());
     };
+    start_without_missing_peers(context, domu, refused)
+}
+
+/// Starts the domU if its missing peers are all down, or all have unusable data. Otherwise it
+/// returns `refused`, the error of the usual start.
+fn start_without_missing_peers(
+    context: Context<'_>,
+    domu: &DomuName,
+    refused: Failure,
+) -> CommandResult<()> {
     let host_state = inspect::host_state(context.system, context.toolstack).map_err(failed)?;
     let (_, disks) = host_state.find_config(context.system, domu);
     let resources = all_resources_of(&disks);
@@ -76,18 +89,39 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
     let down_hosts = cluster::hosts_down(context.system);
     let is_down = |peer: &MissingPeer| down_hosts.iter().any(|host| host.same_host(&peer.host));
     let are_all_down = missing.iter().all(is_down);
-    let is_outdated = |peer: &MissingPeer| {
+    // The start was refused for another reason than a missing peer.
+    if missing.is_empty() {
+        return Err(refused);
+    }
+    let has_unusable_data = |peer: &MissingPeer| {
         let remote = RemoteHost::new(context.system, &host_state.host, &peer.host);
         let state = remote.data_state(&peer.resource);
         matches!(state, Ok(DataState::Outdated | DataState::Inconsistent))
     };
-    if missing.is_empty() || (!are_all_down && !missing.iter().all(is_outdated)) {
+    // A missing peer may still run the domU.
+    if !are_all_down && !missing.iter().all(has_unusable_data) {
         return Err(refused);
     }
-    // DRBD may show old data here as UpToDate. A host that went on without this one has then left a
-    // note in the cluster's configuration, so those notes are checked too.
+    check_old_data_notes(context, &host_state.host, &resources)?;
+    if !are_all_down {
+        let cause = StartCause::ClusterWithOutdatedPeers;
+        return single::start(context, domu, cause, TRUST_QUORUM).map(drop);
+    }
+    let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
+    hosts.sort();
+    hosts.dedup();
+    failover::start_after_fencing(context, domu, hosts).map(drop)
+}
+
+/// Fails if the cluster's configuration has a note that the data here is old. A host that went on
+/// without this one leaves such a note, because DRBD may still show the data here as UpToDate.
+fn check_old_data_notes(
+    context: Context<'_>,
+    us: &HostName,
+    resources: &[&ResourceName],
+) -> CommandResult<()> {
     let notes = old_data::read_notes(context.system).map_err(failed)?;
-    let note_about = |name: &&ResourceName| old_data::find_note(&notes, &host_state.host, name);
+    let note_about = |name: &&ResourceName| old_data::find_note(&notes, us, name);
     if let Some(note) = resources.iter().find_map(note_about) {
         let why = msg!(
             "the data of DRBD {} here is old ({})",
@@ -96,14 +130,7 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
         );
         return Err(failed(why));
     }
-    if !are_all_down {
-        let cause = StartCause::ClusterWithOutdatedPeers;
-        return single::start(context, domu, cause, trust_quorum).map(drop);
-    }
-    let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
-    hosts.sort();
-    hosts.dedup();
-    failover::start_after_fencing(context, domu, hosts).map(drop)
+    Ok(())
 }
 
 /// A host to which DRBD is not connected, for this resource.

@@ -132,7 +132,7 @@ fn adopt_incoming(system: &dyn System, context: &ActionContext, id: u32) -> Resu
 }
 
 /// Resumes a domain that a migration has suspended, and gives it the domU's own name back. `name`
-/// is what it is called now.
+/// is what it is called now. This action is only planned with `xl`.
 fn resume(system: &dyn System, domu: &DomuName, id: u32, name: &str) -> Result<(), Message> {
     let is_suspended = || is_in_state(system, Toolstack::Xl, id, DomainState::is_suspended);
     if is_suspended()? {
@@ -198,7 +198,8 @@ fn put_keeping_time(status_file: &mut StateFile, entry: &StateEntry) {
     status_file.set_entry(entry);
 }
 
-/// Writes an entry, or removes it if the domU is at home and nothing is left to do.
+/// Writes an entry, or removes it if nothing is left to do. The state `Here` only keeps track of a
+/// pending cleanup, and is also used on a host that does not have the domU.
 fn put_or_forget(status_file: &mut StateFile, entry: StateEntry) {
     if entry.state == MigrationState::Here && entry.resources_to_restore.is_empty() {
         status_file.remove_entry(&entry.domu)
@@ -295,7 +296,11 @@ fn options_still_differ(system: &dyn System, drbd: &DrbdState, resource: &Resour
         .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.has_changed_options())
 }
 
-/// Puts the entry back to what it was before a migration to this host, which was cancelled.
+/// Notes that the domU is not on this host. After a cancelled migration to this host, the entry
+/// becomes what it was before. The entry of a visit that is over is ended.
+///
+/// An entry is ended by setting it to `Here`: [`put_or_forget`] then removes it, unless options
+/// remain to be restored.
 fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectError> {
     let drbd = drbd_state(system, &hostname::host(system)?);
     let now = Moment::from(system.now());
@@ -330,7 +335,8 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectEr
                 entry.state = MigrationState::Here;
                 entry.home = None;
             }
-            _ => return,
+            // These are neither an arrival nor a visit.
+            MigrationState::Leaving | MigrationState::Away | MigrationState::Here => return,
         }
         put_or_forget(status_file, entry);
     })?;
@@ -352,6 +358,19 @@ enum WantedOptions<'a> {
     TwoPrimariesWith(&'a HostName),
 }
 
+/// The earlier snapshot of a resource, if it can save reading the options.
+fn snapshot_with_known_options<'a>(
+    context: &'a ActionContext,
+    resource: &ResourceName,
+) -> Option<&'a ResourceSnapshot> {
+    let known = context.replicas.iter().find(|known| {
+        known.replica.resource == *resource && known.replica.is_up() && known.options.is_some()
+    })?;
+    // A snapshot with options for single connections is of no use: what the peer has changed since
+    // is only known for the resource as a whole.
+    known.connections.is_empty().then_some(known)
+}
+
 /// Sets the options, and checks that they are in force. If the [`ActionContext`] knows the options
 /// from an earlier inspection, they are not read beforehand.
 fn change_options(
@@ -360,25 +379,17 @@ fn change_options(
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
+    // What is known from before serves the first attempt only, which takes both values. A retry
+    // reads everything.
     let mut earlier_drbd = context.and_then(|context| context.drbd.clone());
-    let replicas = context
-        .map(|context| &context.replicas[..])
-        .unwrap_or_default();
-    // The earlier snapshot serves the first attempt only. A retry reads the options.
-    let mut assumed = replicas
-        .iter()
-        .find(|known| {
-            known.replica.resource == *resource && known.replica.is_up() && known.options.is_some()
-        })
-        // A snapshot with options for single connections is of no use: what the peer has changed
-        // since is only known for the resource as a whole.
-        .filter(|known| known.connections.is_empty());
+    let mut assumed = context.and_then(|context| snapshot_with_known_options(context, resource));
     let changes_for = |snapshot: &ResourceSnapshot| match wanted {
         WantedOptions::DrbdConf => snapshot.changes_to_restore(),
         WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
     retry(system, Duration::from_secs(20), || {
         let is_assumed = assumed.is_some();
+        // Even with assumed options, this gives DRBD's version and checks that the resource is up.
         let with_options = !is_assumed;
         let (drbd, read) = read_replica(system, earlier_drbd.take(), resource, with_options)?;
         let snapshot = assumed.take().cloned().unwrap_or(read);
@@ -436,7 +447,7 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
         let with_options = false;
         read_replica(system, None, resource, with_options).map(|(_, snapshot)| snapshot)
     };
-    let mut has_waited = false;
+    let mut is_first_attempt = true;
     // The error with advice, if the last `drbdadm secondary` has found the device open.
     let mut held_open = None;
     let result = retry(system, Duration::from_secs(30), || {
@@ -444,9 +455,9 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
         if snapshot.replica.role == Role::Secondary {
             return Ok(());
         }
-        let is_first_attempt = !has_waited;
-        has_waited = true;
-        if !is_first_attempt {
+        if is_first_attempt {
+            is_first_attempt = false;
+        } else {
             let demoted = drbd::demote(system, resource);
             held_open = match &demoted {
                 Err(error) if error.kind == DrbdFailureKind::HeldOpen => {

@@ -39,6 +39,7 @@ pub(super) fn settle(
     }
 
     let (settlement, _) = &mut settled;
+    // The text in `Stayed` replaces the usual sentence. Without one, the domU simply runs here.
     let has_stayed = matches!(settlement.outcome, Outcome::Stayed(None));
     // The domU runs here, although the state file had it on another host.
     if has_stayed && here.migrated_to().is_some() {
@@ -86,9 +87,11 @@ fn search_if_undecided(
 ) -> CommandResult<()> {
     let context = session.context;
     let (settlement, _) = &*settled;
-    if !is_undecided(settlement) || session.peer.is_none() {
+    let has_migration_key = session.peer.is_some();
+    if !is_undecided(settlement) || !has_migration_key {
         return Ok(());
     }
+    // If no host answers, the outcome stays undecided, and is reported as that.
     let Ok(found) = search::find(context, here, std::slice::from_ref(&migration.to), None) else {
         return Ok(());
     };
@@ -135,8 +138,8 @@ fn reconnect_replicas(
     Ok(())
 }
 
-/// Tells the target that the migration is over, if it still waits for this host. It does so if the
-/// domU was started there while this host was dead.
+/// Tells the target that this host has cleaned up its side. The target waits for that if the domU
+/// was started there while this host was dead.
 fn end_wait_of_target(
     session: &Session<'_>,
     here: &DomuSnapshot,
@@ -163,6 +166,8 @@ fn report_other_disconnections(
     here: &DomuSnapshot,
     settlement: &Settlement,
 ) -> Option<Exit> {
+    // Even with an undecided outcome, the migration is over if neither host has a domain of the
+    // domU or is in a migration of it.
     let is_empty =
         |snapshot: &DomuSnapshot| snapshot.domains.is_empty() && !snapshot.is_in_migration();
     let has_left_nothing =

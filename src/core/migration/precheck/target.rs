@@ -75,7 +75,8 @@ impl Checks<'_> {
             let install = msg!("Install the same version on both hosts.");
             self.add_objection(Check::Protocol, what, Advice::Do(install));
         }
-        // The name in the table may lead to another machine than is meant, or to this one.
+        // The name in the table may lead to another machine than is meant, or to this one. An
+        // address cannot be compared with the target's names.
         let is_other_machine =
             !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
         if is_other_machine || there.host == here.host {
@@ -101,6 +102,8 @@ impl Checks<'_> {
                 stay_up,
             );
         } else if there.was_just_emptied && self.migration.empties_source {
+            // Only a typed `migrate ALL` is refused, which can fail without harm. An evacuation at
+            // shutdown cannot.
             let what = msg!("{} has just been emptied, and may reboot", there.host);
             self.add_objection(Check::Host, what, stay_up);
         }
@@ -123,6 +126,7 @@ impl Checks<'_> {
     /// Checks that the target has no domain with the domU's name.
     fn check_domains_on_target(&mut self, there: &DomuSnapshot) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
+        // Both hosts have a domain under the domU's own name, and these use the same disks.
         let exists_twice = here.exists_twice_with(there);
         for domain in &there.domains {
             // A plain name has no suffix of a migration, such as `--incoming`.
@@ -131,26 +135,28 @@ impl Checks<'_> {
                 && has_plain_name
                 && here.running_domain().is_some()
                 && there.running_domain().is_some();
-            let what = if runs_twice {
-                msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to)
-            } else {
-                let state = domain.domain.state.to_message();
-                msg!(
-                    "{} has a domU {} already ({})",
-                    to,
-                    domain.domain.name,
-                    state
-                )
-            };
-            let advice = if runs_twice {
-                Advice::Do(msg!(
+            if runs_twice {
+                let what = msg!("{} is RUNNING TWICE, on {} and {}", domu, here.host, to);
+                let advice = Advice::Do(msg!(
                     "First pause it on both hosts ({}), then: {}",
                     format!("{} pause {domu}", here.toolstack),
                     OwnCommand::Recover(domu).to_string()
-                ))
-            } else if has_plain_name && !exists_twice {
+                ));
+                self.add_objection(Check::Name, what, advice);
+                continue;
+            }
+            let state = domain.domain.state.to_message();
+            let what = msg!(
+                "{} has a domU {} already ({})",
+                to,
+                domain.domain.name,
+                state
+            );
+            let advice = if has_plain_name && !exists_twice {
+                // It is taken for another domU that only has the same name.
                 Advice::Do(msg!("Rename or stop the one that is not wanted."))
             } else {
+                // A migration has left it, or it is a second domain of this domU.
                 Advice::recover(domu)
             };
             self.add_objection(Check::Name, what, advice);
@@ -206,6 +212,7 @@ impl Checks<'_> {
                 self.add_objection(Check::Config, what, advice);
             }
         }
+        // The target is only expected to have a config if the source has a readable one.
         let Some(source_config) = here.config.found().filter(|c| c.read_error.is_none()) else {
             return;
         };
@@ -222,9 +229,11 @@ impl Checks<'_> {
     }
 
     /// Compares the configs of the two hosts. A running domU takes its configuration along, so the
-    /// file on the target counts only for its next start. A difference is an objection, unless it
-    /// is one of the harmless cases below or the domU comes home. The file at its home is the
-    /// authoritative one, and only must not lack a disk.
+    /// file on the target counts only for its next start. Apart from the harmless cases below:
+    ///
+    /// * If the domU comes home, the file there is authoritative. It may differ, but must have all
+    ///   of the domU's disks.
+    /// * On any other target, every difference is an objection.
     pub(super) fn check_config_differences(&mut self, there: &DomuSnapshot) {
         let (here, to) = (self.here, &there.host);
         let Some(difference) = configs::difference(here, there) else {
