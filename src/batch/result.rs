@@ -109,6 +109,7 @@ impl BatchResult {
             history.record_exit(domu, *exit);
             if *exit == Exit::Failed {
                 let has_crashed = self.crashes.iter().any(|(_, crashed)| crashed == domu);
+                // Another attempt would hide the crash, or would be cancelled too.
                 let is_final = has_crashed || self.cancelled.contains(domu);
                 history.count_failure(domu, is_final);
             }
@@ -117,13 +118,17 @@ impl BatchResult {
 
     /// Whether another attempt may move more domUs: some were not begun, or have failed for a
     /// reason that may go away by itself. The `hopeless` domUs, which the caller has given up, do
-    /// not count as such failures. After a crash of a guest the answer is always no.
+    /// not count as such failures.
     pub(crate) fn may_succeed_later(&self, hopeless: &[DomuName]) -> bool {
+        // No more guests are to follow one that has crashed on arrival.
+        if !self.crashes.is_empty() {
+            return false;
+        }
+        // An `Undecided` domU waits for a person, so another attempt does not help it.
         let is_worth_retry = |(domu, exit): &(DomuName, Exit)| {
             !matches!(exit, Exit::Done | Exit::Undecided) && !hopeless.contains(domu)
         };
-        self.crashes.is_empty()
-            && (!self.not_begun.is_empty() || self.exits.iter().any(is_worth_retry))
+        !self.not_begun.is_empty() || self.exits.iter().any(is_worth_retry)
     }
 
     /// Whether any domU may have moved. One can arrive although its migration has failed, as when
@@ -135,7 +140,8 @@ impl BatchResult {
         })
     }
 
-    /// The domUs whose migration has failed, and that are known to run where they were.
+    /// The domUs whose migration has failed, and that are known to run where they were: it was
+    /// cancelled before they arrived, or `still_here` shows them running.
     pub(super) fn failed_in_place(&self, still_here: &[RemainingDomain]) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for (domu, exit) in &self.exits {

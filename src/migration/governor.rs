@@ -74,11 +74,8 @@ impl<'a> PauseGovernor<'a> {
     /// Takes one event of the stream, changes the guest's cap if need be, and returns what the
     /// transport does next.
     pub fn on_event(&mut self, event: MemoryCopyEvent) -> StreamControl {
-        if matches!(event, MemoryCopyEvent::Complete { .. })
-            && let Some(line) = self.guard.as_ref().and_then(HandoverGuard::refusal)
-        {
-            (self.log)(&line);
-            self.is_refused = true;
+        if matches!(event, MemoryCopyEvent::Complete { .. }) {
+            self.check_handover();
         }
         if self.is_refused {
             return StreamControl::Stop;
@@ -87,25 +84,16 @@ impl<'a> PauseGovernor<'a> {
             self.poll_suspend_check();
         }
         let control = self.controller.on_event(self.system.clock(), event);
-        // `xl list` runs in the background. Waiting for it would lengthen the round, and the guest
-        // would seem busier than it is.
-        if event == MemoryCopyEvent::Tick
-            && self.suspend_check.is_none()
-            && self.controller.take_suspend_check()
-        {
-            self.suspend_check = Some(self.system.start_in_background(&argv::list(Toolstack::Xl)));
+        if event == MemoryCopyEvent::Tick {
+            self.start_suspend_check_if_due();
         }
         for note in self.controller.take_notes() {
             self.note(&note);
         }
         // If the stream is to end, no time is spent on the cap, because the guest may be standing
         // still. `finish` lifts it.
-        if control != StreamControl::Stop && self.controller.percent() != self.wanted_percent {
-            self.wanted_percent = self.controller.percent();
-            match self.wanted_percent {
-                Some(percent) => self.slow_to(percent),
-                None => self.lift_cap(),
-            }
+        if control != StreamControl::Stop {
+            self.update_cap();
         }
         control
     }
@@ -117,6 +105,22 @@ impl<'a> PauseGovernor<'a> {
         }
         if let Some(throttle) = self.throttle {
             throttle.finish();
+        }
+    }
+
+    /// Asks the guard, if there is one, and logs and remembers a refusal.
+    fn check_handover(&mut self) {
+        if let Some(line) = self.guard.as_ref().and_then(HandoverGuard::refusal) {
+            (self.log)(&line);
+            self.is_refused = true;
+        }
+    }
+
+    /// Starts `xl list` if the controller asks for it. It runs in the background: waiting for it
+    /// would lengthen the round, and the guest would seem busier than it is.
+    fn start_suspend_check_if_due(&mut self) {
+        if self.suspend_check.is_none() && self.controller.take_suspend_check() {
+            self.suspend_check = Some(self.system.start_in_background(&argv::list(Toolstack::Xl)));
         }
     }
 
@@ -138,6 +142,18 @@ impl<'a> PauseGovernor<'a> {
         }
     }
 
+    /// Sets or lifts the cap, if the controller wants another speed than before.
+    fn update_cap(&mut self) {
+        if self.controller.percent() == self.wanted_percent {
+            return;
+        }
+        self.wanted_percent = self.controller.percent();
+        match self.wanted_percent {
+            Some(percent) => self.slow_to(percent),
+            None => self.lift_cap(),
+        }
+    }
+
     fn slow_to(&mut self, percent: u32) {
         let Some(throttle) = &mut self.throttle else {
             return;
@@ -147,6 +163,8 @@ impl<'a> PauseGovernor<'a> {
                 self.controller.set_least_percent(slowdown.least_percent);
                 self.controller
                     .note_cap_change(self.system.clock(), Some(slowdown.speed_share));
+                // The controller may just have raised its percent to `least_percent`. That is no
+                // reason to set the cap again.
                 self.wanted_percent = self.controller.percent();
                 self.note(&TransportNote::Slowed(slowdown.cap));
             }

@@ -63,6 +63,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, flags: &MigrateFlags) -
     };
     let (inspected, early_answer) = inspect_while_asking(&mut session, depth);
     let (host_state, mut here) = inspected?;
+    // For a visitor whose home has been retired, `reverse` makes this host the home instead.
     if retired::adopt_visitor(&mut session, &host_state, &here, flags.dry_run)? {
         return Ok(Exit::Done);
     }
@@ -246,6 +247,8 @@ fn clear_forwarding_entries(
     found: &DomuSearchResult<'_>,
 ) {
     let (context, domu) = (session.context, &before.domu);
+    // `forwarding_hosts` includes the hosts that have not answered. Without an entry here, the
+    // search began with the hosts of the table, which need never have had the domU.
     let mut hosts = match before.state_entry {
         Some(_) => found.forwarding_hosts.clone(),
         None => Vec::new(),
@@ -359,40 +362,45 @@ fn source_and_target(
     Ok((source, target))
 }
 
-/// The options that are sent to the peer: those of the domU's entry, although they were written for
-/// the way there, and the checks to ignore. If the entry has an option that may not be passed to a
-/// peer, only its `--max-pause` is used.
+/// The toolstack's options and the `--max-pause` from the domU's entry, although they were written
+/// for the way there. If the entry has an option that may not be passed to a peer, only its
+/// `--max-pause` is used.
+fn options_of_entry(
+    context: Context<'_>,
+    host_state: &HostState,
+    domu: &DomuName,
+) -> (Vec<String>, Option<MaxPause>) {
+    let toolstack = host_state.toolstack;
+    let Some(entry) = host_state.table.entry(domu) else {
+        return (migrate_options::default_options(toolstack), None);
+    };
+    let bad = match migrate_options::check_from_peer(toolstack, &entry.options) {
+        Ok(checked) => return (checked.words, checked.max_pause),
+        Err(bad) => bad,
+    };
+    // Options that are valid, but not for a peer, are no mistake and get no warning.
+    if migrate_options::check(toolstack, &entry.options).is_ok() {
+        context.step(msg!("options of the entry are ignored: {}", bad));
+    } else {
+        context.warn(msg!("Warning: options of the entry are ignored: {}", bad));
+    }
+    let written = migrate_options::written_max_pause(&entry.options);
+    let max_pause = written.and_then(|time| time.parse().ok());
+    (migrate_options::default_options(toolstack), max_pause)
+}
+
+/// The options that are sent to the peer, as far as its version knows them: those of the domU's
+/// entry, `--max-pause`, and the checks to ignore.
 fn options_for_peer(
     context: Context<'_>,
     host_state: &HostState,
     there: &DomuSnapshot,
     ignored: &[Check],
-    mut max_pause: Option<MaxPause>,
+    typed_max_pause: Option<MaxPause>,
 ) -> Vec<String> {
-    let (domu, toolstack) = (&there.domu, host_state.toolstack);
-    let entry = host_state.table.entry(domu);
-    let checked = entry.map(|entry| migrate_options::check_from_peer(toolstack, &entry.options));
-    let mut words = match checked {
-        Some(Ok(checked)) => {
-            max_pause = max_pause.or(checked.max_pause);
-            checked.words
-        }
-        Some(Err(bad)) => {
-            let checked_as_own =
-                entry.map(|entry| migrate_options::check(toolstack, &entry.options));
-            let written =
-                entry.and_then(|entry| migrate_options::written_max_pause(&entry.options));
-            max_pause = max_pause.or(written.and_then(|time| time.parse().ok()));
-            // Options that are valid, but not for a peer, are no mistake and get no warning.
-            if let Some(Ok(_)) = checked_as_own {
-                context.step(msg!("options of the entry are ignored: {}", bad));
-            } else {
-                context.warn(msg!("Warning: options of the entry are ignored: {}", bad));
-            }
-            migrate_options::default_options(toolstack)
-        }
-        None => migrate_options::default_options(toolstack),
-    };
+    let domu = &there.domu;
+    let (mut words, max_pause_of_entry) = options_of_entry(context, host_state, domu);
+    let max_pause = typed_max_pause.or(max_pause_of_entry);
     if there.capabilities().supports(Ability::MaxPause) {
         words.extend(max_pause.map(MaxPause::argument));
     } else if max_pause.and_then(MaxPause::limit).is_some() {
@@ -470,6 +478,8 @@ pub(crate) fn exit_if_already_here(
     if here.domains.is_empty() {
         return Ok(None);
     }
+    // A domain is here. That is in order only if it runs, is the only one, and the state file does
+    // not have the domU on another host.
     if here.running_domain().is_none()
         || here.domains.len() > 1
         || entry_in_state(MigrationState::Away).is_some()
@@ -528,6 +538,7 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
     Failure::new(Exit::Undecided, text).with_advice(match here.migrated_to() {
         Some(_) if here.is_at_home() => OwnCommand::Start(domu).as_fix(),
+        // This host has only forwarded the domU, and is not its home.
         Some(_) => OwnCommand::Failover {
             domu,
             dead: &[],

@@ -121,7 +121,10 @@ impl From<PeerError> for Failure {
         let exit = match error.fault {
             PeerFault::Refused => Exit::Refused,
             PeerFault::Failed => Exit::Failed,
-            _ => Exit::Unreachable,
+            PeerFault::Unreachable(_) => Exit::Unreachable,
+            // This exit code promises that nothing was changed. After these two faults that is only
+            // certain for a request that just reads: see `has_changed_nothing`.
+            PeerFault::Invalid | PeerFault::Lost => Exit::Unreachable,
         };
         Failure::of_note(exit, Note::new(error.message(), error.advice))
     }

@@ -111,6 +111,7 @@ impl StartInquiry {
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
         let hosts = hosts_to_ask(host_state, planned);
+        // A resync between the survivors can erase the proof that a dead host has not been back.
         survivors::renew_absence_proofs(system, &host_state.host, &host_state.drbd, &resources);
         let declared_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
         self.probe_dead_hosts(system, host_state, &declared_here, &resources);
@@ -122,7 +123,8 @@ impl StartInquiry {
         );
         let declared_dead =
             self.check_peer_declarations(system, host_state, &snapshots, &resources);
-        // Without a migration key no host could be asked, so none counts as silent.
+        // The hosts without an answer, for whatever reason. Without a migration key no host could
+        // be asked, so none counts.
         let mut silent_hosts = hosts;
         silent_hosts.retain(|host| {
             self.peers.has_key() && !snapshots.iter().any(|there| there.host.same_host(host))
@@ -131,6 +133,7 @@ impl StartInquiry {
         PeerAnswers {
             were_asked: true,
             snapshots,
+            // Only `ask_under_lock` asks twice.
             first_snapshots: Vec::new(),
             silent_hosts,
             declared_dead,
@@ -184,8 +187,6 @@ impl StartInquiry {
         let here = host_state.minimal_snapshot(system, &planned.domu, &[]);
         let until = system.clock() + RIVAL_TIMEOUT;
         loop {
-            // While another host is starting the domU and is expected to give up, this one waits
-            // and begins again with the first round.
             if !shared::should_wait_for_rivals(&here, &first.snapshots, cause) {
                 if shared::first_answers_forbid_start(&here, &first.snapshots, cause) {
                     return first;
@@ -198,11 +199,13 @@ impl StartInquiry {
                     };
                 }
             }
+            // The first or the second answers show a rival that is expected to give up. This host
+            // waits for that, and then needs both answers anew.
             if system.clock() >= until
                 || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
             {
-                // The wait is over. These answers lack a first round, so the gate will not permit
-                // the start on them.
+                // The wait is over. These answers have no `first_snapshots`, so the gate will not
+                // permit the start on them.
                 return self.ask(system, host_state, planned);
             }
             first = self.ask(system, host_state, planned);
@@ -233,6 +236,7 @@ impl StartInquiry {
         if hosts.is_empty() {
             return;
         }
+        // If such a host is up again, DRBD gets the time to connect to it.
         wait_for_drbd(system, &host_state.drbd, resources);
         let mut witnesses = inventory::peers(host_state);
         witnesses.retain(|host| !has_host(&hosts, host) && self.is_worth_asking(host));
@@ -265,31 +269,17 @@ impl StartInquiry {
         wanted: WantedStart<'_>,
         boot_state: &BootState,
     ) -> Decision {
-        let domu = &wanted.planned.domu;
         let not_asked = PeerAnswers::default();
         let decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
-        let is_shared = is_shared_only(&wanted.planned.disks);
-        // What this host sees is not enough for a start, but another host may know more.
-        let may_peers_know_more = || {
-            is_shared
-                || has_witness(host_state, wanted.planned)
-                || (wanted.cause == StartCause::Operator
-                    && self.has_absent_host_answered(host_state, wanted.planned))
-        };
-        if matches!(decision, Decision::Wait(_)) && may_peers_know_more() {
+        if matches!(decision, Decision::Wait(_)) && self.may_answers_end_wait(host_state, wanted) {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.preview_decision(system, host_state, boot_state, &answers);
         }
-        // This host may have been down at a `stop` or at a later `start`. So the others are asked
-        // about a domU that seems to be off, or that has migrated away and may have ended there.
-        let seems_down_away =
-            matches!(&decision, Decision::Migrated(evidence) if !evidence.is_healthy);
-        // On a shared resource DRBD cannot show whether it still runs there.
-        let is_away_on_shared_resource = is_shared && matches!(decision, Decision::Migrated(_));
-        let may_be_off = wanted.cause.is_blocked_by_stop_mark()
-            && (seems_down_away
-                || host_state.placement(system, domu, None).desired_state != DesiredState::Running);
-        if !may_be_off && !is_away_on_shared_resource {
+        let is_shared = is_shared_only(&wanted.planned.disks);
+        // On a shared resource DRBD cannot show whether a domU that is away still runs there.
+        let needs_asking = may_have_missed_mark(system, host_state, wanted, &decision)
+            || (is_shared && matches!(decision, Decision::Migrated(_)));
+        if !needs_asking {
             return decision;
         }
         let answers = self.ask(system, host_state, wanted.planned);
@@ -297,6 +287,7 @@ impl StartInquiry {
         // asking has saved are all that was wanted.
         let answers = if is_shared { &answers } else { &not_asked };
         let decision = wanted.preview_decision(system, host_state, boot_state, answers);
+        let domu = &wanted.planned.domu;
         if matches!(&decision, Decision::Ignored(evidence) if evidence.is_stopped_on_purpose)
             && let Ok(here) = host_state.snapshot(system, domu, &[], SnapshotPurpose::Sending)
         {
@@ -309,6 +300,15 @@ impl StartInquiry {
         decision
     }
 
+    /// Whether another host may know more, when what this host sees is not enough for a start.
+    fn may_answers_end_wait(&self, host_state: &HostState, wanted: WantedStart<'_>) -> bool {
+        // On a shared resource, only the other hosts can say that they do not run the domU.
+        is_shared_only(&wanted.planned.disks)
+            || has_witness(host_state, wanted.planned)
+            || (wanted.cause == StartCause::Operator
+                && self.has_absent_host_answered(host_state, wanted.planned))
+    }
+
     /// Whether DRBD misses a host that has answered. Its answer about the domU tells why.
     fn has_absent_host_answered(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
         let resources = resources_of(&planned.disks).into_iter();
@@ -319,6 +319,9 @@ impl StartInquiry {
 
     /// Fetches and saves the marks that this host has missed, for the domUs that it does not start
     /// at boot but might start in a failover. `planned` are those that it starts at boot.
+    ///
+    /// It asks about a domU that is off here, which may have been started since, and about one with
+    /// a disk that no host uses, which may have been turned off.
     pub(crate) fn learn_missed_marks(
         &mut self,
         system: &dyn System,
@@ -410,6 +413,24 @@ impl StartInquiry {
     }
 }
 
+/// Whether the start may depend on a `stop` or `start` that this host has missed while it was down:
+/// the domU has migrated away and seems to be down there, or its mark here keeps it from starting.
+fn may_have_missed_mark(
+    system: &dyn System,
+    host_state: &HostState,
+    wanted: WantedStart<'_>,
+    decision: &Decision,
+) -> bool {
+    if !wanted.cause.is_blocked_by_stop_mark() {
+        return false;
+    }
+    if matches!(decision, Decision::Migrated(evidence) if !evidence.is_healthy) {
+        return true;
+    }
+    let domu = &wanted.planned.domu;
+    host_state.placement(system, domu, None).desired_state != DesiredState::Running
+}
+
 /// The peers of this host, and the hosts without a disk that may run the domU on a shared resource.
 fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
     let mut hosts = inventory::peers(host_state);
@@ -418,6 +439,7 @@ fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName>
             continue;
         };
         for link in resource.links() {
+            // A host that DRBD shows as Secondary cannot run the domU.
             if link.is_diskless && !link.is_secondary() {
                 for host in &link.hosts {
                     add_host(&mut hosts, host);

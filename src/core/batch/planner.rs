@@ -72,10 +72,13 @@ impl Planner {
             objections
                 .retain(|objection| !objection.is_lost_uplink && objection.check != Check::Config);
         }
+        // The steps are only shown to a person, and only for a live migration that may begin.
         let mut steps = Vec::new();
         if objections.is_empty() && migration.transfer == Transfer::Live {
             steps = plan::plan(source, Some(target), migration);
         }
+        // `--ignore memory` in the table is for this domU alone, which then needs none. On the
+        // command line it is for all domUs: see `note_free_memory`.
         let ignored_by_table = precheck::ignored_checks(source, Some(target), &[]);
         let needed_mib = if ignored_by_table.contains(&Check::Memory) {
             0
@@ -196,7 +199,8 @@ impl Planner {
     }
 
     /// Notes the free memory of a target, and returns its index in `targets`. Of several snapshots
-    /// of one host, the one with the least free memory counts.
+    /// of one host, the one with the least free memory counts. With `--ignore memory` on the
+    /// command line it stays `None`, which sets no limit.
     fn note_free_memory(&mut self, target: &DomuSnapshot) -> usize {
         let index = self.index_of(&target.host);
         if !self.rules.ignored_checks.contains(&Check::Memory) {

@@ -23,55 +23,39 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     if !matches!(action, Action::ExpectIncoming { .. }) {
         refuse_if_locked(here)?;
     }
-    // The entry of a migration with that peer.
-    let entry = here
-        .state_entry
-        .as_ref()
-        .filter(|entry| entry.host.same_host(peer));
+    let entry = entry_with_peer(here, peer);
     let has_entry = entry.is_some();
     let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
-    // Whether the resource belongs to that migration: the domU has it, or the entry names it.
-    let is_migrated_disk = |name: &ResourceName| {
-        let mut disks = here.disks.iter();
-        let is_disk_of_domu = disks.any(|disk| disk.resource.as_ref() == Some(name));
-        entry.is_some_and(|entry| is_disk_of_domu || entry.resources_to_restore.contains(name))
-    };
-    let incoming_domain = here.domain_named(DomainNameKind::Incoming);
     let is_permitted = match action {
         Action::ExpectIncoming {
             dual_primary_resources,
             ..
         } => may_begin_migration(here, dual_primary_resources, peer),
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
-            is_incoming && is_migrated_disk(name)
+            is_incoming && is_migrated_disk(here, name, peer)
         }
         Action::Promote(name) => match here.replica(name) {
-            Some(resource) if is_incoming && is_migrated_disk(name) => {
+            // `may_promote` gives its own reason for a refusal.
+            Some(resource) if is_incoming && is_migrated_disk(here, name, peer) => {
                 return may_promote(resource, here.major_version);
             }
             _ => false,
         },
         // No domain here may still use the disk.
         Action::Demote(name) => {
-            is_migrated_disk(name) && here.domains.iter().all(|domain| domain.domain.state.dying)
+            is_migrated_disk(here, name, peer)
+                && here.domains.iter().all(|domain| domain.domain.state.dying)
         }
-        Action::RestoreOptions(name) | Action::Connect(name)
-            if is_stranded_third_replica(here, name, peer) =>
-        {
-            true
-        }
-        // Dual-primary mode cannot end while both hosts are Primary.
         Action::RestoreOptions(name) => {
-            let has_two_primaries = |resource: &ResourceSnapshot| {
-                is_primary(resource) && resource.replica.peer_is_primary()
-            };
-            is_migrated_disk(name)
-                && here
-                    .replica(name)
-                    .is_some_and(|resource| !has_two_primaries(resource))
+            is_stranded_third_replica(here, name, peer) || may_end_dual_primary(here, name, peer)
         }
-        Action::Connect(name) => has_entry && here.replica(name).is_some(),
-        // These three repair a resource that the peer has too, and need no entry.
+        Action::Connect(name) => {
+            is_stranded_third_replica(here, name, peer)
+                || (has_entry && here.replica(name).is_some())
+        }
+        // The next three repair a resource that the peer has too, and need no entry.
+        //
+        // A connect may start a resync, so this replica must be fit to be its source or its target.
         Action::ConnectTo(name, host) => {
             resource_with_peer(here, name, peer).is_some_and(|resource| {
                 reconnect::can_be_sync_source(resource)
@@ -80,6 +64,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         }
         Action::TakeDataOf(name, host) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
+        // This repairs a `drbd::mismatch`, which DRBD only leaves with three or more disks.
         Action::Resync(name, _) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| resource.configured.has_three_disks()),
         Action::StopReceiver => has_entry,
@@ -89,9 +74,10 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             id,
         } => {
             has_entry
-                && (incoming_domain.is_none()
+                && (here.domain_named(DomainNameKind::Incoming).is_none()
                     || is_paused_after_receive(here, DomainNameKind::Incoming, *id))
         }
+        // The incoming domain gets the domU's name and runs, so no other may have that name.
         Action::AdoptIncoming { id } => {
             let is_alone = here.domain_named(DomainNameKind::Plain).is_none();
             has_entry && is_alone && is_paused_after_receive(here, DomainNameKind::Incoming, *id)
@@ -100,19 +86,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             has_entry && is_paused_after_receive(here, DomainNameKind::Plain, *id)
         }
         Action::RecordArrival => has_entry && here.domain_named(DomainNameKind::Plain).is_some(),
-        // The peer may end the entry of a finished visit, if the domU is not here. That happens
-        // when its home has started it again, while this host was down or after it was forwarded.
-        Action::CancelIncoming
-            if here
-                .state_entry
-                .as_ref()
-                .is_some_and(|entry| is_guest_of(entry, peer)) =>
-        {
-            here.domains.is_empty()
-        }
-        Action::CancelIncoming => {
-            has_entry && incoming_domain.is_none_or(|domain| domain.domain.state.dying)
-        }
+        Action::CancelIncoming => may_end_entry(here, peer),
         // A host does these only for itself.
         Action::WriteStateEntry(_)
         | Action::RemoveStateEntry
@@ -131,6 +105,46 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     } else {
         Err(msg!("not possible now: {}", describe_situation(here)))
     }
+}
+
+/// The entry in the state file here, if it names that peer.
+fn entry_with_peer<'a>(here: &'a DomuSnapshot, peer: &HostName) -> Option<&'a StateEntry> {
+    let entry = here.state_entry.as_ref();
+    entry.filter(|entry| entry.host.same_host(peer))
+}
+
+/// Whether there is an entry with that peer, and the resource belongs to its migration: the domU
+/// has it, or the entry names it.
+fn is_migrated_disk(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+    let mut disks = here.disks.iter();
+    let is_disk_of_domu = disks.any(|disk| disk.resource.as_ref() == Some(name));
+    entry_with_peer(here, peer)
+        .is_some_and(|entry| is_disk_of_domu || entry.resources_to_restore.contains(name))
+}
+
+/// Whether the peer may end dual-primary mode. That is impossible while both hosts are Primary.
+fn may_end_dual_primary(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+    let has_two_primaries =
+        |resource: &ResourceSnapshot| is_primary(resource) && resource.replica.peer_is_primary();
+    is_migrated_disk(here, name, peer)
+        && here
+            .replica(name)
+            .is_some_and(|resource| !has_two_primaries(resource))
+}
+
+/// Whether the peer may end the domU's entry in the state file here.
+fn may_end_entry(here: &DomuSnapshot, peer: &HostName) -> bool {
+    // The entry of a visit may end if the domU is not here. That happens when its home has started
+    // it again, while this host was down or after it was forwarded.
+    let entry = here.state_entry.as_ref();
+    if entry.is_some_and(|entry| is_guest_of(entry, peer)) {
+        return here.domains.is_empty();
+    }
+    // The entry of a migration stays while there is an incoming domain: without the entry, the peer
+    // could neither destroy nor adopt it.
+    let incoming_domain = here.domain_named(DomainNameKind::Incoming);
+    entry_with_peer(here, peer).is_some()
+        && incoming_domain.is_none_or(|domain| domain.domain.state.dying)
 }
 
 /// Describes the domains, the state entry, the locks and the replicas here. Any of them may be the
@@ -235,7 +249,7 @@ pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
     }
 }
 
-/// Whether the domU came from that host or has its home there, and no migration is unfinished.
+/// Whether the domU is visiting from that host, or has its home there and was forwarded from here.
 fn is_guest_of(entry: &StateEntry, host: &HostName) -> bool {
     let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
     entry.is_visiting_from(host) || (entry.state == MigrationState::Passed && is_home)

@@ -197,7 +197,7 @@ fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
         [home] if home.same_host(here.host) => Home::Here,
         [home] => Home::On(home.clone()),
         [] if here.table_hosts.is_some() || here.has_received_config() => Home::Unnamed,
-        _ => Home::Unknown,
+        [] | [_, _, ..] => Home::Unknown,
     }
 }
 
@@ -217,9 +217,15 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
             MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
                 keeper = Keeper::VisitedHost(entry.host.clone());
             }
-            _ if records.is_home() => {}
-            // A host that is not the home has the domU itself.
-            _ => return Keeper::VisitedHost(records.host.clone()),
+            // The domU is on the host with this entry, or is just leaving it or arriving there.
+            MigrationState::Leaving
+            | MigrationState::Arriving
+            | MigrationState::Visiting
+            | MigrationState::Here => {
+                if !records.is_home() {
+                    return Keeper::VisitedHost(records.host.clone());
+                }
+            }
         }
     }
     keeper
@@ -273,29 +279,41 @@ fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     listed.find(|listed| !listed.is_removed && listed.entry.is_some())
 }
 
-/// The domU in the list of its former home, if the operator has made this host its new home. A
-/// table entry here does not prove that, because it may only serve to forward a visitor. So the
-/// domU must also have run here, and no other host may list an entry for it.
-fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    if !here.has_own_table_entry()
-        || here.has_config_in_boot_folder()
-        || listed_by_home(here).is_some()
-    {
+/// This host's own record of the domU, if the operator has made this host its home. A table entry
+/// here does not prove that, because it may only serve to forward a visitor. So the domU must also
+/// have run here, and no other host may list an entry for it.
+fn own_record_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    if !here.has_own_table_entry() || listed_by_home(here).is_some() {
         return None;
     }
     let own = here.in_own_list.filter(|own| own.entry.is_some())?;
+    // The disks in use are forgotten once the domU has run elsewhere. That this host starts it at
+    // boot counts as well.
     let has_run_here = own.starts_at_boot || !own.resources_in_use.is_empty();
-    if !has_run_here {
+    has_run_here.then_some(own)
+}
+
+/// The domU in the list of its former home, if this host is its new home and still follows that
+/// list in whether the domU starts at boot.
+fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    // A config in the boot folder here decides that by itself.
+    if here.has_config_in_boot_folder() {
         return None;
     }
+    let own = own_record_as_home(here)?;
     let in_lists = here.in_received_lists.iter().copied();
-    // If the config here is a copy, or there is none, any list will do. One with a config is
-    // preferred.
+    // If the config here is a copy, or there is none, only the lists tell how the domU boots. One
+    // with a config is preferred.
     if here.config_path.is_none() || here.has_received_config() {
         return in_lists.max_by_key(|listed| listed.config.is_some());
     }
-    // The operator's own config was here before the domU came. The former home decides whether it
-    // starts at boot only as long as that file has never been in the boot folder.
+    // Otherwise the config is the operator's own, outside the boot folder. If it has been in there,
+    // the operator has moved it so that the domU no longer starts at boot.
+    if own.was_in_boot_folder {
+        return None;
+    }
+    // A former home kept the domU as its own, and either still lists it or gave it up while it ran
+    // here.
     let is_former_home = |listed: &&ListedDomu| {
         !listed.is_visitor && !listed.is_taken_over && (listed.is_handed_over || !listed.is_removed)
     };
@@ -304,5 +322,5 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let most_cautious = in_lists
         .filter(is_former_home)
         .min_by_key(|listed| listed.starts_at_boot);
-    most_cautious.filter(|listed| listed.starts_at_boot && !own.was_in_boot_folder)
+    most_cautious.filter(|listed| listed.starts_at_boot)
 }
