@@ -8,6 +8,8 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchResult;
 use crate::batch::run::BatchRun;
+use crate::core::batch::deadline::MigrationSpeeds;
+use crate::core::batch::queue::Queues;
 use crate::core::batch::{BatchPlan, PlannedMigration};
 use crate::core::event::Event;
 use crate::core::exit::Exit;
@@ -17,8 +19,9 @@ use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
 use crate::msg;
-use crate::system::{LockSignal, WorkerEvent};
+use crate::system::{LockSignal, To, WorkerEvent};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 impl BatchRun<'_> {
     /// Runs the plan until all of it is done or the time of `--deadline` is over. A migration that
@@ -31,76 +34,23 @@ impl BatchRun<'_> {
             self.tried_migrations
                 .insert((planned.domu.clone(), planned.to.clone()));
         }
-        let mut queues = plan.queues(request.jobs());
-        let wire = self.wire_options(plan);
-        let deadline = context.deadline.map(|until| (until, self.speeds()));
-        // For each worker, by its number, the index of its migration in `plan.moves`.
-        let mut begun: Vec<usize> = Vec::new();
-        // The answer to `SlotFree` is the command line of the next worker, or `None` if no
-        // migration may begin now. The other events always get `None`.
+        let mut dispatcher = Dispatcher {
+            batch: &*self,
+            plan,
+            progress: &mut *progress,
+            queues: plan.queues(request.jobs()),
+            wire: self.wire_options(plan),
+            deadline: context.deadline.map(|until| (until, self.speeds())),
+            begun: Vec::new(),
+        };
         let mut on_event = |event: WorkerEvent<'_>| match event {
-            WorkerEvent::SlotFree => {
-                if context.should_stop() {
-                    queues.drop_all_waiting();
-                    return None;
-                }
-                let next = match &deadline {
-                    Some((until, speeds)) => {
-                        let time_left = until.saturating_sub(context.system.clock());
-                        let can_end_in_time = |index: usize| {
-                            let planned = &plan.moves[index];
-                            speeds.estimated_duration(&planned.to, planned.copied_mib) <= time_left
-                        };
-                        queues.begin_smallest(can_end_in_time)?
-                    }
-                    None => queues.begin_next()?,
-                };
-                let planned = &plan.moves[next];
-                progress.on_migration_begun(planned);
-                begun.push(next);
-                let mut words = self.command_line(planned);
-                words.extend(wire.arguments());
-                Some(words)
-            }
+            WorkerEvent::SlotFree => dispatcher.begin_next(),
             WorkerEvent::Line { worker, to, line } => {
-                let planned = &plan.moves[begun[worker]];
-                match Event::parse_line(line) {
-                    // The memory is copied, so the link is free for the next migration.
-                    Some(Event::HandedOver { .. }) => queues.mark_ended(begun[worker]),
-                    Some(Event::Crashed { domu, to }) => {
-                        queues.drop_waiting_for(planned.target_index);
-                        let others = begun.iter().map(|index| &plan.moves[*index]);
-                        cancel_others(context, planned, others, &progress.result);
-                        progress.result.crashes.push((to, domu));
-                    }
-                    Some(Event::Text {
-                        cancelled: true, ..
-                    }) => {
-                        progress.result.cancelled.insert(planned.domu.clone());
-                    }
-                    _ => {}
-                }
-                progress.on_worker_line(planned, to, line);
+                dispatcher.on_line(worker, to, line);
                 None
             }
             WorkerEvent::Ended { worker, code } => {
-                let planned = &plan.moves[begun[worker]];
-                queues.mark_ended(begun[worker]);
-                // A process without an exit code was killed, so where its domU is counts as
-                // undecided. Its entry stays in the state file for `recover`.
-                let exit = code.map_or(Exit::Undecided, Exit::from_code);
-                let was_killed = code.is_none();
-                progress.ended(planned, exit, was_killed);
-                if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
-                    queues.drop_waiting_for(planned.target_index);
-                }
-                // After a failed cold move, begin no other. This guest may be down, or still be
-                // shutting down, and the next may fare the same.
-                if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
-                    queues.drop_all_waiting();
-                    progress.result.is_aborted = true;
-                }
-                note_exit(&mut progress.result, planned, exit);
+                dispatcher.on_end(worker, code);
                 None
             }
         };
@@ -141,6 +91,7 @@ impl BatchRun<'_> {
         let mut words = ["xen-migrate", request.verb(), domu, "--json"]
             .map(String::from)
             .to_vec();
+        // JSON is normally English. But unless it is passed on, its texts are shown to a person.
         if context.events.is_none() && !context.console.language().is_english() {
             words.push("--french".to_string());
         }
@@ -151,6 +102,8 @@ impl BatchRun<'_> {
         }
         if let BatchRequest::Migrate(args) = request {
             option("--to", planned.to.to_string());
+            // Another config on the target, or a bridge without an uplink, is better than being
+            // stopped with this host. The planner has refused a target that lacks a bridge.
             if args.shutdown {
                 option("--ignore", Check::Config.to_string());
                 option("--ignore", Check::Bridges.to_string());
@@ -163,9 +116,12 @@ impl BatchRun<'_> {
             option("--timeout", humantime::format_duration(timeout).to_string());
         }
         words.extend(request.flags().max_pause.map(MaxPause::argument));
-        if matches!(request, BatchRequest::Migrate(args) if args.shutdown) {
+        if request.is_shutdown() {
+            // The domU has to leave, even if its pause is longer than the limit.
             words.push("--never-cancel".to_string());
         } else if request.empties_host() {
+            // This refuses a target that has just been emptied, and may reboot. Unlike a shutdown,
+            // `migrate ALL` can afford that.
             words.push("--emptying".to_string());
         }
         if request.flags().cold {
@@ -174,6 +130,96 @@ impl BatchRun<'_> {
         words.extend(context.reason.map(|reason| format!("--reason={reason}")));
         words.extend(context.common_options());
         words
+    }
+}
+
+/// Decides which migration of a plan begins next, and reacts to what the workers report.
+struct Dispatcher<'r, 'b, 'p> {
+    batch: &'r BatchRun<'b>,
+    plan: &'r BatchPlan,
+    progress: &'r mut BatchProgress<'p>,
+    queues: Queues,
+    wire: WireOptions,
+    /// With `--deadline`: when it is over, and the speeds that tell how long a migration takes.
+    deadline: Option<(Duration, MigrationSpeeds)>,
+    /// For each worker, by its number, the index of its migration in `plan.moves`.
+    begun: Vec<usize>,
+}
+
+impl Dispatcher<'_, '_, '_> {
+    /// Takes a migration from the queues, and returns the command line of its worker. `None`: no
+    /// migration may begin now.
+    fn begin_next(&mut self) -> Option<Vec<String>> {
+        let (context, plan) = (self.batch.context, self.plan);
+        if context.should_stop() {
+            self.queues.drop_all_waiting();
+            return None;
+        }
+        let next = match &self.deadline {
+            // Taking the smallest first completes the most migrations in the time that is left.
+            Some((until, speeds)) => {
+                let time_left = until.saturating_sub(context.system.clock());
+                let can_end_in_time = |index: usize| {
+                    let planned = &plan.moves[index];
+                    speeds.estimated_duration(&planned.to, planned.copied_mib) <= time_left
+                };
+                self.queues.begin_smallest(can_end_in_time)?
+            }
+            None => self.queues.begin_next()?,
+        };
+        let planned = &plan.moves[next];
+        self.progress.on_migration_begun(planned);
+        self.begun.push(next);
+        let mut words = self.batch.command_line(planned);
+        words.extend(self.wire.arguments());
+        Some(words)
+    }
+
+    /// Takes a line that a worker has printed.
+    fn on_line(&mut self, worker: usize, to: To, line: &str) {
+        let (context, plan) = (self.batch.context, self.plan);
+        let planned = &plan.moves[self.begun[worker]];
+        match Event::parse_line(line) {
+            // The memory is copied, so the link is free for the next migration.
+            Some(Event::HandedOver { .. }) => self.queues.mark_ended(self.begun[worker]),
+            Some(Event::Crashed { domu, to }) => {
+                self.queues.drop_waiting_for(planned.target_index);
+                let others = self.begun.iter().map(|index| &plan.moves[*index]);
+                cancel_others(context, planned, others, &self.progress.result);
+                self.progress.result.crashes.push((to, domu));
+            }
+            Some(Event::Text {
+                cancelled: true, ..
+            }) => {
+                self.progress.result.cancelled.insert(planned.domu.clone());
+            }
+            _ => {}
+        }
+        self.progress.on_worker_line(planned, to, line);
+    }
+
+    /// Takes note that a worker has ended, and drops the migrations that should not follow it.
+    fn on_end(&mut self, worker: usize, code: Option<i32>) {
+        let (request, plan) = (self.batch.request, self.plan);
+        let planned = &plan.moves[self.begun[worker]];
+        self.queues.mark_ended(self.begun[worker]);
+        // A process without an exit code was killed, so where its domU is counts as undecided. Its
+        // entry stays in the state file for `recover`.
+        let exit = code.map_or(Exit::Undecided, Exit::from_code);
+        let was_killed = code.is_none();
+        self.progress.ended(planned, exit, was_killed);
+        // When `reverse` fetches a domU, the unreachable host is its source. The other domUs in
+        // the queue may come from other hosts.
+        if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
+            self.queues.drop_waiting_for(planned.target_index);
+        }
+        // After a failed cold move, begin no other. This guest may be down, or still be shutting
+        // down, and the next may fare the same.
+        if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
+            self.queues.drop_all_waiting();
+            self.progress.result.is_aborted = true;
+        }
+        note_exit(&mut self.progress.result, planned, exit);
     }
 }
 

@@ -46,7 +46,12 @@ pub(super) fn unusable_configs(
     shown: &[DomuName],
 ) -> Vec<HostProblem> {
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
-    if boot_state.domus.is_empty() || !host_state.drbd.read_errors.is_empty() {
+    // `xen-drbd-auto` has tried no config yet.
+    if boot_state.domus.is_empty() {
+        return Vec::new();
+    }
+    // If DRBD cannot be read, a good config may seem to have no DRBD disk.
+    if !host_state.drbd.read_errors.is_empty() {
         return Vec::new();
     }
     // A domU needs no report if it is shown, has a domain, or is off on purpose.
@@ -62,6 +67,8 @@ pub(super) fn unusable_configs(
     // Nor does a config that could be read and has a disk on DRBD.
     let mut harmless_paths = HashSet::new();
     for config in host_state.all_configs(system) {
+        // A `one_host_disk` lies on DRBD too, although its resource need not be listed. What is
+        // wrong with it is found by `domus_with_unusable_disk`.
         let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
         if is_on_drbd || accounted_for.contains(&config.domu) {
             harmless_paths.extend(config.other_paths.iter().chain([&config.path]));
@@ -71,10 +78,9 @@ pub(super) fn unusable_configs(
     for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
         let was_tried = boot_state.last_entry(&file).is_some();
-        if was_tried
-            && !harmless_paths.contains(&path)
-            && !accounted_for.iter().any(|domu| is_named_after(&path, domu))
-        {
+        // A config with an error is not among `all_configs`, so only its file name tells its domU.
+        let is_accounted_for = accounted_for.iter().any(|domu| is_named_after(&path, domu));
+        if was_tried && !harmless_paths.contains(&path) && !is_accounted_for {
             problems.push(HostProblem {
                 resource: None,
                 what: msg!(

@@ -159,6 +159,7 @@ pub(super) fn send_inspected(
     checks::check(context, &here, there.as_ref(), &migration, ignored)?;
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
         let moved = cold::send(&mut session, &here, there, &migration, flags);
+        // A promotion or a resync can erase DRBD's proof that a dead third host has stayed away.
         replicas::renew_absence_proofs(context.system, &here);
         return moved;
     }
@@ -199,8 +200,10 @@ fn send_live(
     fail_if_move_cancelled(context, domu)?;
     pause::lift_leftover_cap(context, domu)?;
 
-    // Transfer the domU.
+    // `reverse --evacuated` must not take this migration for one of an earlier shutdown.
     shutdown_list::unlist_before_migration(context, domu);
+
+    // Transfer the domU.
     context.step(msg!("{}: {} -> {}", domu, us, to));
     let began = context.system.clock();
     let mut recording = HistoryRecorder::begin(context, Operation::Migrate, domu)
@@ -231,6 +234,8 @@ fn send_live(
     if sent.is_ok() && context.wire.bwlimit.is_none() {
         recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
     }
+    // Only a limit or a request counts as a cancellation. If this program has ended the transfer
+    // because of a fault, such as a lost DRBD connection, that is a failure.
     let is_deliberate = sent.as_ref().is_err_and(|failure| failure.is_deliberate);
     if is_deliberate {
         recording.note_cancelled();
@@ -272,22 +277,42 @@ fn send_live(
     let exit = session.report(migration, &outcome, Some(location_text));
     if arrived {
         last_migration::save(context.system, domu, to, began, progress.pause);
-        // The saved cap is no longer needed: whatever cap the domU has on the target is its own.
-        let _ = caps::remove(context.system, domu);
-        replicas::renew_absence_proofs(context.system, here);
+        clean_up_after_arrival(context, here);
     } else if let Err(failure) = &sent {
-        if failure.has_log {
-            context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
-        }
-        // `xl` may have suspended the guest, even if the migration was cancelled.
-        if failure.has_log || failure.cancelled {
-            session::warn_if_unwatched(context, &session.inspect_here()?);
-        }
+        print_hints_after_failure(session, here, failure)?;
     }
     recording.end_with(Ok(match settlement.outcome {
+        // Even after a clean rollback, the command has not done what was asked.
         Outcome::Stayed(_) => exit.max(Exit::Failed),
         _ => exit,
     }))
+}
+
+/// What is left to do on the source when the domU is on the target.
+fn clean_up_after_arrival(context: Context<'_>, here: &DomuSnapshot) {
+    // The saved cap is no longer needed: whatever cap the domU has on the target is its own.
+    let _ = caps::remove(context.system, &here.domu);
+    // A promotion or a resync can erase DRBD's proof that a dead third host has stayed away.
+    replicas::renew_absence_proofs(context.system, here);
+}
+
+/// For a domU that has not arrived: names the log, and warns if the attempt has cost the domU the
+/// `xl` process that restarts it when the guest reboots.
+fn print_hints_after_failure(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    failure: &TransferFailure,
+) -> CommandResult<()> {
+    let (context, us, domu) = (session.context, &here.host, &here.domu);
+    if failure.has_log {
+        context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
+    }
+    // Whether `xl` has failed by itself or was cancelled, it may have suspended the guest.
+    let may_have_suspended = failure.has_log || failure.cancelled;
+    if may_have_suspended {
+        session::warn_if_unwatched(context, &session.inspect_here()?);
+    }
+    Ok(())
 }
 
 /// Prints why the transfer has failed or was cancelled. `arrived`: the domU is on the target all
@@ -297,6 +322,7 @@ fn print_transfer_failure(context: Context<'_>, failure: &TransferFailure, arriv
         // Only the end of the connection was lost.
         context.step(failure.why.clone());
     } else if failure.cancelled {
+        // Without a limit or a request behind it, the cancellation was due to a fault.
         let channel = if failure.is_deliberate || context.should_stop() {
             To::Cancelled
         } else {
@@ -337,7 +363,8 @@ fn target_unreachable(
     if let Some(note) = running_twice_warning(here) {
         session::print_note(session.context, &here.domu, &note);
     }
-    // The person is on the target, and has to be told which host has the problem.
+    // If the target has asked for the domU, the person reads this there, and has to be told that it
+    // is this host that cannot connect.
     if session.context.asked_by.is_some() {
         let why = search::unreachable_failure(session.context, &here.host, &error);
         return Failure::with_subject(Failure::from(error).exit, &here.host, why.diagnostic.note);

@@ -42,6 +42,16 @@ struct NewConfig {
     parsed: DomuConfig,
 }
 
+/// What the checks have made of the records of a list.
+struct CheckedRecords {
+    /// The new configs that have passed.
+    configs: BTreeMap<DomuName, NewConfig>,
+    /// The domUs that the peer may not describe at all.
+    denied: Vec<DomuName>,
+    /// The `denied` domUs and those with a bad config, each with the reason.
+    refused: Vec<(DomuName, String)>,
+}
+
 /// Reads the peer's list from standard input, and stores it with its configs. `None`: this host
 /// takes no lists, because it uses `xm`.
 pub(crate) fn receive_list(
@@ -94,44 +104,17 @@ impl Standby<'_> {
     /// Takes a list: checks each domU, stores the list and the new configs, and returns what was
     /// not taken.
     fn take_list(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
-        // Check what the peer may describe, and have `xl` read the new configs.
-        let mut refused = Vec::new();
-        let mut texts_to_parse = Vec::new();
-        for (domu, listed) in transfer.list.current_records() {
-            match self.check_permission(domu, listed) {
-                Ok(()) => {
-                    self.end_takeover_if_home(domu, listed);
-                    texts_to_parse.extend(self.wanted_text(domu, listed, &transfer.configs));
-                }
-                Err(why) => refused.push((domu.clone(), why.english())),
-            }
-        }
-        // So far, `refused` has only the domUs that the peer may not describe. Those with a bad
-        // config are added below.
-        let denied: Vec<DomuName> = refused.iter().map(|(domu, _)| domu.clone()).collect();
-        let mut configs = BTreeMap::new();
-        for (domu, config) in self.parse(texts_to_parse)? {
-            match config {
-                Ok(config) => {
-                    configs.insert(domu, config);
-                }
-                Err(why) => refused.push((domu, why.english())),
-            }
-        }
-
-        // Merge the new list into the previous one.
-        let is_back_home_here = |domu: &DomuName| {
-            let placement = self.host_state.placement(self.system, domu, None);
-            placement.home == Home::Here
-                && placement.keeper == Keeper::Home
-                && !self.host_state.is_written_elsewhere(self.system, domu)
-        };
+        let CheckedRecords {
+            configs,
+            denied,
+            refused,
+        } = self.check_records(transfer)?;
         let AcceptedList { mut list, receipt } = accept(
             &self.previous_list,
             transfer,
             &denied,
             refused,
-            is_back_home_here,
+            |domu: &DomuName| self.is_back_home_here(domu),
         );
 
         // Store the result. The list is saved last, so that the next sync repeats whatever a crash
@@ -141,13 +124,7 @@ impl Standby<'_> {
                 self.install(&domu, config)?;
             }
         }
-        // Hide the copies of the domUs that this list has just removed.
-        for (domu, _) in self.previous_list.current_records() {
-            if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
-                removed.is_handed_over = self.host_state.has_domain(domu);
-                self.hide_copy(domu)?;
-            }
-        }
+        self.process_removals(&mut list)?;
         for (domu, listed) in list.current_records() {
             self.save_mark(domu, listed)?;
         }
@@ -166,6 +143,61 @@ impl Standby<'_> {
             self.system.log(&line);
         }
         Ok(receipt)
+    }
+
+    /// Checks what the peer may describe, and has `xl` read the new configs. It also ends the
+    /// takeovers that a permitted record shows to be over.
+    fn check_records(&self, transfer: &ListTransfer) -> Result<CheckedRecords, Message> {
+        let mut denied = Vec::new();
+        let mut refused = Vec::new();
+        let mut texts_to_parse = Vec::new();
+        for (domu, listed) in transfer.list.current_records() {
+            match self.check_permission(domu, listed) {
+                Ok(()) => {
+                    self.end_takeover_if_home(domu, listed);
+                    texts_to_parse.extend(self.wanted_text(domu, listed, &transfer.configs));
+                }
+                Err(why) => {
+                    denied.push(domu.clone());
+                    refused.push((domu.clone(), why.english()));
+                }
+            }
+        }
+        let mut configs = BTreeMap::new();
+        for (domu, config) in self.parse(texts_to_parse)? {
+            match config {
+                Ok(config) => {
+                    configs.insert(domu, config);
+                }
+                Err(why) => refused.push((domu, why.english())),
+            }
+        }
+        Ok(CheckedRecords {
+            configs,
+            denied,
+            refused,
+        })
+    }
+
+    /// Whether this host is the domU's home, and no other host keeps it or writes to its disks.
+    /// [`accept`] then removes the record of a peer that had run it, and no longer lists it.
+    fn is_back_home_here(&self, domu: &DomuName) -> bool {
+        let placement = self.host_state.placement(self.system, domu, None);
+        placement.home == Home::Here
+            && placement.keeper == Keeper::Home
+            && !self.host_state.is_written_elsewhere(self.system, domu)
+    }
+
+    /// Hides the copies of the domUs that `list` has just removed, and notes which ones run here.
+    fn process_removals(&self, list: &mut DomuList) -> Result<(), Message> {
+        for (domu, _) in self.previous_list.current_records() {
+            if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
+                // The record of a domU that has moved here still tells whether it starts at boot.
+                removed.is_handed_over = self.host_state.has_domain(domu);
+                self.hide_copy(domu)?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the peer may describe this domU: it must share its disks, by the list and by the
@@ -214,13 +246,17 @@ impl Standby<'_> {
             })
         };
         let is_peer_home = listed.entry.is_some();
-        if is_peer_home
-            && placement::has_takeover(system, domu)
-            && !host_state.has_domain(domu)
-            && !host_state.is_moving(system, domu)
-            && listed.resources_in_use.iter().any(is_used_by_peer)
-        {
+        if !is_peer_home || !placement::has_takeover(system, domu) {
+            return;
+        }
+        // The takeover stays while the domU is here, and during a move, which needs it if it fails.
+        if host_state.has_domain(domu) || host_state.is_moving(system, domu) {
+            return;
+        }
+        // The list alone is not trusted: DRBD must show that the peer uses one of those disks.
+        if listed.resources_in_use.iter().any(is_used_by_peer) {
             let here = host_state.minimal_snapshot_for_disks(system, domu, &[]);
+            // "Unasked": there is no snapshot of the peer, only its list.
             let event = PlacementEvent::RunsOnUnasked {
                 host: self.peer,
                 has_entry: true,
@@ -289,7 +325,7 @@ impl Standby<'_> {
         Ok(configs)
     }
 
-    /// Checks that the config is what the list says that it is.
+    /// Checks that the config is that of this domU, and names only resources that the peer has too.
     fn check_config(&self, domu: &DomuName, config: &DomuConfig) -> Result<(), Message> {
         if config.name != domu.as_str() {
             return Err(msg!("the config is that of another domU"));

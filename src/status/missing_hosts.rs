@@ -45,6 +45,8 @@ impl<'a> MissingHosts<'a> {
             return Note::new(no_answer.describe(), no_answer.advice_unless_silent());
         }
         let text = no_answer.in_one_line();
+        // DRBD stays connected to a dead host until a ping times out, so the signs of life below
+        // can be out of date.
         let just_died = advice::retry_if_just_died(host.as_str());
         if let Some((witness, _)) = self.fleet.witness_that_reaches(host) {
             let what = msg!("no answer ({}), but {} can reach it", text, witness);
@@ -95,24 +97,21 @@ impl<'a> MissingHosts<'a> {
             }
         }
         let this_host = &self.fleet.here.host;
-        let mut commands = self.failover_commands(dead, &orphans);
         let without_config = self
             .fleet
             .wanted_domus_without_config(std::slice::from_ref(dead));
-        if !without_config.is_empty() {
+        let mut commands = if without_config.is_empty() {
+            self.failover_commands(dead, &orphans)
+        } else {
             let text = msg!(
                 "These were running there, and have no usable config here: {}",
                 join(without_config, ", ")
             );
             advice.push(Advice::Do(text));
-            // `failover ALL` here replaces the other commands: it starts the domUs that are
-            // missing, or says what is wrong.
-            commands = vec![
-                failover_all(dead)
-                    .as_fix_if(msg!("{} is dead", dead))
-                    .on(this_host),
-            ];
-        }
+            // `failover ALL` here starts the domUs that are missing, or says what is wrong.
+            let command = failover_all(dead).as_fix_if(msg!("{} is dead", dead));
+            vec![command.on(this_host)]
+        };
         commands.extend(self.advice_for_next_starts(dead, &commands));
         advice.extend(
             commands
@@ -201,12 +200,6 @@ impl<'a> MissingHosts<'a> {
 
     /// The failover commands that start the dead host's domUs, each with the host to type it on.
     fn failover_commands(&self, dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
-        let startable: Vec<(&Orphan, &HostName)> = orphans
-            .to_start
-            .iter()
-            .chain(&orphans.stopped_at_home)
-            .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
-            .collect();
         let skips_running_domu = orphans
             .skipped
             .iter()
@@ -216,7 +209,18 @@ impl<'a> MissingHosts<'a> {
             let command = failover_all(dead).as_fix_if(msg!("{} is dead", dead));
             return vec![command.on(&self.fleet.here.host)];
         }
-        // An orphan has a `disk` state only if its last writes may be missing.
+        // A domU that is down at a home that answers may have been stopped on purpose. That is not
+        // certain, so it counts here too.
+        let startable: Vec<(&Orphan, &HostName)> = orphans
+            .to_start
+            .iter()
+            .chain(&orphans.stopped_at_home)
+            .filter_map(|orphan| Some((orphan, orphan.start_on.as_ref()?)))
+            .collect();
+        if startable.is_empty() {
+            return Vec::new();
+        }
+        // An orphan has the state of a disk only if its last writes may be missing.
         let may_all_have_old_data = startable.iter().all(|(orphan, _)| orphan.disk.is_some());
         if may_all_have_old_data {
             return commands_for_old_data(dead, orphans, &startable);
@@ -246,7 +250,8 @@ fn commands_for_old_data(
     let condition = msg!("{} is dead and its last writes may be lost", dead);
     let mut commands = Vec::new();
     for &(orphan, host) in startable {
-        // After a power failure, every domU has uncertain data. So several of them on one host get
+        // Data is *uncertain* if DRBD cannot tell whether it is old, unlike that of an Outdated
+        // disk. After a power failure that is so for every domU, so several of them on one host get
         // one command together.
         let uncertain_on_host: Vec<&Orphan> = orphans
             .to_start

@@ -29,57 +29,82 @@ impl<'a> Domu<'a> {
             return vec![Problem::DrbdDown(name.clone())];
         }
         let mut problems = Vec::from_iter(self.role_problem(on, disk));
-        // A migration or its cleanup is not over, which explains changed options and StandAlone.
-        let is_cleanup_pending = on.is_in_migration()
-            || on
-                .state_entry
-                .is_some_and(|entry| entry.resources_to_restore.contains(name));
         if on.running_domain().is_some() {
-            problems.extend(replication_problems(disk));
-            problems.extend(unpromoted_target_problem(on, disk));
-            let resource = on.snapshot.and_then(|snapshot| snapshot.any_replica(name));
-            if resource.is_some_and(|resource| resource.is_temporarily_dual_primary())
-                && !is_cleanup_pending
-            {
-                problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
-            }
-            problems.extend(self.unreplicated_peer_problems(on, disk));
-            problems.extend(self.out_of_sync_problems(on, disk));
+            problems.extend(self.problems_in_use(on, disk));
         }
-        // The failed disk of a running domU is among the `replication_problems` of its host.
-        if self.current_host().is_none() && disk.configured.is_some() && disk.has_failed() {
-            problems.push(
-                only_disk_away_problem(disk).unwrap_or(Problem::PeerDiskFailed {
-                    resource: name.clone(),
-                    peer: PeerName {
-                        host: Some(on.host.clone()),
-                        display_name: on.host.to_string(),
-                    },
-                    is_replicated: disk.second_up_to_date_link().is_some(),
-                }),
-            );
-        }
+        problems.extend(self.failed_disk_while_down(on, disk));
         for link in &disk.links {
+            let is_only_in_drbd_conf = link.peer.is_none() && link.is_configured;
             if link.is_trying_to_connect() {
                 problems.extend(self.lost_link_problem(on, disk, link));
-            } else if link.peer.is_none() && link.is_configured {
+            } else if is_only_in_drbd_conf {
                 problems.push(Problem::NotAdjusted(name.clone(), PeerName::of(link)));
             }
         }
+        // A shared resource belongs to no single domU. `core::storage::shared` reports it.
         if disk.replica.is_standalone() && !disk.is_shared() {
-            let is_tiebreaker = disk.is_diskless() && !on.has_config && on.domains.is_empty();
-            problems.push(if is_tiebreaker {
-                let standalone = disk.links.iter().filter(|link| link.is_standalone());
-                let command = connect::commands(name, disk.configured, standalone);
-                Problem::TiebreakerStandAlone(name.clone(), command)
-            } else if is_cleanup_pending {
-                Problem::StandAloneAfterMigration
-            } else {
-                self.split_brain_suspect(on, disk)
-                    .unwrap_or(Problem::StandAlone)
-            });
+            problems.push(self.standalone_problem(on, disk));
         }
         problems
+    }
+
+    /// The problems of a disk on the host that runs the domU.
+    fn problems_in_use(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
+        let name = disk.name();
+        let mut problems = replication_problems(disk);
+        problems.extend(unpromoted_target_problem(on, disk));
+        let resource = on.snapshot.and_then(|snapshot| snapshot.any_replica(name));
+        if resource.is_some_and(|resource| resource.is_temporarily_dual_primary())
+            && !is_cleanup_pending(on, disk)
+        {
+            problems.push(Problem::DualPrimaryLeftEnabled(name.clone()));
+        }
+        problems.extend(self.unreplicated_peer_problems(on, disk));
+        problems.extend(self.out_of_sync_problems(on, disk));
+        problems
+    }
+
+    /// The problem of a failed disk while the domU has no current host. If it runs on one, that
+    /// host reports it among its `replication_problems`.
+    fn failed_disk_while_down(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+    ) -> Option<Problem> {
+        if self.current_host().is_some() {
+            return None;
+        }
+        // Only drbd.conf tells a failed disk from one that is missing on purpose.
+        if disk.configured.is_none() || !disk.has_failed() {
+            return None;
+        }
+        // No disk is local to a domU that is down, so this is the problem that names the host.
+        let failed_on_host = Problem::PeerDiskFailed {
+            resource: disk.name().clone(),
+            peer: PeerName {
+                host: Some(on.host.clone()),
+                display_name: on.host.to_string(),
+            },
+            is_replicated: disk.second_up_to_date_link().is_some(),
+        };
+        Some(only_disk_away_problem(disk).unwrap_or(failed_on_host))
+    }
+
+    /// The problem of a disk that is StandAlone.
+    fn standalone_problem(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Problem {
+        let name = disk.name();
+        // A tiebreaker has no data of its own, so it only needs to connect again.
+        let is_tiebreaker = disk.is_diskless() && !on.has_config && on.domains.is_empty();
+        if is_tiebreaker {
+            let standalone = disk.links.iter().filter(|link| link.is_standalone());
+            let command = connect::commands(name, disk.configured, standalone);
+            return Problem::TiebreakerStandAlone(name.clone(), command);
+        }
+        if is_cleanup_pending(on, disk) {
+            return Problem::StandAloneAfterMigration;
+        }
+        self.split_brain_suspect(on, disk)
+            .unwrap_or(Problem::StandAlone)
     }
 
     /// The blocks that differ between this disk and its peers. A link on which the comparison of
@@ -109,32 +134,19 @@ impl<'a> Domu<'a> {
         if on.runs_on_secondary(disk) {
             return Some(Problem::RunningOnSecondary(name));
         }
-        let may_serve_another_domu =
-            !disk.is_exclusive() && (disk.used_by.is_some() || !on.domains.is_empty());
-        if !disk.is_primary() || disk.is_shared() || may_serve_another_domu {
+        // A shared resource is always Primary on two hosts.
+        if !disk.is_primary() || disk.is_shared() {
             return None;
         }
-        let is_dual_primary = disk.replica.peer_is_primary();
-        let fix = if self.is_in_migration() {
-            PrimaryFix::Recover
-        } else {
-            PrimaryFix::DemoteHere
-        };
-        if on.domains.is_empty() {
-            // No problem: this is the leftover config of a domU that runs under a new name.
-            if disk.used_by.is_some() && self.home().is_none() {
-                return None;
-            }
-            return Some(match other_domu_using_disks(on).or(disk.used_by) {
-                Some(user) if self.current_host().is_some() => {
-                    Problem::ConfigHasDiskOf(name, user.clone())
-                }
-                Some(user) => Problem::DiskUsedBy(name, user.clone()),
-                None if is_dual_primary => Problem::DualPrimary(name, fix),
-                None => Problem::PrimaryWithoutDomu(name, fix),
-            });
+        // Several domUs may read the same disk, so any of them explains why it is Primary.
+        let is_read_only = !disk.is_exclusive();
+        if is_read_only && (disk.used_by.is_some() || !on.domains.is_empty()) {
+            return None;
         }
-        if is_dual_primary && on.is_in_migration() {
+        if on.domains.is_empty() {
+            return self.primary_without_domain_problem(on, disk);
+        }
+        if disk.replica.peer_is_primary() && on.is_in_migration() {
             return Some(Problem::DualPrimary(name, PrimaryFix::Recover));
         }
         // A second Primary is reported here only if it has not answered. One that has answered gets
@@ -144,14 +156,47 @@ impl<'a> Domu<'a> {
         Some(Problem::DualPrimary(name, fix))
     }
 
+    /// The problem of a disk that is Primary on a host where the domU has no domain.
+    fn primary_without_domain_problem(
+        &self,
+        on: &DomuOnHost<'a>,
+        disk: &DiskOnHost<'a>,
+    ) -> Option<Problem> {
+        // No problem: this is the leftover config of a domU that runs under a new name.
+        if disk.used_by.is_some() && self.home().is_none() {
+            return None;
+        }
+        let name = disk.name().clone();
+        if let Some(user) = other_domu_using_disks(on).or(disk.used_by) {
+            // If the domU runs elsewhere all the same, it is the config here that is wrong.
+            return Some(if self.current_host().is_some() {
+                Problem::ConfigHasDiskOf(name, user.clone())
+            } else {
+                Problem::DiskUsedBy(name, user.clone())
+            });
+        }
+        let fix = if self.is_in_migration() {
+            PrimaryFix::Recover
+        } else {
+            PrimaryFix::DemoteHere
+        };
+        Some(if disk.replica.peer_is_primary() {
+            Problem::DualPrimary(name, fix)
+        } else {
+            Problem::PrimaryWithoutDomu(name, fix)
+        })
+    }
+
     /// The problem of a StandAlone peer, which cannot see that the domU runs here, and so may have
-    /// started it.
+    /// started it. A peer that has answered is no suspect, because its domains are known.
     pub(super) fn split_brain_suspect(
         &self,
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
     ) -> Option<Problem> {
-        if on.running_domain().is_none() || on.has_migration_in_flight() || disk.is_shared() {
+        // An unfinished migration and a StandAlone shared resource are problems of their own.
+        let is_reported_otherwise = on.has_migration_in_flight() || disk.is_shared();
+        if on.running_domain().is_none() || is_reported_otherwise {
             return None;
         }
         let link = disk
@@ -177,10 +222,17 @@ impl<'a> Domu<'a> {
             // That host is the problem, and is reported once for all domUs.
             Some((_, AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_))) => return None,
             Some((host, AnswerStatus::Answered)) => self.link_fix_towards(on, disk, host)?,
-            _ if is_missing_from_home && self.may_have_run_on(link) => LinkFix::Failover,
-            _ => LinkFix::Nothing,
+            // Nothing is known of that host, so it may have died with the domU.
+            Some((_, AnswerStatus::NotAsked)) | None => {
+                if is_missing_from_home && self.may_have_run_on(link) {
+                    LinkFix::Failover
+                } else {
+                    LinkFix::Nothing
+                }
+            }
         };
         let effect = if link.is_diskless {
+            // That peer has no disk, so no replica misses any writes.
             LinkEffect::Other
         } else if on.running_domain().is_some() {
             match disk.second_up_to_date_link() {
@@ -188,6 +240,7 @@ impl<'a> Domu<'a> {
                 None => LinkEffect::NotReplicated(link.connection()?.clone()),
             }
         } else if is_missing_from_home && on.sent_to().is_none() {
+            // No migration explains why the domU is not here.
             LinkEffect::NotAtHome
         } else {
             LinkEffect::Other
@@ -200,10 +253,17 @@ impl<'a> Domu<'a> {
     fn may_have_run_on(&self, link: &DrbdLink<'a>) -> bool {
         match &self.location {
             Location::ByStateFile(host) => {
+                // If only one host can have the domU, its name need not match the state file.
                 link.may_lead_to(host) || self.possible_unseen_hosts().len() == 1
             }
             Location::Unknown(_) => true,
-            _ => false,
+            // A domain or a Primary shows where the domU is, or it is known to be on no host.
+            Location::On(..)
+            | Location::RunningTwice(_)
+            | Location::PrimaryOn(_)
+            | Location::OnlyLeftoverDomain(_)
+            | Location::Stopped
+            | Location::NotFound => false,
         }
     }
 
@@ -241,4 +301,12 @@ impl<'a> Domu<'a> {
         let position = self.hosts.iter().position(|host| host.host == on.host);
         (on.running_domain().is_none(), !on.is_home(), position)
     }
+}
+
+/// Whether a migration or its cleanup is not over, which explains changed options and StandAlone.
+fn is_cleanup_pending(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
+    on.is_in_migration()
+        || on
+            .state_entry
+            .is_some_and(|entry| entry.resources_to_restore.contains(disk.name()))
 }
