@@ -153,15 +153,16 @@ fn changes(
     if boot_state.domus.is_empty() {
         return Some(BTreeMap::new());
     }
-    let is_watched = input.daemon.is_some() || input.round_holder.is_some();
+    let is_somebody_checking = input.daemon.is_some() || input.round_holder.is_some();
     let host_state = inspect::host_state(system, context.toolstack).ok()?;
     let mut inquiry = StartInquiry::new(system, &host_state);
-    let (mut names, mut decisions) = (Vec::new(), Vec::new());
+    let mut changed = Vec::new();
     for (file, planned) in autostart_files::configs(system, &host_state).ok()? {
+        // A comparison needs a saved decision, and a config from which to decide again.
         let (Some(last), Ok(planned)) = (boot_state.last_entry(&file), planned) else {
             continue;
         };
-        let is_still_checked = is_watched && !last.is_final();
+        let is_still_checked = is_somebody_checking && !last.is_final();
         if !is_wanted(&file) || is_still_checked {
             continue;
         }
@@ -173,16 +174,18 @@ fn changes(
             decision = wanted.preview_decision(system, &host_state, boot_state, &answers);
         }
         if !still_holds(last, &decision) {
-            names.push(planned.domu);
-            decisions.push((file, decision));
+            changed.push((file, planned.domu, decision));
         }
     }
-    if names.is_empty() {
+    // Without any name, `LocalStatus` would inspect all domUs.
+    if changed.is_empty() {
         return Some(BTreeMap::new());
     }
+    let names: Vec<DomuName> = changed.iter().map(|(_, name, _)| name.clone()).collect();
     let status = LocalStatus::of(context, host_state, &names).ok()?;
     let mut changes = BTreeMap::new();
-    for ((file, decision), domu) in decisions.into_iter().zip(status.domus()) {
+    // `status` has the domUs in the order of `names`.
+    for ((file, _, decision), domu) in changed.into_iter().zip(status.domus()) {
         let change = ChangedDomu {
             domu: domu.name.clone(),
             decision,
@@ -475,8 +478,7 @@ impl StatusInput {
         if let Some(who) = &self.round_holder {
             return DaemonReport::new(EXIT_OK, msg!("starting domUs now: {}", who), None);
         }
-        // No round has written the boot state yet.
-        if boot_state.version == 0 {
+        if !has_run_since_boot(boot_state) {
             return match autostart_files::config_file_names(context.system) {
                 Ok(files) if files.is_empty() => {
                     let text = msg!("No domU to start at boot: {} is empty.", FOLDER);
@@ -529,6 +531,11 @@ impl StatusInput {
     }
 }
 
+/// Whether a round has written the boot state. Until then, its version is 0.
+fn has_run_since_boot(boot_state: &BootState) -> bool {
+    boot_state.version > 0
+}
+
 /// When an entry's result began. For a start this is the last time in the entry, because an entry
 /// that an older release wrote may cover two consecutive starts.
 fn result_began_at(entry: &DecisionEntry) -> Moment {
@@ -549,15 +556,7 @@ fn is_late(due: Moment, now: Moment, round: Option<LockHolderState>) -> bool {
 pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i32> {
     let system = context.system;
     let boot_state = autostart_files::boot_state(system, context.console);
-    let domus = &boot_state.domus;
-    let is_named = |decisions: &DomuDecisions| decisions.domu.as_deref() == Some(domu.as_str());
-    let by_name = domus.iter().find(|(_, decisions)| is_named(decisions));
-    let is_its_file = |file: &str| {
-        let stem = file.rsplit_once('.').map_or(file, |(stem, _)| stem);
-        [file, stem].contains(&domu.as_str())
-    };
-    let found = by_name.or_else(|| domus.iter().find(|(file, _)| is_its_file(file)));
-    let Some((file, decisions)) = found else {
+    let Some((file, decisions)) = find_decisions(&boot_state, domu) else {
         return Err(no_decisions_failure(context, &boot_state, domu));
     };
     // For a domU that was taken over, `file` is an absolute path, which `join` leaves as it is.
@@ -599,11 +598,26 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     Ok(0)
 }
 
+/// The config file of a domU and the decisions about it. If no domU has this name, it is taken for
+/// the name of a config file, with or without its extension.
+fn find_decisions<'a>(
+    boot_state: &'a BootState,
+    domu: &DomuName,
+) -> Option<(&'a String, &'a DomuDecisions)> {
+    let domus = &boot_state.domus;
+    let is_named = |decisions: &DomuDecisions| decisions.domu.as_deref() == Some(domu.as_str());
+    let by_name = domus.iter().find(|(_, decisions)| is_named(decisions));
+    let is_its_file = |file: &str| {
+        let stem = file.rsplit_once('.').map_or(file, |(stem, _)| stem);
+        [file, stem].contains(&domu.as_str())
+    };
+    by_name.or_else(|| domus.iter().find(|(file, _)| is_its_file(file)))
+}
+
 /// The error of `explain` for a domU that the boot state does not have.
 fn no_decisions_failure(context: Context<'_>, boot_state: &BootState, domu: &DomuName) -> Failure {
-    let has_run_since_boot = boot_state.version > 0;
     let files = context.system.list(Path::new(FOLDER)).unwrap_or_default();
-    if has_run_since_boot && files.iter().any(|file| *file == format!("{domu}.cfg")) {
+    if has_run_since_boot(boot_state) && files.iter().any(|file| *file == format!("{domu}.cfg")) {
         let text = msg!("{} has not been looked at since boot", domu);
         let start = OwnCommand::Autostart("start").as_fix();
         return Failure::new(Exit::Usage, text).with_advice(start);
@@ -611,7 +625,7 @@ fn no_decisions_failure(context: Context<'_>, boot_state: &BootState, domu: &Dom
     if let Some(note) = fleet::redirect_to_right_host(context, domu) {
         return Failure::of_note(Exit::Usage, note);
     }
-    let note: Note = if has_run_since_boot {
+    let note: Note = if has_run_since_boot(boot_state) {
         msg!("no config for {} in {}", domu, FOLDER).into()
     } else {
         Note::new(

@@ -53,6 +53,7 @@ pub(crate) fn shut_down_for_move(
     // `reverse --evacuated` must not take this move for one of an earlier shutdown of this host.
     shutdown_list::unlist_before_migration(context, domu);
     let now = Moment::from(context.system.now());
+    // The target has asked for this move, which it does with `reverse`.
     let is_reverse = true;
     let migration = Migration::planned(here, to, is_reverse, Transfer::Cold, now);
     write_state_entry(
@@ -186,6 +187,20 @@ pub(crate) fn write_state_entry(
     })?)
 }
 
+/// Writes `entry` to the state file, with other `resources_to_restore`.
+fn write_resources_to_restore(
+    context: Context<'_>,
+    domu: &DomuName,
+    entry: &StateEntry,
+    resources_to_restore: Vec<ResourceName>,
+) -> Result<(), Message> {
+    let entry = StateEntry {
+        resources_to_restore,
+        ..entry.clone()
+    };
+    write_state_entry(context, domu, Some(entry))
+}
+
 /// Starts the domU unless it is here. It rewrites `resources_to_restore` in the state file twice
 /// (see the top of the module), and returns the entry as it was before that.
 ///
@@ -216,27 +231,22 @@ fn start(
     let wanted = WantedStart {
         planned: &planned,
         cause,
+        // `--trust-quorum` is an option of `xen-drbd-auto start` only.
         trust_quorum: false,
     };
-    // First meaning of `resources_to_restore`: the resources that are disconnected for the move.
-    // The start does not wait for their absent hosts.
+    // The start does not wait for the third hosts that were disconnected for the move.
+    let with_absent_thirds = &entry.resources_to_restore;
     let inquiry = &mut StartInquiry::new(system, &host_state)
-        .skipping_disconnected_thirds(&host_state, &entry.resources_to_restore);
-    // Second meaning: the resources that the guest has used. `check` reads the state file again,
-    // and so the gate finds them there.
-    let mut claiming = StateEntry {
-        resources_to_restore: used_resources.to_vec(),
-        ..entry.clone()
-    };
-    write_state_entry(context, domu, Some(claiming.clone()))?;
+        .skipping_disconnected_thirds(&host_state, with_absent_thirds);
+    // `check` reads the state file again, and the gate refuses a config that lacks one of these.
+    write_resources_to_restore(context, domu, &entry, used_resources.to_vec())?;
     let check = starter.check(&host_state, wanted, inquiry)?;
     let permit = check.permit.as_ref();
     let permit = permit.map_err(|decision| decision.evidence().to_message())?;
-    // Third meaning: also those that the start claims. The claim changes options of DRBD for a
-    // moment, which `recover` has to know after a crash.
+    // The claim changes options of DRBD for a moment, which `recover` has to restore after a crash.
     let claimed = permit.proofs().iter().map(|(name, _)| name);
-    claiming.resources_to_restore = unique(used_resources.iter().chain(claimed).cloned());
-    write_state_entry(context, domu, Some(claiming))?;
+    let used_or_claimed = unique(used_resources.iter().chain(claimed).cloned());
+    write_resources_to_restore(context, domu, &entry, used_or_claimed)?;
     let claim = starter.claim(check);
     let StartResult {
         outcome,

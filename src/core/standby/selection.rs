@@ -72,13 +72,15 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     }
     // The record that decides comes first. One by which the domU should run is preferred. After
     // that, a host that has run the domU for its home is preferred to the home, which knows less.
-    records.sort_by_key(|found| {
-        let is_from_home = found.record.entry.is_some();
-        (!found.record.should_run, is_from_home)
-    });
+    records.sort_by_key(|found| (!found.record.should_run, is_from_home(found.record)));
     let Some(deciding) = records.first() else {
         return select_without_record(facts, &lists);
     };
+    // The domU was not running, and the list is recent enough to be believed.
+    if !deciding.record.should_run && deciding.list.is_kept_current {
+        return Selection::Skip(SkipReason::NotRunning(deciding.host.clone()));
+    }
+    // It may have been running, but is not started without the disks that it last used.
     // While a domU is away, only its host knows the disks in use, so any record may have them.
     let with_disks_in_use = records
         .iter()
@@ -87,15 +89,20 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
         Some(found) => missing_disks(found.record, facts.resources),
         None => Vec::new(),
     };
-    if !deciding.record.should_run && deciding.list.is_kept_current {
-        Selection::Skip(SkipReason::NotRunning(deciding.host.clone()))
-    } else if !missing.is_empty() {
-        Selection::Skip(SkipReason::OtherDisks(missing))
-    } else if deciding.record.should_run {
+    if !missing.is_empty() {
+        return Selection::Skip(SkipReason::OtherDisks(missing));
+    }
+    if deciding.record.should_run {
         Selection::Start
     } else {
+        // The list is not kept current, so its host may have started the domU since.
         Selection::DecideByLocalConfig
     }
+}
+
+/// Whether the record is from the domU's home. Only that host has an entry for it in its table.
+fn is_from_home(record: &ListedDomu) -> bool {
+    record.entry.is_some()
 }
 
 /// Decides for a domU that has no current record in `lists`, those of the absent hosts.
@@ -139,6 +146,8 @@ pub(crate) fn missing_disks(record: &ListedDomu, resources: &[ResourceName]) -> 
         .any(|name| !record.resources_in_use.contains(name));
     let mut missing = record.resources_in_use.clone();
     missing.retain(|name| {
+        // In the record of a visitor, `resources` only repeats the disks in use. It does not tell
+        // which of them are in a config.
         let is_in_listed_config = !record.is_visitor && record.resources.contains(name);
         !resources.contains(name) && (has_unused_disk || is_in_listed_config)
     });
@@ -154,7 +163,7 @@ pub(crate) fn start_order<'a>(
     local_file: &'a str,
 ) -> (bool, &'a str) {
     let records = lists.values().filter_map(|list| list.current_record(domu));
-    match records.max_by_key(|record| record.entry.is_some()) {
+    match records.max_by_key(|record| is_from_home(record)) {
         Some(record) => (!record.starts_at_boot, &record.config_file_name),
         None => (false, local_file),
     }

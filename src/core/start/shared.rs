@@ -108,6 +108,7 @@ fn proof_by_peers(
     {
         return Ok(Proof::DisconnectedForMove);
     }
+    // This holds for a failover too: after a split brain, an admin must decide whose data is right.
     check_not_split(replica, &links)?;
     if facts.cause.is_failover() {
         return Ok(Proof::DeadPeers);
@@ -280,6 +281,8 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
         if there.is_rebooting {
             return Err(msg!("running on {}", there.host).into());
         }
+        // These two ask whether the data here is current. In a rollback the guest has just written
+        // it.
         if facts.cause != StartCause::ColdRollback {
             check_links(facts, there)?;
             check_no_writes_missed(facts, there)?;
@@ -332,9 +335,10 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
         if !link.is_secondary() {
             return true;
         }
-        // A Secondary does not, and has to ask this host before it starts the domU. Its answer may
-        // still tell of other disks or newer data, unless it is idle. That is not asked of a host
-        // without a disk, nor in a cold move, whose guest has just run.
+        // A Secondary runs no guest on this resource, and has to ask this host before it starts the
+        // domU. Its answer is only needed to learn of other disks or newer data. The start does
+        // without that answer if the host has no disk, if the guest has just run (a cold move), or
+        // if the host is idle.
         let is_role_enough =
             link.is_diskless || cause.is_cold_move() || idle_peer::is_idle(facts, link);
         return !is_role_enough;
@@ -348,8 +352,9 @@ fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
     if !link.is_diskless {
         return false;
     }
-    // A guest on a host without a disk goes on when the link is back. But in a failover somebody
-    // vouches that the host is off, and in a cold move the guest has just run on the source.
+    // An absent host without a disk cannot write now. But it may still have the domU, which would
+    // write again once the link is back. So it must answer, except in a failover, where somebody
+    // vouches that it is dead, and in a cold move, whose guest has just run on the source.
     !cause.is_failover() && !cause.is_cold_move()
 }
 
@@ -376,8 +381,9 @@ fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note>
     Ok(())
 }
 
-/// Refuses if another host has marked writes that did not reach this one. A Primary that has lost
-/// only this host goes on writing to that one, and the disk here stays UpToDate.
+/// Refuses if the host `there` has marked writes that did not reach this one. That takes three
+/// hosts: a Primary that has lost only its link to this host goes on writing to `there`, and the
+/// disk here stays UpToDate.
 fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
     let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
     let shared = shared_resources_of(facts.disks);
@@ -387,8 +393,8 @@ fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
             continue;
         };
         let links_here = links(replica, facts.resource_config(name));
-        // Writes can only be missed in this way if the resource has a third host. It need not be
-        // absent: they may still be missing when it is back.
+        // Any third host counts, even a connected one: the writes may still be missing here when
+        // its link is back.
         if links_here.len() < 2 {
             continue;
         }
@@ -541,8 +547,12 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         .snapshots
         .iter()
         .find(is_responsible_for_domu)?;
-    // A host that has taken the domU over shows its disks by a domain or a readable config. With
-    // neither, it cannot be ruled out that it has replaced a shared disk.
+    unknown_disks_after_takeover(facts, there).or_else(|| disk_replaced_on(facts, there))
+}
+
+/// The objection if a host has taken the domU over, and shows its disks neither by a domain nor by
+/// a readable config. It cannot be ruled out then that it has replaced a shared disk.
+fn unknown_disks_after_takeover(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note> {
     if there.domains.is_empty()
         && there.takeover().is_some()
         && !shared_resources_of(facts.disks).is_empty()
@@ -558,10 +568,15 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         let advice = Advice::Do(msg!("Correct {} on {}.", config.path, there.host));
         return Some(Note::new(what, [advice]));
     }
+    None
+}
+
+/// The objection if that host lacks a shared disk of the config here, and has another instead.
+fn disk_replaced_on(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note> {
     let disks_there = there.disks.iter().as_slice();
     // If the config there has no disk that this one lacks, a disk was only added here, not
     // replaced.
-    writable_disks_only_in(disks_there, facts.disks).next()?;
+    let _replacement = writable_disks_only_in(disks_there, facts.disks).next()?;
     let is_shared = |disk: &&DiskSnapshot| matches!(disk.kind(), DiskKind::Shared(_));
     let disk_here = writable_disks_only_in(facts.disks, disks_there).find(is_shared)?;
     let what = msg!(
@@ -607,6 +622,7 @@ fn no_answer_note(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     let host = link.display_name();
     let shared = shared_resources_of(facts.disks).into_iter();
     let mut files = shared.filter_map(|name| facts.resource_config(name));
+    // A host that drbd.conf does not name could not be asked.
     if link.host().is_none()
         && let Some((what, advice)) = files.find_map(unnamed_hosts_problem)
     {
@@ -627,6 +643,7 @@ fn no_answer_note(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
         "it is on a shared resource, and {} does not say whether it runs there",
         host
     );
+    // A failover is no advice for a host that DRBD shows to be up, nor in the middle of a move.
     if link.is_connected() || facts.cause.is_cold_move() {
         Note::new(what, [OwnCommand::Ping(host.as_str()).as_see()])
     } else {
@@ -673,9 +690,9 @@ pub(crate) fn first_answers_forbid_start(
     })
 }
 
-/// Whether this host keeps its lock and asks again. Of the hosts that start the domU together, only
-/// one does, and the others give up. It is the host on which the domU belongs, else the first by
-/// name. In a cold move it is the source.
+/// Whether this host keeps its lock and asks again, until its *rivals* have given up: the other
+/// hosts that may be starting the domU. Of the hosts that start it together, only one waits. That
+/// is the host on which the domU belongs, else the first by name. In a cold move it is the source.
 pub(crate) fn should_wait_for_rivals(
     here: &DomuSnapshot,
     others: &[DomuSnapshot],
@@ -690,6 +707,7 @@ pub(crate) fn should_wait_for_rivals(
         .iter()
         .filter(|there| may_be_starting_domu(there, cause, here.state_entry.as_ref()))
         .peekable();
+    // Waiting is of no use without a rival, or once another host has created the domU.
     if rivals.peek().is_none() || others.iter().any(|there| !there.domains.is_empty()) {
         return false;
     }
