@@ -40,8 +40,9 @@ impl ReasonsToStayUp {
         }
     }
 
-    /// Whether waiting can end one of the reasons. Some `dependents` count only because a third
-    /// host could not be asked, as without a migration key. Waiting does not change that.
+    /// Whether waiting can end one of the reasons. The `dependents` that are not `Certain` count
+    /// only because a host could not be asked or inspected, as without a migration key. Waiting
+    /// does not change that.
     fn may_end_by_waiting(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
@@ -105,8 +106,8 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Finds what keeps this host up. The mark "emptied" stays only if no domU is left here and
-    /// nothing is found.
+    /// Finds what keeps this host up. Unless it may go down, this takes back the mark of
+    /// [`Self::mark_emptied`], so that other hosts count on this one again.
     pub(super) fn find_reasons_to_stay_up(
         &self,
         has_no_domus: bool,
@@ -129,7 +130,7 @@ impl BatchRun<'_> {
     }
 
     /// Waits until no domU elsewhere needs this host, or until the deadline, and returns what still
-    /// needs it. At a shutdown the host goes down whatever the exit code is.
+    /// needs it. This is for a shutdown: an exit code cannot prevent that, but waiting delays it.
     pub(super) fn wait_while_needed(&mut self) -> CommandResult<ReasonsToStayUp> {
         if !self.request.empties_host() {
             return Ok(ReasonsToStayUp::default());

@@ -76,8 +76,9 @@ impl FleetRequest {
     }
 }
 
-/// Asks all hosts about these domUs, or about all domUs if there are no names. It also saves what
-/// they know of old data, and ends the declarations of dead hosts that respond.
+/// Asks all hosts about these domUs, or about all domUs if there are no names. Those that answer
+/// are then asked, as witnesses, whether they can reach the silent ones. It also saves what they
+/// know of old data, and ends the declarations of dead hosts that respond.
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
     let scope = InventoryScope {
         domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
@@ -168,12 +169,16 @@ pub(crate) fn ask_with_optional_hosts(
         add_host(&mut asked_first, host);
     }
     let answers = ask_transitively(system, &here, asked_first, request, |inventory| {
+        // Every host that the answer names is asked, but only those that may have a domU of the
+        // answering host are needed.
         let depended_on = hosts_that_may_have_domus(inventory);
         for host in &depended_on {
             add_host(&mut needed, host);
         }
         [depended_on, inventory.known_hosts()].concat()
     });
+    // A host that gave no answer and is not needed counts as not asked. It need not accept the key
+    // of this host.
     let (answers, unrelated_hosts) = answers.into_iter().partition(|asked: &HostAnswer| {
         asked.answer.is_ok() || needed.iter().any(|host| host.same_host(&asked.host))
     });
@@ -391,6 +396,8 @@ fn no_answer(error: PeerError) -> NoAnswer {
         PeerFault::Unreachable(SshFailure::Unreachable) => NoAnswerKind::NoReaction,
         PeerFault::Unreachable(SshFailure::NoNetwork) => NoAnswerKind::NoNetwork,
         PeerFault::Unreachable(SshFailure::NoSuchHost) => NoAnswerKind::NoAddress,
+        // Any other failure, such as a refused login or a lost connection, is no reason to take the
+        // host for dead.
         _ => NoAnswerKind::Responded,
     };
     let text = match error.fault {

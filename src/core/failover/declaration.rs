@@ -40,8 +40,8 @@ pub(crate) struct Declaration {
     /// The domUs that are left down, with their newest data here. Their disks must begin a data
     /// generation before the declaration can count for them.
     pub stopped_domus: Vec<DomuName>,
-    /// Those of the domUs above for which one of the hosts did not count as dead before. They may
-    /// have run on that host while DRBD was disconnected.
+    /// A part of the previous list: the domUs for which one of `hosts` did not count as dead
+    /// before. They may have run on that host while DRBD was disconnected.
     pub possibly_stale_domus: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
     /// that.
@@ -115,7 +115,8 @@ impl Declaration {
         if let Some(runner) = domu.current_host() {
             self.add_running_domu(fleet, domu, runner);
         } else if case == DomuAfterDeath::LeftDownWithNewestData && !domu.is_taken_over() {
-            // `changes` begins a takeover only if the home is or may be one of the dead hosts.
+            // This host keeps the domU, if its home is or may be one of the dead hosts. A domU that
+            // is taken over already is left out, because its takeover would pass to this host.
             self.takeovers.push(takeover(domu, here.host, &self.hosts));
         }
         if case == DomuAfterDeath::LeftDownWithNewestData {
@@ -213,13 +214,15 @@ fn has_replica_on_dead_host(on_host: &DomuOnHost<'_>, dead: &[HostName]) -> bool
 }
 
 /// Whether the host that runs a domU has an unfinished migration of it that waits for a dead host,
-/// and that the declaration helps to end.
+/// and that the declaration helps to end. A migration is *in flight* until its end is recorded. It
+/// is *unfinished* until DRBD's options are restored as well.
 fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
     let Some(entry) = runner.state_entry else {
         return false;
     };
-    // The entry of a visitor names the host that it came from, also after a failed migration to
-    // another one. So an entry that is not in flight may wait for any dead host with a replica.
+    // An entry in flight names the other end of its migration. Any other may not: that of a visitor
+    // names the host that it came from, also after a failed migration to another one. So it may
+    // wait for any dead host with a replica.
     let waits_for_dead_host = has_host(dead, &entry.host)
         || (has_replica_on_dead_host(runner, dead) && !entry.state.is_in_flight());
     // The declaration does not cover a disk that is StandAlone, so it would not help to end the
@@ -230,7 +233,8 @@ fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool
     entry.is_unfinished() && waits_for_dead_host && !is_standalone_to_dead_host
 }
 
-/// The records that let `host` keep the domU in place of the `lost` hosts.
+/// The records that let `host` keep the domU in place of the `lost` hosts. No takeover begins
+/// unless the home is, or may be, one of them.
 fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementChange {
     changes(
         domu,

@@ -80,7 +80,8 @@ impl<'a> Domu<'a> {
         best.map_or(mismatch.source.host, |on_host| on_host.host)
     }
 
-    /// One problem for each disk that disagrees with others.
+    /// One problem for each disk that disagrees with others. Such a disk is the target of one
+    /// mismatch for each of those others, and only the first is reported.
     pub(crate) fn mismatch_problems(&self) -> Vec<DomuProblem> {
         let mut reported = Vec::new();
         let mut problems = Vec::new();
@@ -111,6 +112,7 @@ impl<'a> Domu<'a> {
         disk: &DiskOnHost<'_>,
     ) -> Vec<Problem> {
         let mut problems = Vec::new();
+        // Two peers whose disks return together can each wait for a resync from the other.
         if let Some((peer, file)) = disk.replica.peer_without_resync().zip(disk.configured) {
             let what = msg!(
                 "not replicated to {}, whose disk is Inconsistent and gets no resync",
@@ -119,6 +121,8 @@ impl<'a> Domu<'a> {
             let resync = Advice::Fix(verify::resync_command(file, &peer.name));
             problems.push(Problem::OutOfSync(Note::new(what, [resync])));
         }
+        // DRBD 9 does not write to a peer that has stayed Consistent, as after a boot while a third
+        // host was absent. So this case needs three disks.
         for link in &disk.links {
             if link.peer.is_some_and(lags_without_resync)
                 && disk.configured.is_some_and(ResourceConfig::has_three_disks)

@@ -146,8 +146,9 @@ pub(crate) fn resources_to_disconnect(
     })
 }
 
-/// Whether `partner` is connected, and the link is StandAlone to every other host that has a disk.
-/// At least one link must be StandAlone.
+/// Whether the links are as a cold move leaves them when it disconnects the third hosts: `partner`
+/// is connected, and the link is StandAlone to every other host that has a disk. If no link is
+/// StandAlone, no host was disconnected, so the answer is no.
 pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName) -> bool {
     let (towards, thirds): (Vec<_>, Vec<_>) = links.iter().partition(|link| link.leads_to(partner));
     towards.iter().any(|link| link.is_connected())
@@ -198,6 +199,8 @@ fn is_needed(before: &ResourceSnapshot, peer: &Peer, to: &HostName) -> bool {
     if !third.is_connected() {
         return false;
     }
+    // It was connected, so the fencing of drbd.conf towards it was not lifted for its absence.
+    // If drbd.conf does not have the connection, its fencing is unknown, and may refuse.
     let options = before.configured.options_of(&peer.name);
     options.is_none_or(|options| options.fencing.prevents_lone_promotion())
 }

@@ -130,26 +130,27 @@ impl Curve {
     }
 
     /// The size of what the guest changes in so much work.
-    ///
-    /// With more work than in the smallest sample, the size grows in proportion. With less, it is
-    /// extrapolated from the two samples: on a straight line if that is no steeper than
-    /// [`SLOW_WRITER_RATE`], else by a power law. Without a second, larger sample, nothing shows
-    /// that less work helps, so the size stays that of the smallest.
     fn at(self, work: f64) -> f64 {
         let least = self.least;
         let in_proportion = least.size * work / least.work;
+        // Without a second, larger sample, nothing shows that less work helps.
         let Some(next) = self.next.filter(|next| next.size > least.size) else {
             return in_proportion.max(least.size);
         };
+        if work >= least.work {
+            return in_proportion;
+        }
+        // For less work than in any sample, the size is extrapolated from the two.
         let slope = (next.size - least.size) / (next.work - least.work);
-        let size = if work >= least.work {
-            in_proportion
-        } else if slope <= SLOW_WRITER_RATE {
+        let size = if slope <= SLOW_WRITER_RATE {
+            // A straight line: only the part of the slow writer shrinks.
             least.size - slope * (least.work - work)
         } else {
+            // The power law through both samples.
             let power = (next.size / least.size).ln() / (next.work / least.work).ln();
             least.size * (work / least.work).powf(power)
         };
+        // The size never shrinks faster than the work, whatever the samples suggest.
         size.max(in_proportion)
     }
 }
@@ -193,15 +194,17 @@ impl<'a> PauseForecast<'a> {
         let worst = self.worst_guest(limit);
         let likely = self.likely_guest(worst);
         let cautious = self.guest_for_last_copy(likely, worst);
-        // The likely guest must meet the aim, and the lowest cap must still save the worst one.
+        // If the rounds go as with the likely guest, the cautious guess of the last copy must meet
+        // the aim. If the guest proves to be the worst, the lowest cap must still keep the limit.
         let keeps_limit = |percent: &u32| {
             let share = f64::from(*percent) / 100.0;
-            let planned = self.work_in_last_live_round(likely, share);
-            let rescued = self.work_in_last_live_round_if_mistaken(likely, worst, share);
+            let planned_work = self.work_in_last_live_round(likely, share);
+            let work_if_mistaken = self.work_in_last_live_round_if_mistaken(likely, worst, share);
             // The guest's work between the last live round and its pause.
             let afterwards = TIME_TO_SUSPEND.max(share * lifting);
-            cautious.changes_in(planned + afterwards) <= aim
-                && worst.changes_in(rescued + TIME_TO_SUSPEND) <= WORST_CASE_PART * limit
+            let planned_last_copy = cautious.changes_in(planned_work + afterwards);
+            planned_last_copy <= aim
+                && worst.changes_in(work_if_mistaken + TIME_TO_SUSPEND) <= WORST_CASE_PART * limit
         };
         let highest = (self.least_percent..=100).rev().find(keeps_limit);
         highest.unwrap_or(self.least_percent)

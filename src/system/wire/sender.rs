@@ -115,6 +115,8 @@ pub(crate) fn send_between(
         totals: WireTotals::default(),
         log: Some(xl.log),
     }));
+    // What waits in a pipe when the domU is suspended adds to its pause. With frames, the receipts
+    // limit that, so the pipe to ssh can be larger.
     match compression {
         Compression::Never => resize_pipe(&to_ssh, FEW_FRAMES),
         Compression::Auto | Compression::Always => resize_pipe(&to_ssh, MORE_FRAMES),
@@ -186,7 +188,9 @@ fn supervise(
         if real.is_stop_requested() {
             answers.close_unless_target_ready();
         }
+        // How many bytes of the stream the target has confirmed. `None`: the path is closed.
         let confirmed = answers.forward_answers();
+        let is_path_closed = confirmed.is_none();
         if let Some(status) = status {
             return Ok(status);
         }
@@ -194,9 +198,10 @@ fn supervise(
             Some(bytes) => listener.follow(bytes) == Flow::Stop,
             None => false,
         };
+        // Once xl may have heard that the target is ready, it is too late for the follower to stop.
         let is_given_up = follower_wants_stop && answers.close_unless_target_ready();
         // No more answers are read once their path is closed, so they must not end the wait below.
-        if confirmed.is_none() || is_given_up {
+        if is_path_closed || is_given_up {
             from_ssh = None;
         }
         if (is_given_up || real.is_stop_requested()) && kill_at.is_none() {
@@ -248,6 +253,7 @@ struct PieceSender {
 impl PieceSender {
     fn send(&mut self, piece: &mut Piece, place: StreamPosition) -> io::Result<()> {
         let mut backlog = self.wait_for_room(place.round);
+        // To the chooser, a wait for the bandwidth limit shows a full link, like one for a receipt.
         backlog.has_waited |= self.was_held_back;
         let length = piece.content().len();
         let packing = self.chooser.choose(backlog, piece.content());
@@ -270,7 +276,8 @@ impl PieceSender {
         Ok(())
     }
 
-    /// Waits while the target is too far behind. Returns how far it is.
+    /// Waits while the target is too far behind. Returns how far it is. Without frames it does not
+    /// wait: the channel of the receipts is closed from the start.
     fn wait_for_room(&mut self, round: CopyRound) -> Backlog {
         self.confirm(self.receipts.try_iter().sum());
         let sent = lock(&self.counter).totals.memory;

@@ -54,6 +54,8 @@ impl Checks<'_> {
                 Some(there) => without_absent_thirds(resource, &here.host, there),
                 None => (resource.clone(), None),
             };
+            // Only the target needs a disk. So the lost disks of all other hosts are made to look
+            // UpToDate, as the source shows them and as the target does.
             overlook_lost_disks_on_source(&mut on_source, resource, &self.migration.to);
             if let Some(on_target) = &mut on_target {
                 for peer in &mut on_target.replica.peers {
@@ -189,7 +191,8 @@ impl Checks<'_> {
 }
 
 /// The third hosts to ask whether the target has every write, each with the resource in question.
-/// They are needed if the source has lost its disk, and with it the bitmap of missed writes.
+/// They are needed if the source has lost its disk, and with it the bitmap of missed writes. Only a
+/// host whose own disk is UpToDate can tell.
 pub(crate) fn thirds_to_ask<'a>(
     source: &'a DomuSnapshot,
     to: &HostName,
@@ -278,6 +281,7 @@ fn overlook_lost_disks_on_source(
     original: &ResourceSnapshot,
     to: &HostName,
 ) {
+    // The source's own disk is overlooked only if a peer has it UpToDate, for the guest to use.
     on_source.replica = with_data_of_peers(&on_source.replica);
     for third in original.links_to_thirds(to) {
         for peer in &mut on_source.replica.peers {
@@ -479,7 +483,9 @@ pub(super) fn replica_problem(
         let what = msg!("{} is {} on {}, not {}", name, replica.role, host, role);
         let show_users = format!("fuser -v {}", resource.configured.devices());
         let advice = match replica.role {
+            // The target is Primary already. Something there may be using the device.
             Role::Primary => Advice::See(show_users).on(host),
+            // The source is not Primary although it has a domain, or the role is unknown.
             _ => drbdadm_fix("adjust", resource, host),
         };
         return Some((what, advice));

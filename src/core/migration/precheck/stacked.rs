@@ -68,7 +68,8 @@ impl<'a> Checks<'a> {
     }
 
     /// Checks the shared resources by the config on the target, if the source has an older version
-    /// that does not report what lies below its disks.
+    /// that does not report what lies below its disks. That can happen when the target runs the
+    /// checks, as for `reverse ALL`.
     fn check_shared_resources_of_target(&mut self) {
         let is_older = !self.here.capabilities().supports(Ability::SharedDisks);
         if !is_older {
@@ -184,6 +185,7 @@ impl<'a> Checks<'a> {
             }
         }
         let (what, advice) = match &on_target.stack {
+            // The target has nothing under that path.
             _ if !on_target.exists => (
                 msg!("{} has no {}", to, path),
                 disk.how_to_activate(Some(to)),
@@ -200,6 +202,7 @@ impl<'a> Checks<'a> {
                 exclusive: Some(why),
                 ..
             }) if on_target.is_volume_of(source_stack) => disk.exclusive_use_problem(to, why),
+            // The same disk or volume otherwise, which is reported as a difference in size.
             Some(target_stack)
                 if target_stack.identity == source_stack.identity
                     || on_target.is_volume_of(source_stack) =>
@@ -213,6 +216,7 @@ impl<'a> Checks<'a> {
                     disk.how_to_refresh().on(host),
                 )
             }
+            // Another disk, or one that is not on DRBD there.
             _ => (
                 msg!("{} on {} is not the same disk as here", path, to),
                 Advice::Do(msg!(
@@ -260,6 +264,8 @@ impl<'a> Checks<'a> {
             // The state of a pool is in one host's memory, however the target reaches the disk.
             _ if *why == ExclusiveReason::LvmPool => false,
             Some(on_target) => {
+                // Over NFS, the target sees a file that another machine serves. Over iSCSI, it sees
+                // the same logical volume, but no DRBD below it.
                 let is_same_volume_without_drbd =
                     on_target.stack.is_none() && on_target.is_volume_of(stack);
                 on_target.is_on_network || is_same_volume_without_drbd
