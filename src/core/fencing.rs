@@ -1,6 +1,7 @@
 //! The answer to DRBD when it has lost a peer and runs its handler `fence-peer` (drbd.conf(5)).
 //!
-//! The answer decides whose data is used from then on, so what is unknown permits nothing.
+//! The answer decides whose data is used from then on, so what is unknown permits nothing. The
+//! one exception is a Primary with suspended writes that is in no cluster: it needs no proof.
 //!
 //! The handler asks the peer for the state of its data, which the peer judges with [`data_state`],
 //! and asks Pacemaker whether the peer is down. From these facts, a [`LostPeer`], [`next_step`]
@@ -199,7 +200,9 @@ fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
         // UpToDate. So the note is written before DRBD gets its answer.
         ClusterView::Quorum(PeerInCluster::Down) if is_note_due => NotePeerOutdated,
         ClusterView::Quorum(PeerInCluster::Down) => Answer(PeerFenced),
-        // Without a cluster there is nothing to wait for, and suspended writes are resumed.
+        // Without a cluster nobody will fence the peer, and `Unknown` would freeze the guest until
+        // the peer is back. So its writes are resumed, as `resource-only` would have let them go
+        // on. docs/pacemaker.md advises that policy for hosts without a cluster.
         ClusterView::NoCluster if lost.is_suspended => Answer(PeerDown),
         // Writes that are not suspended go on with any answer.
         ClusterView::NoCluster => Answer(Unknown),

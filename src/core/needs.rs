@@ -83,7 +83,8 @@ pub struct Inquiry {
     pub cpuid: bool,
     /// Ask for the names of its CPU pools.
     pub pools: bool,
-    /// Whether root can log in to the host that asks, without a migration key.
+    /// Ask whether root's own ssh gets from the host that is asked to the one that asks. Without a
+    /// migration key, `xl migrate` depends on that.
     pub root_ssh: bool,
     /// The domUs whose CPUID is wanted.
     pub domus: BTreeSet<DomuName>,
@@ -176,7 +177,7 @@ impl Inquiry {
             let disks = source.disks_by_path().chain(target.disks_by_path());
             self.disks.extend(disks.map(|disk| disk.target.clone()));
         }
-        // A cold move would then start the domU from the source's config.
+        // If the target gets the source's config, a cold move needs the files that it names there.
         if source.should_send_config_to(target) {
             self.files.extend(source.files_of_config().cloned());
         }
@@ -227,7 +228,7 @@ impl Details {
     }
 }
 
-/// Whether to ask this host if it can log in as root, which it must to send a domU without a
+/// Whether to ask `sender` if it can log in as root, which it must to send a domU without a
 /// migration key. xend is not asked, because it sends a domU without ssh. Nor is an older version,
 /// which does not answer an inquiry.
 fn needs_root_ssh(sender: &DomuSnapshot) -> bool {

@@ -50,25 +50,12 @@ pub(super) fn save_declaration(
     let drbd = inspect::drbd_state(system, us);
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
-        // `unproved` collects the disks for which the host will not count as dead.
-        let (proved, mut unproved) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
-        // The declaration must not cover disks whose data may be old, or the daemon would start
-        // their domUs. The host counts as dead for them only if an earlier declaration says so.
-        unproved.extend(disks_not_yet_declared(
-            system,
-            &drbd,
-            &declaration.possibly_stale_disks,
-            host,
-        ));
-        // A tiebreaker has no disk, so no UUID would show that it has been back.
-        for (tiebreaker, resource) in &declaration.shared_tiebreakers {
-            if tiebreaker.same_host(host) {
-                unproved.push(resource);
-            }
-        }
-        // Two domUs may read the same disk, so it can be both proved and possibly stale. Then its
-        // proof counts.
-        unproved.retain(|name| !proved.contains_key(name));
+        // Only the `proved` disks are saved. The `uncovered` ones are named in the message.
+        let (proved, mut uncovered) = prove_disks_ahead(system, &drbd, &declaration.disks, host);
+        uncovered.extend(disks_left_out(system, &drbd, declaration, host));
+        // Two domUs may read the same disk, so it can be both proved and left out. Then its proof
+        // counts.
+        uncovered.retain(|name| !proved.contains_key(name));
         let dead = DeadHost {
             host: host.clone(),
             since: Moment::from(system.now()),
@@ -84,10 +71,31 @@ pub(super) fn save_declaration(
             continue;
         }
         system.log(&format!("{host} was called dead"));
-        let text = describe_declaration(declaration, host, unproved);
+        let text = describe_declaration(declaration, host, uncovered);
         context.console.print_message(To::Warning, &text);
     }
     exit
+}
+
+/// The disks for which no proof is sought. The operator is told that `host` does not count as dead
+/// for them.
+fn disks_left_out<'a>(
+    system: &dyn System,
+    drbd: &DrbdState,
+    declaration: &'a Declaration,
+    host: &HostName,
+) -> Vec<&'a ResourceName> {
+    // The declaration must not cover disks whose data may be old, or the daemon would start their
+    // domUs. The host counts as dead for them only if an earlier declaration says so.
+    let mut names = disks_not_yet_declared(system, drbd, &declaration.possibly_stale_disks, host);
+    // Nor can it cover a shared resource of which the host is a tiebreaker. That host has no disk,
+    // so no UUID would show that it has been back and runs a domU on the resource.
+    for (tiebreaker, resource) in &declaration.shared_tiebreakers {
+        if tiebreaker.same_host(host) {
+            names.push(resource);
+        }
+    }
+    names
 }
 
 /// Warns of the running domUs that no host would start at boot.
@@ -109,22 +117,22 @@ fn warn_of_domus_without_autostart(context: Context<'_>, declaration: &Declarati
     }
 }
 
-/// The sentence that the host counts as dead, except for the `unproved` disks.
+/// The sentence that the host counts as dead, except for the `uncovered` disks.
 fn describe_declaration(
     declaration: &Declaration,
     host: &HostName,
-    unproved: Vec<&ResourceName>,
+    uncovered: Vec<&ResourceName>,
 ) -> Message {
-    if unproved.is_empty() && declaration.is_addition {
+    if uncovered.is_empty() && declaration.is_addition {
         let domus = join(&declaration.domus, ", ");
         msg!("{} counts as dead for these domUs, too: {}", host, domus)
-    } else if unproved.is_empty() {
+    } else if uncovered.is_empty() {
         msg!("{} counts as dead until it answers.", host)
     } else {
         msg!(
             "{} counts as dead until it answers, but not for DRBD {}.",
             host,
-            join(unique(unproved), ", ")
+            join(unique(uncovered), ", ")
         )
     }
 }
@@ -206,11 +214,12 @@ fn begin_data_generations(
         &mut StartInquiry::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
-    let is_ahead = |host| {
+    // A disk that is Primary already may get ahead by this attempt, without a claim.
+    let try_to_prove_ahead = |host| {
         let (_, not_ahead) = prove_disks_ahead(system, drbd, disks, host);
         not_ahead.is_empty()
     };
-    if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(is_ahead) {
+    if drbd.major_version == Some(DrbdVersion::V83) || hosts.iter().all(try_to_prove_ahead) {
         return Ok(());
     }
     // The declaration was planned before the domU was locked. The disks must still be good, and no

@@ -171,7 +171,9 @@ impl LocalStatus {
         problems
     }
 
-    /// The problems of those `unlisted` replicas that are StandAlone, as after a split brain.
+    /// The problems of those `unlisted` replicas that are StandAlone, as after a split brain. A
+    /// shared resource gets other advice than that of one domU, because each host may have the
+    /// newest data of some of its guests.
     fn standalone_problems(
         &self,
         system: &dyn System,
@@ -378,19 +380,27 @@ pub(crate) fn full_inventory(
     status.add_capacity(context.system);
     let mut inventory = status.fleet.here;
     own_inventory::add_failover_refusals(context.system, &status.host_state, &mut inventory);
+    // An inventory lists only the resources that are up.
     inventory.replicas.retain(Replica::is_up);
-    // Connected disks can disagree without DRBD noticing. Their data generations show that, so it
-    // is a problem if one that is needed cannot be read.
+    // Connected disks can disagree without DRBD noticing. Their data generations show that.
     let in_snapshots = snapshots.iter_mut().flat_map(generations::replicas_of);
     let replicas = inventory.replicas.iter_mut().chain(in_snapshots);
-    status
-        .host_state
-        .drbd
-        .add_generations(context.system, replicas);
-    for replica in &inventory.replicas {
-        if replica.data_generation.is_none()
-            && status.host_state.drbd.needs_data_generation(replica)
-        {
+    let host_state = &status.host_state;
+    host_state.drbd.add_generations(context.system, replicas);
+    problems.extend(unread_generation_problems(host_state, &inventory.replicas));
+    Ok(Inventory {
+        snapshots,
+        problems,
+        ..inventory
+    })
+}
+
+/// A problem for each replica whose data generation is needed, but could not be read. A
+/// disagreement with its peers would go unseen.
+fn unread_generation_problems(host_state: &HostState, replicas: &[Replica]) -> Vec<HostProblem> {
+    let mut problems = Vec::new();
+    for replica in replicas {
+        if replica.data_generation.is_none() && host_state.drbd.needs_data_generation(replica) {
             problems.push(HostProblem {
                 resource: Some(replica.resource.clone()),
                 what: msg!(
@@ -403,11 +413,7 @@ pub(crate) fn full_inventory(
             });
         }
     }
-    Ok(Inventory {
-        snapshots,
-        problems,
-        ..inventory
-    })
+    problems
 }
 
 /// Inspects this host, and repeats that for up to three seconds while a domU is `arriving` and no

@@ -22,6 +22,7 @@ use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
 use crate::core::names::DomuName;
 use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::core::status_file::StateEntry;
 use crate::core::storage::own_resource_advice;
@@ -52,8 +53,8 @@ pub(crate) fn run(
     let us = hostname::host(system)?;
     let route = find_route(context, &table, &us, domu, to, flags)?;
 
-    // If the route has no host but this one, `start_session_to` refuses that.
     let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
+    // If the route has no host but this one, `start_session_to` refuses that.
     let first = others.next().unwrap_or(&route.hosts[0]);
     let second = others.next();
     let mut session = send::start_session_to(context, &us, domu, first)?;
@@ -61,15 +62,12 @@ pub(crate) fn run(
     let (here, there) = &snapshots;
     let options = route.options(here.toolstack, flags.transfer());
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
-    // The target is chosen only if there are several, the domU is ready to leave, and there is a
-    // migration key. Otherwise the first one is tried, and any refusal names that.
-    let is_ready = here.running_domain().is_some()
-        && !here
-            .state_entry
-            .as_ref()
-            .is_some_and(StateEntry::is_unfinished);
-    let has_migration_key = there.is_some();
-    if route.hosts.len() > 1 && is_ready && has_migration_key {
+    // `there` is `None` only without a migration key, and then no host can be inspected. One that
+    // does not answer is `Some(Err(_))`.
+    let can_compare_hosts = there.is_some();
+    // A domU that cannot leave would be refused for every host alike.
+    let is_ready = is_ready_to_leave(here);
+    if route.hosts.len() > 1 && is_ready && can_compare_hosts {
         let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options, flags)?;
         for (host, why) in &planned.rejected_hosts {
             context.warn(msg!("Warning: not to {}: {}", host, why));
@@ -77,8 +75,9 @@ pub(crate) fn run(
         warn_if_emptied(context, &snapshots);
         return send::send_inspected(session, snapshots, &planned.to, &options, flags);
     }
-    // A target that no person has typed comes from a command for several domUs, which has warned
-    // already.
+
+    // There is nothing to choose, so the first host is tried. A `to` that no person has typed comes
+    // from a command for several domUs, which has warned of an emptied target already.
     let has_warned = to.is_some() && context.typed_command.is_none();
     if is_ready && !has_warned {
         warn_if_emptied(context, &snapshots);
@@ -93,6 +92,12 @@ pub(crate) fn run(
             _ => failure,
         }
     })
+}
+
+/// Whether the domU runs here, and its last migration has left nothing for `recover`.
+fn is_ready_to_leave(here: &DomuSnapshot) -> bool {
+    let entry = here.state_entry.as_ref();
+    here.running_domain().is_some() && !entry.is_some_and(StateEntry::is_unfinished)
 }
 
 /// The route of the domU, cut down to `to` if a target is named.

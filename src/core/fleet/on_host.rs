@@ -94,11 +94,11 @@ pub struct DiskOnHost<'a> {
     pub used_by: Option<&'a DomuName>,
     /// Since when the resync has made no progress, if that is long.
     pub resync_stalled_since: Option<Moment>,
-    /// The hosts that count as dead for it on this host.
+    /// The hosts that count as dead for it, by the declarations in this host's inventory.
     pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
     pub is_ahead_of_absent_peers: bool,
-    /// The resource is StandAlone only towards third hosts that an unfinished migration has
+    /// The resource is StandAlone only towards third hosts that a migration in flight has
     /// disconnected.
     pub is_disconnected_for_move: bool,
     pub sharing: DiskSharing,
@@ -181,7 +181,7 @@ impl<'a> DomuOnHost<'a> {
         on_host
     }
 
-    /// Marks the disks that an unfinished migration has disconnected from third hosts. No migration
+    /// Marks the disks that a migration in flight has disconnected from third hosts. No migration
     /// begins beside a third host that is StandAlone, so only the migration can have caused it.
     pub(super) fn mark_disconnected_for_move(&mut self) {
         let Some(entry) = self.state_entry.filter(|entry| entry.state.is_in_flight()) else {
@@ -349,7 +349,8 @@ impl<'a> DomuOnHost<'a> {
         (is_here && !has_leftover_domain).then_some(entry)
     }
 
-    /// Whether `host` has disks of the domU, and is declared dead for all of them.
+    /// Whether `host` has disks of the domU, and is declared dead for all of them. This goes by
+    /// `declarations`, which may include those of other hosts, and not by the disks' `dead_hosts`.
     pub(crate) fn is_declared_dead(&self, host: &HostName, declarations: &[DeadHost]) -> bool {
         let is_declared_dead = |disk: &DiskOnHost<'_>| {
             let mut declarations = declarations.iter();
@@ -370,6 +371,7 @@ impl<'a> DomuOnHost<'a> {
         let mut table_hosts = self.table_hosts.into_iter().flatten();
         !host.same_host(self.host)
             && !table_hosts.any(|other| other.same_host(host))
+            // Without a disk, nothing shows which hosts drbd.conf names.
             && !self.disks.is_empty()
             && self.disks.iter().all(|disk| !disk.may_be_on(host))
     }
@@ -393,8 +395,8 @@ impl<'a> DomuOnHost<'a> {
         self.disks.iter().flat_map(|disk| &disk.links)
     }
 
-    /// The hosts with one of its disks that DRBD is still trying to connect to, and that do not
-    /// count as dead for it.
+    /// The hosts with one of its disks that DRBD is still trying to connect to, and that are not
+    /// among that disk's `dead_hosts`. Tiebreakers are left out.
     pub(crate) fn absent_hosts_not_declared_dead(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for disk in &self.disks {
@@ -420,8 +422,9 @@ impl<'a> DomuOnHost<'a> {
         self.exclusive_disks().flat_map(|disk| &disk.links)
     }
 
-    /// Whether DRBD proves that the domU runs nowhere. For a domU that is only on shared resources,
-    /// this asks more than [`Self::seems_stopped_everywhere`]: all other hosts must be Secondary.
+    /// Whether DRBD proves that the domU runs nowhere. An exclusive disk that is Secondary
+    /// everywhere proves that. Without one, the shared resources must be Secondary on all other
+    /// hosts, because any Primary could run the domU.
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
         let mut shared = self.disks.iter().filter(|disk| disk.is_shared());
         self.seems_stopped_everywhere()

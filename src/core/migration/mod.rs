@@ -49,7 +49,8 @@ pub enum Transfer {
     Cold,
 }
 
-/// A migration, as its source sees it.
+/// A migration, as its source sees it. The fields from `reconnected_resources` on are the memory of
+/// the cleanup: `migration/session/settle.rs` sets them, for its next decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
     /// The target.
@@ -57,8 +58,9 @@ pub struct Migration {
     pub transfer: Transfer,
     /// The target has asked for it, with `reverse`.
     pub is_reverse: bool,
-    /// The migration is part of a `migrate ALL` that a person has typed. Unlike an evacuation at
-    /// shutdown, that can fail without harm.
+    /// The migration is part of a `migrate ALL` that a person has typed. The checks then refuse a
+    /// target that has just been emptied itself, and may reboot. This is not set for an evacuation
+    /// at shutdown, which cannot afford that refusal.
     pub empties_source: bool,
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,

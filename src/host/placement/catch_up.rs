@@ -65,6 +65,7 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
         if let Some(on_host) = running_on {
             let event = PlacementEvent::RunsOn {
                 host: on_host.host,
+                // Lost hosts matter only for beginning a takeover, and this one exists already.
                 lost_hosts: &[],
             };
             record(context, &domu, event);
@@ -82,8 +83,9 @@ fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
         .exclusive_disk_links()
         .filter(|link| link.is_primary());
     for host in primaries.filter_map(DrbdLink::host) {
-        // The list of that host is not consulted. So the takeover ends only if it names that host
-        // as the home.
+        // A takeover cannot pass to a host that was not asked, but it ends if that is the home.
+        // `has_entry` would say that the host's list shows it to be the home. That list is not read
+        // here, so only the home that the takeover itself names counts.
         let event = PlacementEvent::RunsOnUnasked {
             host,
             has_entry: false,

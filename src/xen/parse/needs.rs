@@ -71,7 +71,8 @@ pub(crate) fn disk_files(disks: &[DomainDisk]) -> Vec<String> {
 }
 
 /// The paths of the writable disks whose writes may still be in qemu's cache when the guest is
-/// suspended. An HVM guest has none, because only for such a guest does libxl stop qemu then.
+/// suspended. This concerns only PV and PVH guests. When libxl suspends an HVM guest, it stops qemu
+/// too, which flushes the cache.
 fn cached_disks(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Vec<String> {
     if kind == Some("hvm") {
         return Vec::new();

@@ -61,6 +61,7 @@ pub(super) fn objections(
         objection.is_unignorable |= objection.check == Check::Config;
     }
     checks.check_cold_move_support(source, target);
+    checks.check_not_off(source, target);
     // The common checks have objected to a domU that does not run. The rest needs a guest.
     if source.running_domain().is_none() {
         return checks.objections;
@@ -188,7 +189,8 @@ pub(super) fn as_it_will_boot(
             domain.domain.memory = memory;
         }
     }
-    // The snapshot may also have resources that only the config names. Keep those in use.
+    // The snapshot may also have resources that only the config names. The checks of a live
+    // migration are for those that the guest uses. `check_both_starts` covers the others.
     if source.running_domain().is_some() {
         let in_use = resources_of(&source.disks);
         booted
@@ -242,10 +244,8 @@ impl Checks<'_> {
         self.objections.iter().any(|found| found.check == check)
     }
 
-    /// Checks that both hosts have a version that knows cold moves, and that the domU is not marked
-    /// as stopped on either.
+    /// Checks that both hosts have a version that knows cold moves.
     fn check_cold_move_support(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let domu = &source.domu;
         for host in [source, target] {
             if !host.capabilities().supports(Ability::ColdMove) {
                 let what = msg!("xen-migrate on {} is too old for --cold", host.host);
@@ -253,6 +253,12 @@ impl Checks<'_> {
                 self.add_objection(Check::Protocol, what, advice);
             }
         }
+    }
+
+    /// Checks that neither host has the mark of a `stop`. The move includes a start, which a domU
+    /// that is to stay off must not get.
+    fn check_not_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let domu = &source.domu;
         if source.is_kept_off() || target.is_kept_off() {
             let what = msg!("{} is marked as stopped", domu);
             let start = OwnCommand::Start(domu).as_fix().on(&source.host);
@@ -517,7 +523,9 @@ impl ForeseenStart<'_> {
             evidence.what
         );
         let advice = match evidence.advice.into_iter().next() {
-            // An absent host that shares the resource cannot be disconnected for the move.
+            // This start needs an answer from every host of a shared resource, and an absent one
+            // cannot be disconnected for the move. A live migration needs no start, so it is
+            // advised in place of what the gate advises.
             Some(_) if storage::start_needs_all_sharing_hosts(disks) => {
                 Advice::Do(msg!("Migrate it live, or wait until that host is back."))
             }
