@@ -195,6 +195,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::Send { domu, options }, Some(peer)) => {
             send_to_peer(context, peer, &domu, &options)?
         }
+        // Only a migration with this peer. `Recover` below is the whole command, with any host.
         (RequestKind::RecoverMigration { domu }, Some(peer)) => {
             recover_with_peer(context, peer, &domu)?
         }
@@ -215,6 +216,7 @@ fn answer(context: Context<'_>, request: RequestKind) -> Result<Answer, Message>
         (RequestKind::ReturnList, Some(peer)) => {
             Answer::List(Box::new(standby::receive::stored_list(system, peer)))
         }
+        // With these two the peer has this host run `recover` or `reverse` for the domU.
         (RequestKind::Recover { domu }, Some(_)) => {
             exit_code_answer(context, recover::run_for_peer(context, &domu))
         }
@@ -350,6 +352,8 @@ fn finish_arrival(
     resources: &[ResourceName],
 ) -> Result<DomuSnapshot, Message> {
     let system = context.system;
+    // Let the receiver end first. After the timeout it is safe to go on: `cleanup_steps` has steps
+    // only for a domU that runs here in its only domain.
     let begin = system.clock();
     while system.lock_holder(&receive_lock_name(domu)).is_some()
         && system.clock() - begin < RECEIVER_EXIT_TIMEOUT
@@ -446,8 +450,8 @@ fn run_actions(
     actions: &[Action],
 ) -> Result<Answer, Message> {
     let system = context.system;
-    let is_arrival = |action: &Action| matches!(action, Action::ExpectIncoming { .. });
-    if actions.iter().any(is_arrival)
+    let announces_domu = |action: &Action| matches!(action, Action::ExpectIncoming { .. });
+    if actions.iter().any(announces_domu)
         && let Some(why) = maintenance::why_host_refuses_domus(system)
     {
         return Err(why);
@@ -490,7 +494,8 @@ fn perform_for_peer(
     action: &Action,
     host_state: &HostState,
 ) -> Result<(), Message> {
-    // `drbd` and `replicas` only save time: the action reads what it is not given.
+    // `drbd` and `replicas` only save time: the action reads what it is not given. Only the actions
+    // that may be checked against an earlier `HostState` may also work with its state of DRBD.
     let action_context = ActionContext {
         domu: domu.clone(),
         peer: peer.clone(),
@@ -611,6 +616,7 @@ fn minimal_snapshot_suffices(
     }
 }
 
+/// The resources that a peer names in its request for this action.
 fn resources_of_action(action: &Action) -> Vec<ResourceName> {
     match action {
         Action::ExpectIncoming {
@@ -626,7 +632,16 @@ fn resources_of_action(action: &Action) -> Vec<ResourceName> {
         | Action::Resync(r, _)
         | Action::Promote(r)
         | Action::Demote(r) => vec![r.clone()],
-        _ => vec![],
+        Action::WriteStateEntry(_)
+        | Action::RemoveStateEntry
+        | Action::SendDomu(_)
+        | Action::Destroy { .. }
+        | Action::AdoptIncoming { .. }
+        | Action::Unpause { .. }
+        | Action::Resume { .. }
+        | Action::StopReceiver
+        | Action::RecordArrival
+        | Action::CancelIncoming => vec![],
     }
 }
 

@@ -108,8 +108,8 @@ pub(crate) fn run(
     let mut round = Round::new(boot_state);
     round.renew_absence_proofs(system, &host_state, checks_all);
     let taken_over_elsewhere = round.check_configs(context, &host_state, &configs, checks_all);
-    // A domU that was taken over may run on another host by now, or have just been started here.
-    // Its takeover has to follow it, or end if it is at home.
+    // The record of a takeover has to move to the host that runs the domU now, or to end if that is
+    // the domU's home. This concerns the records here, and those of the domUs just claimed.
     if !system.is_stop_requested() {
         placement::relocate_takeovers(context, &host_state, &taken_over_elsewhere);
     }
@@ -158,6 +158,8 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, checks_all: boo
     boot_state.daemon_stopped_at = None;
     if checks_all {
         boot_state.has_unfinished_round = true;
+        // An error can wait: a claim fails if it cannot save the boot state, and the last save of
+        // the round reports the error.
         let _ = autostart_files::save_boot_state(system, &boot_state);
     }
     boot_state
@@ -202,13 +204,15 @@ fn let_all_wait(
 ) -> Round {
     let system = context.system;
     let files = match autostart_files::config_file_names(system) {
-        // Every domU has a decision now, and the next checks include them all.
+        // Each of these gets a decision below. The daemon checks waiting domUs again, so a round
+        // over all of them counts as finished.
         Ok(files) => {
             if checks_all {
                 boot_state.has_unfinished_round = false;
             }
             files
         }
+        // Only the domUs of earlier rounds are known, so an unfinished round stays unfinished.
         Err(_) => boot_state.domus.keys().cloned().collect(),
     };
     for file in files {
@@ -267,7 +271,8 @@ impl Round {
     }
 
     /// Decides about each domU in the order of the file names, and creates those that are safe, as
-    /// many in parallel as `--jobs` allows. Returns those of them that another host had taken over.
+    /// many in parallel as `--jobs` allows. Returns the domUs that were claimed here although
+    /// another host has the record of their takeover.
     fn check_configs(
         &mut self,
         context: Context<'_>,
@@ -392,6 +397,7 @@ impl Round {
         if is_fault {
             self.exit = Exit::Usage;
         }
+        // No change in DRBD mends a fault, or matters to a domU that is here already.
         let needs_no_watching = is_fault
             || matches!(
                 result,

@@ -69,17 +69,32 @@ pub(crate) fn check(
         }
         return Err(failure);
     }
+    print_warnings(context, here, there, migration);
+    Ok(())
+}
+
+/// Prints the warnings for a migration that has passed its checks.
+fn print_warnings(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+) {
     if let Some(there) = there {
         warn_of_network(context, here, there, migration);
     }
-    if migration.transfer != Transfer::Cold {
-        for warning in live_migration_warnings(context, here, there, to) {
-            context.warn(warning);
+    match migration.transfer {
+        Transfer::Live => {
+            for warning in live_migration_warnings(context, here, there, &migration.to) {
+                context.warn(warning);
+            }
         }
-    } else if let Some(what) = no_room_for_rollback(context, here, migration) {
-        context.warn(msg!("Warning: {}", what));
+        Transfer::Cold => {
+            if let Some(what) = no_room_for_rollback(context, here, migration) {
+                context.warn(msg!("Warning: {}", what));
+            }
+        }
     }
-    Ok(())
 }
 
 /// Whether to advise `--ignore`. That is of no use if an older version has asked for the domU,
@@ -211,6 +226,7 @@ fn live_migration_warnings(
         .into_iter()
         .map(|what| msg!("Warning: {}", what))
         .collect();
+    // A peer asks for a migration only in a `reverse`, when the domU is on its way back already.
     if !is_asked && precheck::has_no_way_back(here, there) {
         let setup = OwnCommand::Setup(us.as_str()).as_fix().on(to);
         warnings.push(msg!(
@@ -349,6 +365,8 @@ pub(crate) fn describe_refusals(
 /// The exit code that `migrate` would have for this domU alone: "unreachable" if none of its hosts
 /// could be reached, and otherwise "refused".
 pub(crate) fn exit_of_refusal(refused: &BlockedDomu) -> Exit {
+    // In a batch, a host that could not be reached has only that objection. So `any` agrees with
+    // the `all` in `refusal`, and is also right for a host without objections.
     let is_unreachable = |(_, objections): &(HostName, Vec<Objection>)| {
         objections.iter().any(|objection| objection.unreachable)
     };

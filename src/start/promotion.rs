@@ -105,20 +105,27 @@ pub(crate) fn check_promoted(
     let name = &replica.resource;
     let file = before.configured_resource(name);
     let file = file.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
+    // Such a proof says nothing about a peer that was connected at the decision. If that peer is
+    // missing now, it may only be cut off, and be starting the domU as well.
     if proof.covers_only_known_peers()
         && let Some(replica_before) = before.kernel_replica(name)
     {
         check_no_peer_lost(replica_before, replica)?;
     }
     check_after_promotion(replica, file, proof)?;
+    // This proof rests on the metadata at the decision. Since then, a dead host may have come back,
+    // taken the domU, and been cut off again.
     if proof == Proof::DeclaredDeadEarlier {
         dead_hosts::check_still_absent(system, before, name, dead_peers)?;
     }
     Ok(())
 }
 
-/// Sets the options of [`option_changes`] on this host only. DRBD negotiates `allow-two-primaries`
-/// with a connected peer, and the promotion needs `fencing` on this host alone.
+/// Sets the options of [`option_changes`]: fencing is turned on, but lifted towards the missing
+/// peers if the proof lets the promotion go ahead without them.
+///
+/// This host alone is changed. DRBD negotiates `allow-two-primaries` with a connected peer, and the
+/// promotion needs `fencing` only here.
 pub(crate) fn set_fencing(
     system: &dyn System,
     drbd: &DrbdState,
@@ -127,13 +134,15 @@ pub(crate) fn set_fencing(
 ) -> Result<(), Message> {
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    // A failover normally forces the promotion, and changes no option. Where force does harm, it
-    // sets the same options as a start without a host that was declared dead.
     let proof = match proof {
-        Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::DeclaredDeadEarlier,
+        // A failover normally changes no option. If DRBD then refuses, `make_primary` uses force.
+        Proof::DeadPeers if !force_does_harm(system, drbd, name) => return Ok(()),
+        // Otherwise it borrows the options of this proof, which lift the fencing towards the dead
+        // peers. The fencing then causes no refusal that `make_primary` would answer with force.
+        Proof::DeadPeers => Proof::DeclaredDeadEarlier,
         proof => proof,
     };
-    if proof == Proof::DeadPeers || !has_runtime_options(version) {
+    if !has_runtime_options(version) {
         return Ok(());
     }
     let resource = drbd.replica_with_options(system, name);

@@ -61,7 +61,8 @@ impl HostState {
         known_resources: &[ResourceName],
         purpose: SnapshotPurpose,
     ) -> Result<DomuSnapshot, InspectError> {
-        let is_full = purpose != SnapshotPurpose::Arrival;
+        // See `SnapshotPurpose::Arrival` for what is left out then.
+        let is_arrival = purpose == SnapshotPurpose::Arrival;
         let mut snapshot = self.minimal_snapshot(system, domu, known_resources);
         let has_domain = !snapshot.domains.is_empty();
         self.prefetch_in_parallel(system, domu, has_domain, purpose)?;
@@ -69,7 +70,7 @@ impl HostState {
             // The holder of the lock is this process itself.
             snapshot.locked_by = None;
         }
-        if is_full {
+        if !is_arrival {
             let cached = self.info.get().map(|info| info.xen_version.clone());
             let version = cached.or_else(|| xen::version(system));
             snapshot.xen_version = version.unwrap_or_default();
@@ -82,7 +83,7 @@ impl HostState {
             // for `add_host_facts`.
             self.info(system)?;
         }
-        if is_full {
+        if !is_arrival {
             let (config, disks) = self.find_config(system, domu);
             snapshot.config = IfRequested::Known(config);
             // A domain has given its disks above, and they may differ from those of the config.
@@ -91,34 +92,11 @@ impl HostState {
             }
         }
 
-        // The disks are known now, so add what DRBD shows of them.
-        self.add_replicas(system, known_resources, &mut snapshot);
-        self.add_other_replicas_of_config(&mut snapshot);
-        let of_config = snapshot
-            .config_requirements()
-            .into_iter()
-            .flat_map(|requirements| &requirements.disks);
-        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
-        if is_full {
-            snapshot.disk_users = self.conflicting_disk_users(system, &snapshot);
-        }
-        snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
-            snapshot.shared_replica(name).is_some()
-                || (snapshot.replica(name).is_some() && self.has_guest_on_top(system, name))
-        });
-        if is_full {
-            self.add_absent_hosts(system, &mut snapshot);
-        }
-        // For many domUs, a caller that needs the data generations reads them all together.
-        if is_full && !self.is_for_many_domus {
-            self.drbd
-                .add_generations(system, generations::replicas_of(&mut snapshot));
-        }
-
+        self.add_drbd_facts(system, known_resources, purpose, &mut snapshot);
         self.add_why_not_running(system, domu, &mut snapshot);
         // If the domU migrated, another domU here would lose these resources. A report on many
         // domUs needs them even without a domain, to say who uses the disks of a stopped domU.
-        let may_migrate = has_domain && is_full;
+        let may_migrate = has_domain && !is_arrival;
         if may_migrate || self.is_for_many_domus {
             snapshot.resources_used_by_others =
                 IfRequested::Known(self.other_users_of_resources(system, domu, &snapshot.replicas));
@@ -126,6 +104,43 @@ impl HostState {
         self.add_host_facts(system, &mut snapshot);
         snapshot.crash = self.last_crash(system, domu);
         Ok(snapshot)
+    }
+
+    /// Adds what DRBD shows of the domU's disks, and who else uses them. `snapshot` must have its
+    /// disks and its config already.
+    fn add_drbd_facts(
+        &self,
+        system: &dyn System,
+        known_resources: &[ResourceName],
+        purpose: SnapshotPurpose,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        let is_arrival = purpose == SnapshotPurpose::Arrival;
+        self.add_replicas(system, known_resources, snapshot);
+        self.add_other_replicas_of_config(snapshot);
+        let of_config = snapshot
+            .config_requirements()
+            .into_iter()
+            .flat_map(|requirements| &requirements.disks);
+        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
+        if !is_arrival {
+            snapshot.disk_users = self.conflicting_disk_users(system, snapshot);
+        }
+        // The advice for a split brain must spare all guests on a resource. Besides a shared one,
+        // a resource of the domU itself can have volumes or images of guests on it.
+        snapshot.guests_while_disconnected = self.guests_while_disconnected(system, |name| {
+            snapshot.shared_replica(name).is_some()
+                || (snapshot.replica(name).is_some() && self.has_guest_on_top(system, name))
+        });
+        if is_arrival {
+            return;
+        }
+        self.add_absent_hosts(system, snapshot);
+        // For many domUs, a caller that needs the data generations reads them all together.
+        if !self.is_for_many_domus {
+            self.drbd
+                .add_generations(system, generations::replicas_of(snapshot));
+        }
     }
 
     /// Adds the replicas of the domU's resources: those of its disks, those whose options a
@@ -136,7 +151,7 @@ impl HostState {
         known_resources: &[ResourceName],
         snapshot: &mut DomuSnapshot,
     ) {
-        let in_dual_primary = snapshot
+        let with_changed_options = snapshot
             .state_entry
             .iter()
             .flat_map(|entry| &entry.resources_to_restore);
@@ -144,7 +159,7 @@ impl HostState {
             .disks
             .iter()
             .filter_map(|disk| disk.resource.as_ref());
-        let names = unique(of_disks.chain(in_dual_primary).chain(known_resources)).into_iter();
+        let names = unique(of_disks.chain(with_changed_options).chain(known_resources)).into_iter();
         let replicas = names.filter_map(|name| {
             self.drbd
                 .replica_with_options_from(system, name, self.drbd_options.get())
@@ -202,6 +217,7 @@ impl HostState {
         domu: &DomuName,
         snapshot: &mut DomuSnapshot,
     ) {
+        // A command that holds the domU's lock may be changing its disks.
         if snapshot.seems_stopped_everywhere() && snapshot.locked_by.is_none() {
             snapshot.old_data = generations::old_data_of_domu(system, snapshot);
         }
@@ -211,6 +227,7 @@ impl HostState {
             && (xen::is_restarting(system, domu.as_str())
                 || self.has_just_rebooted(system, snapshot));
         // The boot state tells a domU that was shut down from one that has not run since the boot.
+        // With a state entry, its domain here may have ended by a migration instead.
         if snapshot.state_entry.is_none()
             && snapshot.is_at_home()
             && snapshot.seems_stopped_everywhere()
@@ -328,10 +345,10 @@ impl HostState {
                 has_migration_cap: false,
             })
         };
-        let in_dual_primary = state_entry
+        let with_changed_options = state_entry
             .iter()
             .flat_map(|state_entry| &state_entry.resources_to_restore);
-        let names: BTreeSet<&ResourceName> = in_dual_primary.chain(known_resources).collect();
+        let names: BTreeSet<&ResourceName> = with_changed_options.chain(known_resources).collect();
         let replicas = names
             .into_iter()
             .filter_map(|name| self.drbd.replica_without_options(name));
@@ -432,11 +449,12 @@ impl HostState {
         for observed in &mut snapshot.domains {
             let (toolstack, id) = (self.toolstack, observed.domain.id);
             let has_plain_name = observed.name_kind == DomainNameKind::Plain;
-            // The block devices are only needed to check a domU at the end of its migration.
+            // The block devices are only needed to check a domU at the end of its migration, on its
+            // target. Neither the source nor a report on many domUs does that.
             if purpose != SnapshotPurpose::Sending && !self.is_for_many_domus {
                 let blocks = xen::block_devices(system, toolstack, id);
-                // It is no error if the domain has ended since it was listed, or if it is only one
-                // of a migration, such as `web--incoming`.
+                // It is no error if the domain has ended since it was listed, or if it is a
+                // temporary one of a migration, such as `web--incoming`.
                 if let Err(error) = &blocks
                     && has_plain_name
                     && !matches!(error, XenError::UnknownDomain(_))

@@ -20,6 +20,8 @@ use crate::core::xen::Toolstack;
 use crate::msg;
 
 impl Checks<'_> {
+    /// Runs the checks of this file, except [`Self::check_config_differences`]. That one is called
+    /// separately, because a cold move skips it if a config is wrong in itself.
     pub(super) fn check_target(&mut self, there: &DomuSnapshot) {
         self.check_disk_promoters(there);
         self.check_target_host(there);
@@ -83,6 +85,8 @@ impl Checks<'_> {
             let getent = Advice::See(format!("getent hosts {to}")).on(&here.host);
             self.add_objection(Check::Host, msg!("{} leads to {}", to, there.host), getent);
         }
+        // Only a source without a migration key is asked whether it can log in as root instead.
+        // With option `-s` it needs neither.
         let root_ssh = here.details().and_then(|details| details.root_ssh);
         if root_ssh == Some(false) && !self.migration.own_transport {
             let what = msg!(
@@ -102,8 +106,8 @@ impl Checks<'_> {
                 stay_up,
             );
         } else if there.was_just_emptied && self.migration.empties_source {
-            // Only a typed `migrate ALL` is refused, which can fail without harm. An evacuation at
-            // shutdown cannot.
+            // `empties_source` means a typed `migrate ALL`, whose refusal does no harm. For an
+            // evacuation at shutdown, such a target is better than none.
             let what = msg!("{} has just been emptied, and may reboot", there.host);
             self.add_objection(Check::Host, what, stay_up);
         }
@@ -228,6 +232,19 @@ impl Checks<'_> {
         }
     }
 
+    /// Whether the target is known to be the domU's home.
+    fn comes_home_to(&self, there: &DomuSnapshot) -> bool {
+        let home = self.migration.home.as_ref();
+        if home.is_none_or(|home| !home.same_host(&there.host)) {
+            return false;
+        }
+        // If a takeover has recorded no home, `Migration::planned` takes any target for the home.
+        // So the target has to confirm that.
+        let takeover = self.here.takeover();
+        let is_home_assumed = takeover.is_some_and(|takeover| takeover.home.is_none());
+        !is_home_assumed || there.is_at_home()
+    }
+
     /// Compares the configs of the two hosts. A running domU takes its configuration along, so the
     /// file on the target counts only for its next start. Apart from the harmless cases below:
     ///
@@ -235,17 +252,11 @@ impl Checks<'_> {
     ///   of the domU's disks.
     /// * On any other target, every difference is an objection.
     pub(super) fn check_config_differences(&mut self, there: &DomuSnapshot) {
-        let (here, to) = (self.here, &there.host);
+        let here = self.here;
         let Some(difference) = configs::difference(here, there) else {
             return;
         };
-        let is_home_unknown = here
-            .takeover()
-            .is_some_and(|takeover| takeover.home.is_none());
-        let home = self.migration.home.as_ref();
-        // If a takeover has not recorded the home, the target must confirm that it is the home.
-        let comes_home =
-            home.is_some_and(|home| home.same_host(to)) && (!is_home_unknown || there.is_at_home());
+        let comes_home = self.comes_home_to(there);
         let has_config_copy =
             |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
         let is_harmless = match self.migration.transfer {
