@@ -85,7 +85,8 @@ impl StartInquiry {
         self
     }
 
-    /// Leaves out the absent hosts, for a failover, which probes them itself.
+    /// Leaves out the absent hosts, for a failover, which probes them itself. They are noted as
+    /// probed in vain, because a host that is only `Skipped` is still probed if it counts as dead.
     pub(crate) fn skipping_absent_hosts(
         mut self,
         host_state: &HostState,
@@ -260,8 +261,7 @@ impl StartInquiry {
     }
 
     /// The decision before the domU's lock is taken. The other hosts are asked only if their
-    /// answers may change it. Asking saves their marks here, and a domU that turns out to be off is
-    /// recorded as ended.
+    /// answers may change it.
     pub(crate) fn first_decision(
         &mut self,
         system: &dyn System,
@@ -275,27 +275,34 @@ impl StartInquiry {
             let answers = self.ask(system, host_state, wanted.planned);
             return wanted.preview_decision(system, host_state, boot_state, &answers);
         }
-        let is_shared = is_shared_only(&wanted.planned.disks);
         // On a shared resource DRBD cannot show whether a domU that is away still runs there.
-        let needs_asking = may_have_missed_mark(system, host_state, wanted, &decision)
-            || (is_shared && matches!(decision, Decision::Migrated(_)));
-        if !needs_asking {
-            return decision;
+        let is_away_on_shared =
+            is_shared_only(&wanted.planned.disks) && matches!(decision, Decision::Migrated(_));
+        if may_have_missed_mark(system, host_state, wanted, &decision) || is_away_on_shared {
+            return self.decide_with_current_marks(system, host_state, wanted, boot_state);
         }
+        decision
+    }
+
+    /// Asks the other hosts, which saves their marks here, and then decides again.
+    fn decide_with_current_marks(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        wanted: WantedStart<'_>,
+        boot_state: &BootState,
+    ) -> Decision {
         let answers = self.ask(system, host_state, wanted.planned);
-        // Only on a shared resource are the answers themselves used. Otherwise the marks that
-        // asking has saved are all that was wanted.
-        let answers = if is_shared { &answers } else { &not_asked };
-        let decision = wanted.preview_decision(system, host_state, boot_state, answers);
-        let domu = &wanted.planned.domu;
-        if matches!(&decision, Decision::Ignored(evidence) if evidence.is_stopped_on_purpose)
-            && let Ok(here) = host_state.snapshot(system, domu, &[], SnapshotPurpose::Sending)
-        {
-            log_error(
-                system,
-                domu,
-                placement::record_here(system, &here, PlacementEvent::Ended),
-            );
+        let decision = if is_shared_only(&wanted.planned.disks) {
+            // Only the answers show where the domU runs.
+            wanted.preview_decision(system, host_state, boot_state, &answers)
+        } else {
+            // DRBD shows that, so only the marks were needed. Before a start, the gate still gets
+            // new answers under the lock.
+            wanted.preview_decision(system, host_state, boot_state, &PeerAnswers::default())
+        };
+        if matches!(&decision, Decision::Ignored(reason) if reason.is_stopped_on_purpose) {
+            record_end(system, host_state, &wanted.planned.domu);
         }
         decision
     }
@@ -305,6 +312,7 @@ impl StartInquiry {
         // On a shared resource, only the other hosts can say that they do not run the domU.
         is_shared_only(&wanted.planned.disks)
             || has_witness(host_state, wanted.planned)
+            // The operator is then told that this host is up, and is not advised to fail over.
             || (wanted.cause == StartCause::Operator
                 && self.has_absent_host_answered(host_state, wanted.planned))
     }
@@ -329,46 +337,29 @@ impl StartInquiry {
         planned: &[&PlannedStart],
     ) {
         let starts_at_boot = |domu: &DomuName| planned.iter().any(|start| start.domu == *domu);
-        let is_unused = |name: &ResourceName| {
-            let resource = host_state.drbd.replica_without_options(name);
-            resource
-                .as_ref()
-                .is_some_and(ResourceSnapshot::is_secondary_everywhere)
-        };
-        // Return early if no other domU can be off or have unused disks. That is the usual case,
-        // and then no config has to be read.
-        let planned_resources: Vec<_> = planned
-            .iter()
-            .flat_map(|start| resources_of(&start.disks))
-            .collect();
-        let mut resources = host_state
-            .drbd
-            .replicas
-            .iter()
-            .map(|replica| &replica.resource);
         let marks = placement::marks(system);
-        let has_other_unused =
-            resources.any(|name| !planned_resources.contains(&name) && is_unused(name));
         let is_other_off = marks
             .iter()
             .any(|(domu, mark)| mark.off && !starts_at_boot(domu));
-        if !has_other_unused && !is_other_off {
+        // Usually there is no such domU. That can be seen without reading any config.
+        if !has_other_unused_resource(host_state, planned) && !is_other_off {
             return;
         }
         let owners = host_state.resource_owners(system);
         let mut domus = Vec::new();
         for (name, domu) in &owners {
             let is_off = marks.get(domu).is_some_and(|mark| mark.off);
-            if !starts_at_boot(domu) && (is_off || is_unused(name)) {
+            if !starts_at_boot(domu) && (is_off || is_unused(host_state, name)) {
                 domus.push((domu, vec![name]));
             }
         }
+        // `owners` has a domU's resources in a row. The domU is asked about once, with the first.
         domus.dedup_by_key(|(domu, _)| *domu);
         self.ask_hosts(system, host_state, &inventory::peers(host_state), &domus);
     }
 
-    /// Asks `hosts` about these domUs, each given with its resources, and returns their snapshots.
-    /// The mark in a snapshot is saved here only if drbd.conf gives that host one of the resources.
+    /// Asks `hosts` about these domUs, saves their marks here, and returns their snapshots. The
+    /// resources beside each domU are not sent: they only decide whose marks are trusted.
     fn ask_hosts(
         &mut self,
         system: &dyn System,
@@ -386,6 +377,7 @@ impl StartInquiry {
             .map(|(domu, _)| ((*domu).clone(), vec![]))
             .collect();
         let snapshots = self.peers.ask_all(system, &hosts, &wanted);
+        // One line of the log for each host that has failed, under the name of the first domU.
         for host in &hosts {
             if let PeerState::Failed(error) | PeerState::Silent(error) = self.peers.state(host) {
                 let why = error.reason();
@@ -393,24 +385,61 @@ impl StartInquiry {
             }
         }
         for there in &snapshots {
-            let Some(mark) = there.mark() else { continue };
-            let has_a_disk = domus
-                .iter()
-                .filter(|(domu, _)| **domu == there.domu)
-                .flat_map(|(_, resources)| resources)
-                .filter_map(|name| host_state.drbd.configured_resource(name))
-                .any(|file| file.has_host(&there.host));
-            if has_a_disk {
-                let write = PlacementWrite::Mark(mark.clone());
-                log_error(
-                    system,
-                    &there.domu,
-                    placement::save_here(system, &there.domu, &write),
-                );
-            }
+            save_trusted_mark(system, host_state, there, domus);
         }
         snapshots
     }
+}
+
+/// Saves the mark in another host's snapshot, if drbd.conf gives that host one of the resources
+/// that `domus` has for the domU. A host without its disks must not turn a domU off or on.
+fn save_trusted_mark(
+    system: &dyn System,
+    host_state: &HostState,
+    there: &DomuSnapshot,
+    domus: &[(&DomuName, Vec<&ResourceName>)],
+) {
+    let Some(mark) = there.mark() else { return };
+    let has_a_disk = domus
+        .iter()
+        .filter(|(domu, _)| **domu == there.domu)
+        .flat_map(|(_, resources)| resources)
+        .filter_map(|name| host_state.drbd.configured_resource(name))
+        .any(|file| file.has_host(&there.host));
+    if has_a_disk {
+        let write = PlacementWrite::Mark(mark.clone());
+        let saved = placement::save_here(system, &there.domu, &write);
+        log_error(system, &there.domu, saved);
+    }
+}
+
+/// Records that a domU that is off has ended. If it was away, it is at home from now on.
+fn record_end(system: &dyn System, host_state: &HostState, domu: &DomuName) {
+    // Nothing is sent. That purpose leaves out the block devices, which are not needed here.
+    if let Ok(here) = host_state.snapshot(system, domu, &[], SnapshotPurpose::Sending) {
+        let recorded = placement::record_here(system, &here, PlacementEvent::Ended);
+        log_error(system, domu, recorded);
+    }
+}
+
+/// Whether no host uses the resource.
+fn is_unused(host_state: &HostState, name: &ResourceName) -> bool {
+    let resource = host_state.drbd.replica_without_options(name);
+    resource
+        .as_ref()
+        .is_some_and(ResourceSnapshot::is_secondary_everywhere)
+}
+
+/// Whether there is an unused resource that belongs to none of the `planned` starts.
+fn has_other_unused_resource(host_state: &HostState, planned: &[&PlannedStart]) -> bool {
+    let planned_resources: Vec<_> = planned
+        .iter()
+        .flat_map(|start| resources_of(&start.disks))
+        .collect();
+    let replicas = host_state.drbd.replicas.iter();
+    replicas
+        .map(|replica| &replica.resource)
+        .any(|name| !planned_resources.contains(&name) && is_unused(host_state, name))
 }
 
 /// Whether the start may depend on a `stop` or `start` that this host has missed while it was down:

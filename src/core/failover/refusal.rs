@@ -131,6 +131,7 @@ impl FailoverRefusal {
                 ),
                 advice_if_reached(host, witness),
             ),
+            // The only other refusal of that check is `HostAnswers`.
             _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
         };
         let failure = Failure::new(Exit::Refused, text);
@@ -244,6 +245,7 @@ impl FailoverRefusal {
                 advice::retry_if_just_died(peer),
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
+            // `failover ALL` refuses old data. The advised `failover DOMU` accepts it.
             Self::DataMayBeOld(_) => {
                 vec![same_failover_if(msg!("its last writes may be lost"))]
             }
@@ -261,6 +263,8 @@ impl FailoverRefusal {
                 "On {}, this shows what uses it: fuser -v /dev/drbd*",
                 host
             ))],
+            // The failover belongs on the home, because only the home can correct its state file.
+            // "Its host" is the one on which the domU has last run.
             Self::HomeIsUp(home) => {
                 vec![same_failover_if(msg!("its host is dead")).on(home)]
             }

@@ -258,6 +258,7 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
     for entry in &inventory.state_entries {
         add_host(&mut hosts, &entry.host);
     }
+    // The peers that the kernel shows, unless it shows them as Secondary.
     for link in inventory.links() {
         let is_in_kernel = link.peer.is_some();
         let peer_may_be_primary = is_in_kernel && !link.is_secondary();
@@ -267,6 +268,8 @@ pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> 
             }
         }
     }
+    // The hosts of drbd.conf whose role the kernel does not show, as when the resource is down.
+    // One without a host name cannot be asked.
     for (_, host) in &inventory.peers_with_unknown_role {
         if let Some(Ok(host)) = host.as_deref().map(str::parse) {
             add_host(&mut hosts, &host);
@@ -349,6 +352,8 @@ impl fmt::Display for NoAnswer {
 /// they are similar to a known name. Such a host gets the advice "did you mean", and no longer
 /// counts as silent.
 pub(crate) fn mark_mistyped_hosts(here: &Inventory, answers: &mut [HostAnswer]) {
+    // A name is known if DRBD or the state file has it, or if it has not failed for lack of an
+    // address. So each name in `answers` that stays unknown has no address.
     let mut known = here.drbd_peer_hosts();
     known.extend(here.state_entries.iter().map(|entry| entry.host.clone()));
     for HostAnswer { host, answer } in answers.iter() {

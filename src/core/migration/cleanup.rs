@@ -9,6 +9,9 @@
 //! 2. Destroy the stale domain and demote the disks, on the host that does not have the domU.
 //! 3. Restore the DRBD options that the migration has changed, and connect what is StandAlone.
 //! 4. Tell the peer, and write the **final** entry, unless something is left for a later `recover`.
+//!
+//! An entry in the state [`MigrationState::Here`] only keeps track of a pending cleanup. Despite
+//! its name, a host that does not have the domU can have one, too.
 
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
@@ -76,21 +79,23 @@ pub(crate) fn steps_without_peer(
     for name in resources_with_changed_options(here) {
         actions.push(Action::RestoreOptions(name));
     }
-    let remaining_entry = match entry.state {
+    actions.push(match entry.state {
         // It has not left after all. A visitor gets its visit back; at home there is no entry.
-        MigrationState::Leaving => Migration::of_entry(entry, now).entry_when_stayed(&here.domu),
+        MigrationState::Leaving => Migration::of_entry(entry, now)
+            .entry_when_stayed(&here.domu)
+            .map_or(Action::RemoveStateEntry, Action::WriteStateEntry),
         // The visit goes on, with nothing left to restore.
-        MigrationState::Visiting => Some(StateEntry {
+        MigrationState::Visiting => Action::WriteStateEntry(StateEntry {
             resources_to_restore: Vec::new(),
             ..entry.clone()
         }),
-        _ => None,
-    };
-    actions.push(match remaining_entry {
-        Some(entry) => Action::WriteStateEntry(entry),
         // It has arrived, and the other host is not there to say so.
-        None if entry.state.is_incoming() => Action::RecordArrival,
-        None => Action::RemoveStateEntry,
+        MigrationState::Arriving | MigrationState::Returning => Action::RecordArrival,
+        // `Here` has only waited for this cleanup. No caller passes the other two states, in which
+        // the domU belongs on another host.
+        MigrationState::Here | MigrationState::Away | MigrationState::Passed => {
+            Action::RemoveStateEntry
+        }
     });
     actions.into_iter().map(Step::here).collect()
 }
@@ -434,6 +439,7 @@ impl Cleanup<'_> {
         first_restore: usize,
     ) {
         let connect = Action::Connect(resource.replica.resource.clone());
+        // A host removes an entry in the state `Here` when its last resource has been restored.
         let restoring_clears_peer_entry =
             there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
         if restoring_clears_peer_entry && is_standalone(resource, &there.host) {
@@ -574,7 +580,8 @@ impl Cleanup<'_> {
             }
             None => {}
         }
-        // If nothing had to be done in between, the interim and the final entry are one write.
+        // With nothing to restore, the interim entry equals the final one. If there is no step
+        // between the two writes either, one of them is enough.
         self.settlement.steps.dedup();
     }
 }

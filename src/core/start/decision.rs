@@ -58,8 +58,8 @@ impl Decision {
         Decision::Wait(reason.into())
     }
 
-    /// Whether the gate reports that the domU is off, if it is, in place of this decision. A sign
-    /// that the domU runs somewhere must not be hidden in that way, nor must a fault.
+    /// Whether a stop mark takes precedence over this decision, so that the gate reports the domU
+    /// as off instead. A mark must not hide a fault, or a sign that the domU runs somewhere.
     pub(crate) fn finds_no_domu(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,

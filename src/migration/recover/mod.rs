@@ -102,7 +102,8 @@ fn recover_all(context: Context<'_>, host_state: &HostState) -> CommandResult {
             domus.push(domu.name);
         }
     }
-    // Only the answers of all hosts show which replicas disagree.
+    // Only the answers of all hosts show which replicas disagree. A data generation that could not
+    // be read may hide a disagreement, so that domU is included, too.
     if let Some(fleet) = replicas::survey_connected_hosts(context, &host_state.host)? {
         for domu in fleet.domus() {
             if (!domu.mismatches().is_empty() || domu.has_unread_generation())
@@ -271,8 +272,8 @@ fn recover_in_session(
     let entry = here.state_entry.as_ref();
     hosts::refuse_if_disks_are_taken(context, &here)?;
 
-    // Find the peer. The other hosts may show that nothing is wrong but the host that the state
-    // entry names.
+    // Find the peer. An unfinished migration names it. Otherwise the snapshots of the other hosts
+    // with the disks help, and may show that only the host in the state entry is wrong.
     let others = hosts::inspect_replicas_unless_migrating(context, &here);
     let domu_on_hosts = Domu::from_snapshots(&here, &others);
     if let Some(correction) = domu_on_hosts.state_entry_correction() {
@@ -284,7 +285,9 @@ fn recover_in_session(
 
     // A lost peer cannot take part, so the migration is ended without it.
     match lost_peer::end_migration(&mut session, &here, scope)? {
+        // A dead peer still has the disks, so whatever else is left has to wait for it.
         Some(PeerLoss::Dead) => return Ok(Exit::Done),
+        // A retired one does not have them any more, and the domU may have another peer by now.
         Some(PeerLoss::Retired) => return recover_after_retirement(session, scope),
         None => {}
     }
@@ -479,24 +482,25 @@ fn report_not_running_on_peer(
     }
 }
 
-/// Whether the peer has to run the recovery. That is so in three cases: the domU is leaving it for
-/// this host; this host expects the domU, and the peer still has options to restore; or the peer
-/// waits for this host since a failover.
+/// Whether the peer has to run the recovery, because of its state entry with this host.
 fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
-    let entry = here.state_entry.as_ref();
-    let expects_domu = entry.is_some_and(|entry| entry.state.is_incoming());
-    // If both wait for each other, neither asks.
-    let waits_too = entry.is_some_and(|entry| entry.state == MigrationState::Here);
-    if waits_since_failover_for(there, &here.host) && !waits_too {
-        return true;
-    }
-    let Some(peer_entry) = &there.state_entry else {
+    let is_with_us = |entry: &&StateEntry| entry.host.same_host(&here.host);
+    let Some(peer_entry) = there.state_entry.as_ref().filter(is_with_us) else {
         return false;
     };
-    let is_leaving = peer_entry.state == MigrationState::Leaving;
-    let has_options_to_restore = !peer_entry.resources_to_restore.is_empty();
-    peer_entry.host.same_host(&here.host)
-        && (is_leaving || (expects_domu && has_options_to_restore))
+    // The peer is the source.
+    if peer_entry.state == MigrationState::Leaving {
+        return true;
+    }
+    // The peer waits for this host to clean up its side, as after a failover there. If this host
+    // waits in the same way, each would leave the recovery to the other, so neither does.
+    let state_here = here.state_entry.as_ref().map(|entry| entry.state);
+    if waits_since_failover_for(there, &here.host) && state_here != Some(MigrationState::Here) {
+        return true;
+    }
+    // This host still expects the domU, and the peer has options to restore.
+    state_here.is_some_and(|state| state.is_incoming())
+        && !peer_entry.resources_to_restore.is_empty()
 }
 
 /// Whether the domU was started there while `host` was dead, and the state file there still waits
@@ -541,6 +545,8 @@ fn is_peer_clean(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     // twice.
     let is_on_both =
         here.domains.iter().any(has_own_name) && there.domains.iter().any(has_own_name);
+    // A renamed domain there is left over if the domU runs here. If it does not, that domain may
+    // belong to a migration between the peer and another host.
     let has_leftover_there =
         here.running_domain().is_some() && !there.domains.iter().all(has_own_name);
     let is_migrating_with_us = there
@@ -651,7 +657,8 @@ fn sole_paused_domain<'a>(
     }
 }
 
-/// Runs `recover` on the source, and prints what is here afterwards.
+/// Runs `recover` on the peer, and prints what is here afterwards. The peer is called the source,
+/// although it may also be a host that only has a cap to lift, or a cleanup pending.
 fn recover_on_source(session: &mut Session<'_>, source: &HostName) -> CommandResult {
     let (context, domu) = (session.context, session.domu.clone());
     context.step(msg!("{}: recovering on {}, its source", domu, source));
