@@ -31,6 +31,8 @@ pub(super) fn build(
     host_state: &HostState,
     previous: &DomuList,
 ) -> Result<(DomuList, ConfigTexts), Message> {
+    // The list tells which resources each domU has and uses. That would be unreliable if DRBD could
+    // not be read.
     if !host_state.drbd.read_errors.is_empty() {
         return Err(Message::plain(host_state.drbd.read_errors.join("; ")));
     }
@@ -79,7 +81,8 @@ pub(super) fn build(
     Ok((list, texts))
 }
 
-/// The host from which the domU has migrated here, or was taken over.
+/// The home for which this host keeps the domU, as a visitor or after a takeover. `None` if it is
+/// neither, or if that home is unknown.
 fn other_home(
     system: &dyn System,
     host_state: &HostState,
@@ -112,27 +115,28 @@ fn own_table_entry(host_state: &HostState, domu: &DomuName) -> FileLookup<Listed
 
 /// Finds the config file of a domU, and adds its text to `texts`. `before` is its previous record.
 ///
-/// `config` is the first of the domU's files that the toolstack accepts. While the right file has
-/// an error, `config` can be another file, which must not be listed in its place. So the result is
-/// then `Unreadable`.
+/// `accepted` is the first of the domU's files that the toolstack accepts. While the right file has
+/// an error, that can be another file, which must not be listed in its place. So the result is then
+/// `Unreadable`.
 fn config_file(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
-    config: Option<&ConfigSummary>,
+    accepted: Option<&ConfigSummary>,
     before: Option<&ListedDomu>,
     texts: &mut ConfigTexts,
 ) -> FileLookup<FoundConfigFile> {
+    // Unlike `accepted`, this can be a file with an error.
     let (observed, _disks) = host_state.find_config(system, domu);
     let has_error = observed
         .as_ref()
         .is_some_and(|observed| observed.read_error.is_some());
     if has_error
-        || before.is_some_and(|listed| has_broken_boot_file(system, host_state, listed, config))
+        || before.is_some_and(|listed| has_broken_boot_file(system, host_state, listed, accepted))
     {
         return FileLookup::Unreadable;
     }
-    let (Some(observed), Some(config)) = (observed, config) else {
+    let (Some(observed), Some(config)) = (observed, accepted) else {
         return FileLookup::Missing;
     };
     let text = ConfigText::open(system, &config.path).ok();
@@ -150,14 +154,16 @@ fn config_file(
 }
 
 /// Whether the file from which the domU started at boot is still there, and defines no domU at all.
+/// Only the previous record still tells whose file that is.
 fn has_broken_boot_file(
     system: &dyn System,
     host_state: &HostState,
     before: &ListedDomu,
-    config: Option<&ConfigSummary>,
+    accepted: Option<&ConfigSummary>,
 ) -> bool {
     let path = format!("{}/{}", autostart_files::FOLDER, before.config_file_name);
-    if before.is_removed || config.is_some_and(|config| config.path == path) {
+    // The file of a removed domU no longer matters, and one that is accepted is not broken.
+    if before.is_removed || accepted.is_some_and(|config| config.path == path) {
         return false;
     }
     let mut accepted_files = host_state

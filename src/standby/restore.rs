@@ -46,8 +46,9 @@ pub(crate) struct Restoration {
     pub entries_without_list: Vec<DomuName>,
     /// The domUs whose entry could not be fetched, each with a standby whose list has it.
     pub unfetched_entries: BTreeMap<DomuName, HostName>,
-    /// What this host's own list has lost about each domU, as a standby still has it.
-    lost_records: BTreeMap<DomuName, ListedDomu>,
+    /// The records to write into this host's own list: those that it has lost, marked as removed if
+    /// the domU has a new home, and those whose start at boot is repaired.
+    records_for_own_list: BTreeMap<DomuName, ListedDomu>,
 }
 
 /// A config file that is to be created.
@@ -83,38 +84,7 @@ pub(crate) fn plan_restoration(
         // A standby that does not send the list counts as having an empty one. If it has an entry
         // that is needed, `add_entries_without_list` notes that.
         let transfer = peer.stored_list().unwrap_or_default();
-        for (domu, standby_record) in transfer.list.current_records() {
-            // The record comes from a peer, which can be a standby only for disks that it shares
-            // with this host.
-            if !shares_all_resources_with(host_state, host, standby_record) {
-                continue;
-            }
-            let own_record = own.list.domus.get(domu);
-            let is_record_lost = own_record.is_none() && standby_record.config.is_some();
-            // The domU has another home by now, so nothing of it is restored.
-            if host_state.table.entry(domu).is_none()
-                && let Some(home) = other_home(fleet, domu)
-            {
-                if is_record_lost {
-                    restoration.mark_as_rehomed(domu, standby_record, home);
-                }
-                continue;
-            }
-            if is_record_lost {
-                restoration
-                    .lost_records
-                    .entry(domu.clone())
-                    .or_insert(standby_record.clone());
-            }
-            restoration.add_missing_parts(
-                system,
-                host_state,
-                domu,
-                own_record,
-                standby_record,
-                &transfer,
-            );
-        }
+        restoration.add_from_standby(system, host_state, fleet, &own.list, host, &transfer);
     }
     restoration.add_entries_without_list(host_state, fleet, &own.list);
     restoration.add_copies_of_own_domus(system, host_state);
@@ -168,7 +138,7 @@ impl Restoration {
     /// knows the domUs as its own although they run elsewhere, and its next edits replace what the
     /// standbys have. Returns a message for each config that could not be created.
     pub(crate) fn write_configs(&self, context: Context<'_>) -> Result<Vec<Message>, Message> {
-        let mut records = self.lost_records.clone();
+        let mut records = self.records_for_own_list.clone();
         let mut failures = Vec::new();
         for (domu, config) in &self.configs {
             let written = config.write(context, domu);
@@ -187,6 +157,50 @@ impl Restoration {
         Ok(failures)
     }
 
+    /// Compares the list that `standby` has sent back in `transfer` with this host's `own` list.
+    fn add_from_standby(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        fleet: &Fleet,
+        own: &DomuList,
+        standby: &HostName,
+        transfer: &ListTransfer,
+    ) {
+        for (domu, standby_record) in transfer.list.current_records() {
+            // A peer can be a standby only for disks that it shares with this host.
+            if !shares_all_resources_with(host_state, standby, standby_record) {
+                continue;
+            }
+            let own_record = own.domus.get(domu);
+            // A record is put back for its version of the config, which this host's next edit has
+            // to replace. One without a config, such as that of a visitor, is not needed.
+            let is_record_lost = own_record.is_none() && standby_record.config.is_some();
+            // The domU has another home by now, so nothing of it is restored.
+            if host_state.table.entry(domu).is_none()
+                && let Some(home) = other_home(fleet, domu)
+            {
+                if is_record_lost {
+                    self.mark_as_rehomed(domu, standby_record, home);
+                }
+                continue;
+            }
+            if is_record_lost {
+                self.records_for_own_list
+                    .entry(domu.clone())
+                    .or_insert(standby_record.clone());
+            }
+            self.add_missing_parts(
+                system,
+                host_state,
+                domu,
+                own_record,
+                standby_record,
+                transfer,
+            );
+        }
+    }
+
     /// Plans to restore what this host has lost of one domU: its start at boot, its config and its
     /// entry. `transfer` is the standby's answer, which has the texts of the configs.
     fn add_missing_parts(
@@ -201,6 +215,7 @@ impl Restoration {
         // A domU that runs here needs a config, even if the own list knows the standby's version.
         let runs_without_config =
             host_state.has_domain(domu) && config_here(system, host_state, domu).is_none();
+        // The standby knows that the domU starts at boot, and the own list has forgotten that.
         let has_lost_boot_start =
             own_record.is_some_and(|record| record.has_lost_start_at_boot(standby_record));
         // With `was_in_boot_folder` set again, the loss is not reported a second time.
@@ -209,7 +224,7 @@ impl Restoration {
                 was_in_boot_folder: true,
                 ..own_record.clone()
             };
-            self.lost_records.insert(domu.clone(), repaired);
+            self.records_for_own_list.insert(domu.clone(), repaired);
         }
         let is_unlisted_here = own_record.is_none();
         // The domU used to start at boot. If the operator's file is elsewhere, it is not moved, so
@@ -217,6 +232,8 @@ impl Restoration {
         if has_lost_boot_start || (is_unlisted_here && standby_record.starts_from_boot_folder()) {
             self.note_if_outside_boot_folder(system, host_state, domu);
         }
+        // A lost start at boot needs the config too: if the operator has no file, one is created in
+        // the boot folder.
         if has_newer_config(standby_record, own_record)
             || runs_without_config
             || has_lost_boot_start
@@ -237,7 +254,7 @@ impl Restoration {
             is_removed: true,
             ..listed.clone()
         };
-        self.lost_records.insert(domu.clone(), removed);
+        self.records_for_own_list.insert(domu.clone(), removed);
         self.new_homes.insert(domu.clone(), home.clone());
     }
 

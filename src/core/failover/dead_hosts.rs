@@ -33,11 +33,9 @@ impl<'a> DeadHosts<'a> {
     ///
     /// A host is only implied if it was contacted and did not react. One for which this host has no
     /// address or no network was not really asked, so `--dead` must name it.
-    ///
-    /// `by_force` names the forced disks.
-    pub(super) fn new(facts: &'a FailoverFacts<'a>, by_force: &[ResourceName]) -> DeadHosts<'a> {
+    pub(super) fn new(facts: &'a FailoverFacts<'a>, forced: &[ResourceName]) -> DeadHosts<'a> {
         let (fleet, here) = (facts.fleet, facts.domu.here());
-        let forced_disks: Vec<_> = by_force.iter().filter_map(|name| here.disk(name)).collect();
+        let forced_disks: Vec<_> = forced.iter().filter_map(|name| here.disk(name)).collect();
         let mut silent_hosts = Vec::new();
         for link in forced_disks.iter().flat_map(|disk| &disk.links) {
             for host in &link.hosts {
@@ -49,9 +47,11 @@ impl<'a> DeadHosts<'a> {
         let mut hosts = facts.named_dead.to_vec();
         match (facts.last_host(), &silent_hosts[..]) {
             (Some(last), _) if was_contacted_in_vain(fleet, last) => add_host(&mut hosts, last),
+            // An operator who uses `--dead` has said who is dead, so no other host is guessed.
             (_, [only]) if hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
                 hosts.push(only.clone())
             }
+            // Nothing is implied. `check` refuses if a silent host is left undeclared.
             _ => {}
         }
         DeadHosts {
@@ -114,7 +114,9 @@ impl<'a> DeadHosts<'a> {
                 .forced_disks
                 .iter()
                 .all(|disk| disk.link_to(host).is_some_and(DrbdLink::is_connected));
-            if no_answer.may_have_responded() && !is_connected && self.facts.may_have_domu(host) {
+            // Nor need one that has no disk of the domU, and that nothing names for it.
+            let must_be_dead = !is_connected && self.facts.may_have_domu(host);
+            if no_answer.may_have_responded() && must_be_dead {
                 return Err(FailoverRefusal::HostMayBeUp(
                     host.clone(),
                     no_answer.clone(),
@@ -136,6 +138,7 @@ impl<'a> DeadHosts<'a> {
         let known = fleet.here.known_hosts();
         let exists = |host: &HostName| {
             let kind = fleet.no_answer(host).map(|no_answer| no_answer.kind);
+            // ssh fails in these two ways only after it has found an address for the name.
             let has_address = matches!(
                 kind,
                 Some(NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork)
@@ -163,7 +166,8 @@ impl<'a> DeadHosts<'a> {
         Ok(())
     }
 
-    /// Whether the witnesses still have to be asked about one of the dead hosts.
+    /// Whether the witnesses still have to be asked about one of the dead hosts. Only a forced
+    /// start needs them, and there are none if no other host has answered.
     pub(crate) fn lacks_probe_results(&self) -> bool {
         let fleet = self.facts.fleet;
         !self.forced_disks.is_empty()

@@ -102,7 +102,14 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     other_hosts::check(facts)?;
     let permit = disks::permit(here, facts.local)?.clone();
     let forced_resources = resources_with_dead_peers(&permit);
-    let returns_from = returns_from(facts)?;
+    let returns_from = if here.is_home() {
+        // The state file has to name the host from which the domU returns.
+        let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
+        Some(host.clone())
+    } else {
+        check_not_left_to_home(facts)?;
+        None
+    };
     let dead = DeadHosts::new(facts, &forced_resources);
     dead.check()?;
     if dead.lacks_probe_results() {
@@ -142,34 +149,26 @@ fn resources_with_dead_peers(permit: &Permit) -> Vec<ResourceName> {
         .collect()
 }
 
-/// The host from which the domU returns, if this is its home.
-///
-/// On any other host it is `None`, or a refusal if the home is up and can start the domU itself.
+/// On a host that is not the domU's home: refuses if the home is up and can start the domU itself.
 /// The failover then belongs on the home, because only the home can correct its state file.
-fn returns_from(facts: &FailoverFacts<'_>) -> Result<Option<HostName>, FailoverRefusal> {
-    let here = facts.domu.here();
-    if here.is_home() {
-        let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
-        return Ok(Some(host.clone()));
-    }
-    // There are two cases in which the failover belongs here although the home is up.
-    // First: the domU is visiting this host, and the home cannot start it. It goes on as a
-    // visitor, which is what both state files say.
-    let cannot_start = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
-    let must_stay = |home| {
-        here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(cannot_start)
+fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
+    let (fleet, here) = (facts.fleet, facts.domu.here());
+    let Some(home) = here.home().filter(|home| fleet.has_answered(home)) else {
+        return Ok(());
     };
-    // Second: this host has an unfinished migration with a dead one. Only this host can end
-    // that, and until then the home starts nothing.
-    let is_interrupted = here
-        .state_entry
-        .is_some_and(|entry| entry.state.is_in_flight() && !facts.fleet.has_answered(&entry.host));
-    match here.home() {
-        Some(home) if facts.fleet.has_answered(home) && !must_stay(home) && !is_interrupted => {
-            Err(FailoverRefusal::HomeIsUp(home.clone()))
-        }
-        _ => Ok(None),
+    // A visitor that its home cannot start goes on as a visitor, which both state files say it is.
+    let cannot_start = |on: &DomuOnHost<'_>| on.has_config && !on.can_start();
+    if here.has_state(MigrationState::Visiting) && facts.domu.on(home).is_some_and(cannot_start) {
+        return Ok(());
     }
+    // Only this host can end its migration with a dead one, and until then the home starts nothing.
+    if let Some(entry) = here.state_entry
+        && entry.state.is_in_flight()
+        && !fleet.has_answered(&entry.host)
+    {
+        return Ok(());
+    }
+    Err(FailoverRefusal::HomeIsUp(home.clone()))
 }
 
 /// Refuses if DRBD has changed since the plan was made. Asking the hosts takes time. If a
@@ -187,7 +186,8 @@ pub fn check_unchanged(
 }
 
 /// Refuses if the plan needs a dead host that the operator has not confirmed. Another host may have
-/// gone silent while the operator was being asked.
+/// gone silent while the operator was being asked. The remedy is to try again, so this shares its
+/// refusal with [`check_unchanged`].
 pub(crate) fn check_confirmed(
     plan: &FailoverPlan,
     confirmed: &[HostName],

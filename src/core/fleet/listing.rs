@@ -29,23 +29,10 @@ impl Fleet {
     /// Like `domus`, but also includes those of `named` that are known only from a config file.
     pub(crate) fn domus_including(&self, named: &[DomuName]) -> Vec<Domu<'_>> {
         let indexes = self.indexes();
-        let mut others = BTreeSet::new();
-        for index in &indexes {
-            others.extend(index.domus_with_entry());
-            others.extend(index.inventory.taken_over.keys());
-            others.extend(&index.inventory.awaiting_autostart);
-            let on_drbd = index.configs_on_drbd();
-            others.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, &indexes)));
-            for (domu, domains) in &index.domains {
-                let migrates = domains
-                    .iter()
-                    .any(|domain| domain.name_kind != DomainNameKind::Plain);
-                // For a domU without DRBD, only a domain of a migration is a reason to list it.
-                if migrates || !has_only_local_disks(domu, &indexes) {
-                    others.insert(domu);
-                }
-            }
-        }
+        let others: BTreeSet<&DomuName> = indexes
+            .iter()
+            .flat_map(|index| index.domus_to_list(&indexes))
+            .collect();
         let with_config = named
             .iter()
             .filter(|domu| indexes.iter().any(|index| index.configs.contains_key(domu)));
@@ -91,15 +78,7 @@ impl Fleet {
             .iter()
             .flat_map(|on_host| on_host.disks.clone())
             .collect();
-        // The hosts' configs may disagree about whether the domU only reads a disk. It counts as
-        // read-only, on all hosts, only if none of them has it as exclusive.
-        let mut nowhere_exclusive: Vec<&ResourceName> =
-            known_disks.iter().map(DiskOnHost::name).collect();
-        nowhere_exclusive.retain(|name| {
-            known_disks
-                .iter()
-                .all(|other| other.name() != *name || !other.is_exclusive())
-        });
+        let read_only = nowhere_exclusive(&known_disks);
         for (on_host, index) in hosts.iter_mut().zip(indexes) {
             index.add_missing_disks(on_host, &known_disks);
             // A resource that is shared on this host is so even for a domU whose config names the
@@ -109,7 +88,8 @@ impl Fleet {
                     disk.sharing = DiskSharing::SharedResource;
                 }
             }
-            on_host.mark_read_only(&nowhere_exclusive);
+            // This passes over shared disks, so they have to be marked first.
+            on_host.mark_read_only(&read_only);
             on_host.mark_disconnected_for_move();
             for disk in &mut on_host.disks {
                 index.add_inventory_facts(disk);
@@ -119,6 +99,18 @@ impl Fleet {
     }
 }
 
+/// The resources of a domU that count as read-only, on all hosts. Their configs may disagree about
+/// whether the domU only reads a disk, so these are the ones that no host has as exclusive.
+fn nowhere_exclusive<'a>(disks: &[DiskOnHost<'a>]) -> Vec<&'a ResourceName> {
+    let mut names: Vec<&'a ResourceName> = disks.iter().map(DiskOnHost::name).collect();
+    names.retain(|name| {
+        disks
+            .iter()
+            .all(|disk| disk.name() != *name || !disk.is_exclusive())
+    });
+    names
+}
+
 /// Whether the domU's configs have no DRBD disk. Without a config it may be on DRBD.
 fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool {
     let configs: Vec<_> = indexes
@@ -126,8 +118,10 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         .filter_map(|index| index.configs.get(domu))
         .collect();
     let is_local = |config: &ConfigSummary| config.all_resources().next().is_none();
-    // A host that lacks a disk can only guess that it is on a shared resource. The host that runs
-    // the domU sees that disk, so its config overrules the guess.
+    // A host that lacks a disk can only guess that it is on a shared resource.
+    let is_guess =
+        |config: &ConfigSummary| config.missing_disk.is_some() && config.resources.is_empty();
+    // The host that runs the domU sees that disk, so its config overrules the guess.
     let runs_locally = indexes.iter().any(|index| {
         index.domains.contains_key(domu)
             && index
@@ -135,12 +129,10 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
                 .get(domu)
                 .is_some_and(|config| is_local(config))
     });
-    let is_guess =
-        |config: &ConfigSummary| config.missing_disk.is_some() && config.resources.is_empty();
     !configs.is_empty()
         && configs
             .iter()
-            .all(|config| is_local(config) || runs_locally && is_guess(config))
+            .all(|config| is_local(config) || (runs_locally && is_guess(config)))
 }
 
 /// Looks up the parts of an inventory by name, so that the time to list the domUs grows only
@@ -247,6 +239,27 @@ impl<'a> InventoryIndex<'a> {
                 .collect(),
             unnamed_peer_hosts,
         }
+    }
+
+    /// The domUs that this host gives a reason to list. `all` has the indexes of all hosts.
+    fn domus_to_list(&self, all: &[InventoryIndex<'_>]) -> BTreeSet<&DomuName> {
+        // Those that this host has a record of are listed whatever their disks are.
+        let mut domus: BTreeSet<&DomuName> = self.domus_with_entry().collect();
+        domus.extend(self.inventory.taken_over.keys());
+        domus.extend(&self.inventory.awaiting_autostart);
+        // A config or a domain counts if the domU may be on DRBD.
+        let on_drbd = self.configs_on_drbd();
+        domus.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, all)));
+        for (domu, domains) in &self.domains {
+            // A domain of a migration counts even without DRBD.
+            let migrates = domains
+                .iter()
+                .any(|domain| domain.name_kind != DomainNameKind::Plain);
+            if migrates || !has_only_local_disks(domu, all) {
+                domus.insert(domu);
+            }
+        }
+        domus
     }
 
     /// The domUs of the table and of the state file.
@@ -367,7 +380,9 @@ impl<'a> InventoryIndex<'a> {
         if disk.configured.is_some() {
             return Some(disk);
         }
-        // Older releases send, instead of drbd.conf, the hosts that the kernel does not name.
+        // Older releases send, instead of drbd.conf, the hosts that the kernel does not name. Each
+        // is taken for the peer of the next link that has no host. If there is no such link, the
+        // host gets one that is not connected.
         for host in self.unnamed_peer_hosts.get(name).into_iter().flatten() {
             let hosts = host.iter().cloned().collect();
             match disk.links.iter_mut().find(|link| link.hosts.is_empty()) {

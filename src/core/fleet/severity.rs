@@ -102,20 +102,21 @@ impl Domu<'_> {
         Some(Diagnostic::new(&self.name, Severity::Critical, note))
     }
 
-    /// For a stopped domU: whether something else is reported in place of the stop. If nothing is
-    /// wrong at all, the diagnosis has had its own reason to pass over the stop, such as that the
-    /// domU may be retired. Then monitoring is not told either.
+    /// For a stopped domU: whether something else is reported in place of the stop.
     fn is_stop_unreported(&self) -> bool {
         let mut problems = self.problems();
         // This problem is reported for DRBD, so it does not name the domU.
         problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
-        let lacks_host_or_replica = self.has_silent_host()
+        if !problems.is_empty() {
+            // The stop is reported if one of them says just that the domU is not running.
+            return !problems.iter().any(|found| found.problem.is_only_a_stop());
+        }
+        // Without a problem, the stop may be hidden by a missing host or replica. If none is
+        // missing, the stop was passed over on purpose, as for a domU that may be retired.
+        self.has_silent_host()
             || matches!(
                 self.drbd_health(),
                 DrbdHealth::NotConnected | DrbdHealth::Degraded
-            );
-        let reports_something = lacks_host_or_replica || !problems.is_empty();
-        let reports_the_stop = problems.iter().any(|found| found.problem.is_only_a_stop());
-        reports_something && !reports_the_stop
+            )
     }
 }

@@ -83,37 +83,30 @@ pub(crate) fn standalone_problems(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
 ) -> Vec<ResourceProblem> {
-    let (mut found, mut destroyed) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    // The hosts on which the advice for an earlier resource destroys the domU's domains.
+    let mut destroyed = Vec::new();
     let no_migration = None;
+    let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
     for resource in &here.replicas {
         let name = &resource.replica.resource;
-        let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(there).collect();
         if let Some(split) = as_shared_split(name, &ends) {
             found.push(split);
-        } else if let Some(there) = there {
-            if is_either_standalone(name, here, there) {
-                found.push(split_between_two(
-                    resource,
-                    here,
-                    Some(there),
-                    no_migration,
-                    &mut destroyed,
-                ));
+            continue;
+        }
+        let mut split = || split_between_two(resource, here, there, no_migration, &mut destroyed);
+        match (there, &resource.replica.peers[..]) {
+            (Some(there), _) => {
+                if is_either_standalone(name, here, there) {
+                    found.push(split());
+                }
+                found.extend(disconnected_third_problem(name, here, there));
             }
-            found.extend(disconnected_third_problem(name, here, there));
-        } else if resource.replica.peers.len() > 1 {
-            // There is no other end, and it is unknown to which of the peers the domU migrates.
-            found.extend(standalone_replica_problem(resource, &here.host));
-        } else if let [only_peer] = &resource.replica.peers[..]
-            && only_peer.connection == Connection::StandAlone
-        {
-            found.push(split_between_two(
-                resource,
-                here,
-                there,
-                no_migration,
-                &mut destroyed,
-            ));
+            // Without a second snapshot, the only peer is the other end.
+            (None, [only]) if only.connection == Connection::StandAlone => found.push(split()),
+            (None, [] | [_]) => {}
+            // Nothing tells which of several peers is the other end.
+            (None, _) => found.extend(standalone_replica_problem(resource, &here.host)),
         }
     }
     // Add the shared resources, but none twice: a resource can be the domU's own on a host whose
@@ -257,24 +250,30 @@ impl<'a> SplitOfTwo<'a> {
     /// certain, and then what to do if DRBD disconnects them again.
     fn advice_to_resolve(&self, destroyed: &mut Vec<HostName>) -> Vec<Advice> {
         let name = &self.resource.replica.resource;
-        let loser = self.loser_without_changes();
-        let mut commands = vec![];
-        if !self.is_certain {
-            commands = guard_connect_advice(connect_both(name, &self.ends), self.refusal.as_ref());
-        }
         if let Some(end) = self.ends.iter().find(|end| has_failed_disk(end, name)) {
             // The other side must not be discarded: it may be the only one that can be read.
-            commands.insert(0, Advice::rescue_failed_disk(name, &end.host));
-            commands.push(stop_and_connect(&end.host));
-        } else if let Some(end) = self.with_domain.iter().find(|end| has_no_disk(end, name)) {
-            // The guest's data is on the other hosts, so none of them is to be discarded for it.
-            commands.push(stop_and_connect(&end.host));
-        } else if let Some((loser, why)) = loser {
-            self.add_harmless_discard(&mut commands, loser, why, destroyed);
-        } else {
-            self.add_choice_of_loser(&mut commands, destroyed);
+            let rescue = Advice::rescue_failed_disk(name, &end.host);
+            let stop = stop_and_connect(&end.host);
+            return [vec![rescue], self.plain_connect(), vec![stop]].concat();
         }
-        commands
+        if let Some(end) = self.with_domain.iter().find(|end| has_no_disk(end, name)) {
+            // The guest's data is on the other hosts, so none of them is to be discarded for it.
+            return [self.plain_connect(), vec![stop_and_connect(&end.host)]].concat();
+        }
+        match self.loser_without_changes() {
+            Some((loser, why)) => self.advice_for_harmless_discard(loser, why, destroyed),
+            None => self.advice_to_choose_loser(destroyed),
+        }
+    }
+
+    /// The advice to connect without a discard, or what has to replace it if that is unsafe. It is
+    /// empty for a certain split brain, where it has been tried.
+    fn plain_connect(&self) -> Vec<Advice> {
+        if self.is_certain {
+            return Vec::new();
+        }
+        let commands = connect_both(&self.resource.replica.resource, &self.ends);
+        guard_connect_advice(commands, self.refusal.as_ref())
     }
 
     /// The end that loses nothing when it gets the data of the other, and a sentence that says why.
@@ -285,7 +284,7 @@ impl<'a> SplitOfTwo<'a> {
             let Some(other) = self.ends.iter().find(|other| other.host != end.host) else {
                 continue;
             };
-            if end.host == here.host && self.has_target_all_data_of_source() {
+            if end.host == here.host && self.is_source_without_changes() {
                 let why = msg!(
                     "No data will be lost: {} was suspended on {} all the time.",
                     here.domu,
@@ -305,39 +304,39 @@ impl<'a> SplitOfTwo<'a> {
     }
 
     /// Whether the course of the migration shows that the source of a certain split brain has no
-    /// changes of its own: the target got all writes, and the guest stayed suspended on the source.
-    fn has_target_all_data_of_source(&self) -> bool {
+    /// changes of its own: the domU has gone on at the target with all writes, and has stayed
+    /// suspended on the source.
+    fn is_source_without_changes(&self) -> bool {
         let (Some(migration), Some(there)) = (self.migration, self.there) else {
             return false;
         };
-        let has_one_domain = self.with_domain.len() == 1;
         let stayed_suspended = migration.was_suspended && !migration.has_tried_resume;
         self.is_certain
-            && has_one_domain
+            && has_live_domain(there)
             && stayed_suspended
             && target_had_all_writes(&self.resource.replica.resource, self.here, there)
     }
 
-    /// Adds the commands that discard on `loser`, which has no changes to lose. `commands` has the
-    /// plain connect so far.
-    fn add_harmless_discard(
+    /// The advice to discard on `loser`, which has no changes to lose, as `why` says.
+    fn advice_for_harmless_discard(
         &self,
-        commands: &mut Vec<Advice>,
         loser: &DomuSnapshot,
         why: Message,
         destroyed: &mut Vec<HostName>,
-    ) {
+    ) -> Vec<Advice> {
         let name = &self.resource.replica.resource;
         // If a plain connect could overwrite the other side, it is left out, and the discard is
-        // advised at once. If the danger is an `after-sb` policy, `commands` has the advice to
-        // remove that in place of the connect, and is kept.
+        // advised at once. If the danger is an `after-sb` policy, `plain_connect` advises removing
+        // that, and so is still needed.
         let could_overwrite_keeper = self
             .refusal
             .as_ref()
             .is_some_and(|refusal| !refusal.is_by_policy());
-        if could_overwrite_keeper {
-            commands.clear();
-        }
+        let mut commands = if could_overwrite_keeper {
+            Vec::new()
+        } else {
+            self.plain_connect()
+        };
         commands.push(Advice::Do(why));
         let discard = |_: &DomuSnapshot, command| {
             if self.is_certain || could_overwrite_keeper {
@@ -347,20 +346,22 @@ impl<'a> SplitOfTwo<'a> {
             }
         };
         commands.extend(discard_on(&[loser], &self.ends, name, discard, destroyed));
+        commands
     }
 
-    /// Adds the advice for two ends that may both have changes, so that a person has to choose.
-    /// `commands` has the plain connect so far, and the warnings go before that.
-    fn add_choice_of_loser(&self, commands: &mut Vec<Advice>, destroyed: &mut Vec<HostName>) {
+    /// The advice for two ends that may both have changes, so that a person has to choose.
+    fn advice_to_choose_loser(&self, destroyed: &mut Vec<HostName>) -> Vec<Advice> {
         let (name, domu) = (&self.resource.replica.resource, &self.here.domu);
-        let back_up = msg!("In doubt, first copy the volume below DRBD on both hosts.");
-        commands.insert(0, Advice::Do(back_up));
+        let mut commands = Vec::new();
         // Other domUs may lie on a resource with two Primaries or several volumes unnoticed,
         // because nothing shows what is on a volume group that is not active.
         let configured = &self.resource.configured;
         if configured.options.two_primaries || configured.volumes.len() > 1 {
-            commands.insert(0, warning_about_other_domus(name));
+            commands.push(warning_about_other_domus(name));
         }
+        let back_up = msg!("In doubt, first copy the volume below DRBD on both hosts.");
+        commands.push(Advice::Do(back_up));
+        commands.extend(self.plain_connect());
         if !self.is_certain {
             commands.push(Advice::Do(msg!(
                 "If it is StandAlone again, decide whose changes to discard for good."
@@ -379,7 +380,7 @@ impl<'a> SplitOfTwo<'a> {
         // is offered for each end.
         let ([keeper], [loser]) = (&self.with_domain[..], &self.without_domain[..]) else {
             commands.extend(discard_on(&self.ends, &self.ends, name, discard, destroyed));
-            return;
+            return commands;
         };
         // A paused guest on the keeper can go on at once. It need not wait for the resync.
         let domain = keeper.domain_named(DomainNameKind::Plain);
@@ -393,6 +394,7 @@ impl<'a> SplitOfTwo<'a> {
         if !has_unused_migration_domain(loser) {
             commands.push(advice_to_keep_other_data(loser, keeper));
         }
+        commands
     }
 
     /// The advice to run `recover` afterwards, in the cases that leave it something to do.
@@ -588,9 +590,10 @@ fn kib_written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -
     end.replica(name)?.kib_written_without(peer)
 }
 
-/// Whether the target of a migration had all writes of the source when it took the domU over. That
-/// is not certain with DRBD 8.3, where a migration cannot set the fencing that refuses a promotion
-/// without a connection.
+/// Whether the target of a migration had all writes of the source when it took the domU over. DRBD
+/// ensures that by refusing a promotion without a connection. That does not help if the target
+/// was promoted while the domU still ran on the source, nor with DRBD 8.3, where a migration cannot
+/// set the fencing for it.
 fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     !is_promoted_early(here, there, name) && here.major_version != Some(DrbdVersion::V83)
 }
@@ -628,15 +631,14 @@ fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advic
 }
 
 /// The commands that discard the changes of one of the `losers`, as alternatives if there are two.
-/// `make_advice` turns the first command into advice. `both`: the two hosts of the resource, as far
+/// `make_advice` turns the first command into advice. `ends`: the two hosts of the resource, as far
 /// as they could be inspected.
 ///
-/// DRBD discards only if the replica is StandAlone and Secondary, which it can only be if no domain
-/// of the domU has it open. The commands for several resources are typed one after the other, so
-/// only those for the first destroy the domains. `destroyed` collects the hosts where they do.
+/// `destroyed` has the hosts on which the advice for an earlier resource destroys the domU's
+/// domains, and gets the losers.
 fn discard_on(
     losers: &[&DomuSnapshot],
-    both: &[&DomuSnapshot],
+    ends: &[&DomuSnapshot],
     name: &ResourceName,
     make_advice: impl Fn(&DomuSnapshot, String) -> Advice,
     destroyed: &mut Vec<HostName>,
@@ -651,14 +653,16 @@ fn discard_on(
         if n > 0 {
             commands.push(Advice::Do(msg!("Or the other way round:")));
         }
-        let other = both.iter().copied().find(|other| other.host != end.host);
+        let other = ends.iter().copied().find(|other| other.host != end.host);
         let [loser, kept] = link_ends(resource, end, other);
+        // If one choice is unsafe, none is offered. `recover` offers them when that is resolved.
         if let Err(refusal) = may_connect(&loser, &kept, ConnectIntent::GiveUpChanges) {
             return vec![
                 refusal.advice_to_remove_policies(),
                 recover_afterwards(&end.domu),
             ];
         }
+        // Only a Secondary can discard, so the domains that have the disk open must go first.
         let mut steps = Vec::new();
         if !destroyed.contains(&end.host) {
             for domain in &end.domains {
@@ -727,7 +731,8 @@ pub(super) fn connect_command(resource: &ResourceSnapshot, host: &str) -> String
     format!("drbdadm connect {}", drbdadm_operand(resource, host))
 }
 
-/// What drbdadm calls the connection to `host`, on any other host of this resource.
+/// What drbdadm calls the connection to `host`, on any other host of this resource. Only DRBD 9
+/// names connections, and only if drbd.conf has host names, which a `floating` resource lacks.
 fn drbdadm_operand(resource: &ResourceSnapshot, host: &str) -> String {
     let name = &resource.replica.resource;
     if resource.replica.peers.iter().any(Peer::is_named) && !resource.configured.is_floating() {
@@ -742,7 +747,8 @@ fn has_third_disk(resource: &ResourceSnapshot) -> bool {
     links.iter().filter(|link| !link.is_diskless).count() > 1
 }
 
-/// The command that discards the changes of a Secondary, if there are three replicas.
+/// The command that discards the changes of one of three replicas. It is for a host that is
+/// Secondary already, so unlike [`discard_commands`] it does not demote.
 fn discard_command_on_standby(resource: &ResourceSnapshot, keeper: &str) -> String {
     let (name, keeper) = (
         &resource.replica.resource,

@@ -23,26 +23,28 @@ pub(super) fn needed_takeover(
     if shows_that_it_is_home(domu, runner) {
         return None;
     }
-    let is_not_runner = |home: &&HostName| !home.same_host(runner.host);
-    let with_table_entry = domu.hosts.iter().filter(|on| on.is_home_by_table());
-    let mut homes_by_table = with_table_entry.map(|on| on.host);
     if domu.is_taken_over() {
-        // The existing takeover passes to the runner.
-        let mut homes = homes_by_table.chain(homes_named_by_takeovers(domu));
-        let home = homes.find(is_not_runner).cloned();
+        let mut homes = homes_by_table(domu).chain(homes_named_by_takeovers(domu));
+        let home = homes.find(|home| !home.same_host(runner.host)).cloned();
         return Some(Takeover { home });
     }
+    new_takeover(domu, runner, lost)
+}
+
+/// The takeover that begins for a domU that has none, if its home is or may be `lost`.
+fn new_takeover(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
     // Without a table entry, the runner's state file can still show that it is the home: the domU
     // had left from there. `Arriving` does not show that, because a domU whose home is unknown
     // arrives as if it came home.
     if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
         return None;
     }
-    // The runner's files do not show that it is the home, so it does not count even if it is named.
+    // The files of other hosts may still name the runner as the home. Its own do not bear that out,
+    // so another host is looked for.
     let known_home = domu
         .home()
-        .filter(is_not_runner)
-        .or_else(|| homes_by_table.next());
+        .filter(|home| !home.same_host(runner.host))
+        .or_else(|| homes_by_table(domu).next());
     match known_home {
         Some(home) if has_host(lost, home) => Some(Takeover {
             home: Some(home.clone()),
@@ -64,8 +66,16 @@ fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
     if on.takeover.is_some() {
         return on.is_home_by_table() && on.has_config_for_boot;
     }
+    // A home need not have an entry. The host that a takeover names as the home shows that it is no
+    // empty replacement by having the config for a start at boot.
     let is_named = homes_named_by_takeovers(domu).any(|home| home.same_host(on.host));
     on.is_home_by_table() || (is_named && on.has_config_for_boot)
+}
+
+/// The hosts whose tables have the domU as their own.
+fn homes_by_table<'a>(domu: &Domu<'a>) -> impl Iterator<Item = &'a HostName> {
+    let homes = domu.hosts.iter().filter(|on| on.is_home_by_table());
+    homes.map(|on| on.host)
 }
 
 /// The homes that the takeovers of all hosts name.
