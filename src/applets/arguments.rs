@@ -106,6 +106,7 @@ impl Applet {
         // argument then says what to do.
         match args.first().map(String::as_str) {
             Some(word) if find_applet(word).is_some() => Applet::read(args, language),
+            // The handlers that drbd.conf names.
             Some("fence-peer" | "after-resync-target") => {
                 parse(&name, args, language).map(Applet::DrbdHandler)
             }
@@ -114,6 +115,7 @@ impl Applet {
                 let text = concat!("xen-drbd ", env!("CARGO_PKG_VERSION"));
                 Err((To::Out, text.to_string(), 0))
             }
+            // Prints a systemd unit or an init script, for `symlinks.sh`.
             Some("unit") => Err(match install::unit_text(args.get(1).map(String::as_str)) {
                 Some(text) => (To::Out, text.trim_end().to_string(), 0),
                 None => (To::Err, format!("{name}: no such unit"), USAGE_ERROR),
@@ -148,7 +150,9 @@ impl Applet {
         match self {
             Applet::XenMigrate(_) => !self.is_forced_command(),
             Applet::ResourceAgent(_) | Applet::DrbdHandler(_) | Applet::SendStream(_) => false,
+            // Its error is for the person who has run `xl create`.
             Applet::BlockDrbd(_) => true,
+            // The daemon writes to the log. The other three are hidden verbs for programs.
             Applet::XenDrbdAuto(cli) => !matches!(
                 cli.verb,
                 XenDrbdAutoVerb::Daemon { .. }
@@ -283,7 +287,8 @@ fn with_tips(mut error: clap::Error, verbs: &[String], language: &Language) -> c
     error
 }
 
-/// Removes `migrate2` from the suggestions for a mistyped `migrate`: only sshd runs it.
+/// Removes `migrate2` from the suggestions for a mistyped `migrate`: only sshd runs it. If it is
+/// the only suggestion, it stays, so that the list is never empty.
 fn without_migrate2(mut error: clap::Error) -> clap::Error {
     let suggested = ContextKind::SuggestedSubcommand;
     if let Some(ContextValue::Strings(names)) = error.get(suggested)

@@ -71,8 +71,10 @@ pub struct Daemon {
     known_host: Option<DetectedHost>,
     /// The lock that keeps a second daemon from running. `None` once this one has ended.
     lock: Option<Box<dyn LockGuard>>,
-    /// The next turn first recovers the migrations of these domUs. `None` before the first turn.
-    domus_to_recover: Option<Vec<DomuName>>,
+    /// The next turn first recovers the migrations of these domUs.
+    domus_to_recover: Vec<DomuName>,
+    /// [`Daemon::plan_recovery`] has run before.
+    has_planned_recovery: bool,
     backoff: Option<NextBackoff>,
 }
 
@@ -100,7 +102,8 @@ impl Daemon {
             last_replicas: None,
             known_host: None,
             lock: Some(lock),
-            domus_to_recover: None,
+            domus_to_recover: Vec::new(),
+            has_planned_recovery: false,
             backoff: None,
         })
     }
@@ -112,11 +115,9 @@ impl Daemon {
             let round_lock = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto ending");
             return self.end(context, round_lock.is_ok());
         }
+        // If this turn ends early, the next wait must not compare with an older turn's replicas.
         self.last_replicas = None;
-        recover_interrupted(
-            context,
-            self.domus_to_recover.as_deref().unwrap_or_default(),
-        );
+        recover_interrupted(context, &self.domus_to_recover);
         // `|` and not `||`: `take_reload_request` must always be called, to clear the signal.
         let checks_all = std::mem::take(&mut self.checks_all) | system.take_reload_request();
         // The lock of the round is held until the end of the turn, so that a `start` finds this
@@ -151,22 +152,19 @@ impl Daemon {
             return self.end(context, round_lock.is_ok());
         }
 
+        // `watched_replicas` and `wait` need them sorted.
         round.watched_resources.sort_unstable();
         round.watched_resources.dedup();
         self.last_replicas =
             observed.map(|observed| watched_replicas(observed, &round.watched_resources));
-        let mut pause = self.choose_pause(system, &round, checks_all);
-        if recover_now {
-            pause = Duration::ZERO;
-        }
-        round.boot_state.next_check = Some(Moment::from(system.now() + pause));
-        if let Err(why) = autostart_files::save_boot_state(system, &round.boot_state) {
-            system.log(&why.english());
-        }
-        AfterTurn::Wait {
-            until: system.clock() + pause,
-            watched: round.watched_resources,
-        }
+        // The backoff advances here even if the next turn follows at once.
+        let usual_pause = self.choose_pause(system, &round, checks_all);
+        let pause = if recover_now {
+            Duration::ZERO
+        } else {
+            usual_pause
+        };
+        schedule_next_turn(system, round, pause)
     }
 
     /// Takes what an earlier turn has detected of this host, unless that is too long ago.
@@ -209,12 +207,14 @@ impl Daemon {
 
     /// The end of a turn whose round failed, or could not begin because another one is running.
     fn postpone(&mut self, system: &dyn System, checks_all: bool, failure: &Failure) -> AfterTurn {
+        // A check of all domUs that was due now is left to the next turn.
         self.checks_all |= checks_all;
         system.log(&format!(
             "next check postponed: {}",
             failure.text().english().replace('\n', ";")
         ));
         let pause = match failure.exit {
+            // Another process holds the lock of the round.
             Exit::Refused => RETRY_PAUSE,
             _ => random_pause(system),
         };
@@ -234,13 +234,16 @@ impl Daemon {
             in_flight.extend(entries.filter(|entry| entry.state.is_in_flight()));
             in_flight.retain(|entry| !is_left_to_home(entry, state, boot_state));
         }
-        let is_source = |entry: &StateEntry| entry.state == MigrationState::Leaving;
-        let is_first_turn = self.domus_to_recover.is_none();
-        let at_once = is_first_turn && in_flight.iter().any(|entry| is_source(entry));
-        let next = in_flight
-            .iter()
-            .filter(|entry| !at_once || is_source(entry));
-        self.domus_to_recover = Some(next.map(|entry| entry.domu.clone()).collect());
+        let is_source = |entry: &&StateEntry| entry.state == MigrationState::Leaving;
+        // Only the first plan hurries. Otherwise a recovery that keeps failing would be repeated
+        // without a pause.
+        let at_once = !self.has_planned_recovery && in_flight.iter().any(is_source);
+        self.has_planned_recovery = true;
+        if at_once {
+            // The migrations to this host are left to a later turn.
+            in_flight.retain(is_source);
+        }
+        self.domus_to_recover = in_flight.iter().map(|entry| entry.domu.clone()).collect();
         at_once
     }
 
@@ -277,6 +280,18 @@ impl Daemon {
             "nothing waits any more: the daemon goes"
         });
         AfterTurn::Done
+    }
+}
+
+/// Saves the time of the next turn in the boot state, and returns the wait until then.
+fn schedule_next_turn(system: &dyn System, mut round: Round, pause: Duration) -> AfterTurn {
+    round.boot_state.next_check = Some(Moment::from(system.now() + pause));
+    if let Err(why) = autostart_files::save_boot_state(system, &round.boot_state) {
+        system.log(&why.english());
+    }
+    AfterTurn::Wait {
+        until: system.clock() + pause,
+        watched: round.watched_resources,
     }
 }
 
@@ -331,7 +346,8 @@ pub fn run(context: Context<'_>, start: Option<StartOptions>) -> CommandResult<i
     let has_replaced_daemon = start.is_some() && service::stop_daemon(context)?;
     // If the boot state wants a daemon and none was running, the last one has crashed, and the
     // service manager has restarted it. Then the earlier decisions stay valid. Otherwise a domU
-    // that an admin has shut down since would be started again.
+    // that an admin has shut down since would be started again. But after a round over all domUs
+    // that was interrupted, some may have no decision yet, so all are checked.
     let before = autostart_files::boot_state(system, context.console);
     let resumes_after_crash = start.is_some()
         && !has_replaced_daemon

@@ -70,6 +70,7 @@ impl BatchRun<'_> {
         let mut failed = FailedAttempts::default();
         self.run_plan(plan, progress);
         failed.count_failures(plan, progress);
+        // A domU that is still on its way to this host must leave again, so the next plan needs it.
         shutdown_mark::wait_for_arrivals(context, &self.here.host, context.deadline);
         while let Some(plan) = self.wait_for_plan(without_repeats, &mut failed, progress)? {
             let domus = plan.moves.iter().map(|m| m.domu.clone());
@@ -90,7 +91,9 @@ impl BatchRun<'_> {
         failed: &mut FailedAttempts,
         progress: &mut BatchProgress<'_>,
     ) -> CommandResult<Option<BatchPlan>> {
+        // This call has slept at least once, so a migration that has failed may be repeated.
         let mut has_paused = false;
+        // The previous inspection found nothing to do or to wait for.
         let mut was_hopeless = false;
         while !context.should_stop() {
             let remaining = retry_inspection(context, || self.inspect_remaining(context))?;
@@ -132,6 +135,7 @@ impl BatchRun<'_> {
                 break;
             }
             was_hopeless = is_hopeless;
+            // The inspection that confirms a hopeless one follows without a pause.
             if !is_hopeless {
                 context.sleep(INSPECTION_INTERVAL);
                 has_paused = true;
@@ -140,7 +144,8 @@ impl BatchRun<'_> {
         Ok(None)
     }
 
-    /// Recovers interrupted migrations, and inspects the domUs that still have to leave, if any.
+    /// Recovers interrupted migrations, and inspects the domUs that still have to leave.
+    /// `None`: no such domU is left.
     fn inspect_remaining(&mut self, context: Context<'_>) -> CommandResult<Option<Candidates>> {
         self.inspect_here_again()?;
         if self.recover_interrupted(context).found_interrupted {

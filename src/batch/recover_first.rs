@@ -34,12 +34,21 @@ pub(super) struct Recovery {
     pub was_tried: bool,
     /// A person must decide about these domUs.
     pub undecided_domus: Vec<DomuName>,
-    /// The domUs that are not recovered, and do not migrate in this run.
+    /// The domUs that are not recovered, and do not migrate in this run. They include
+    /// `undecided_domus`. In a dry run, these are all domUs with an interrupted migration.
     pub unrecovered_domus: Vec<DomuName>,
-    /// Why they could not be recovered. Empty in a dry run.
+    /// The same domUs, each with the reason. Empty in a dry run.
     pub blocked_domus: Vec<BlockedDomu>,
-    /// What `--dry-run` prints of them.
+    /// What `--dry-run` prints of them instead.
     pub notes: Vec<String>,
+}
+
+/// How the wait for one interrupted migration has ended.
+enum RecoveryEnd {
+    /// The recovery was run. It has worked if this is [`Exit::Done`].
+    Tried(Exit),
+    /// Another process is still working on the migration. The message describes that process.
+    StillBusy(Message),
 }
 
 /// Why one attempt has not recovered a migration.
@@ -66,17 +75,17 @@ impl BatchRun<'_> {
                 continue;
             }
             let ended = self.recover(context, entry);
-            recovery.was_tried |= ended.is_ok();
+            recovery.was_tried |= matches!(ended, RecoveryEnd::Tried(_));
             let (what, advice) = match ended {
-                Ok(Exit::Done) => continue,
-                Ok(exit) => {
+                RecoveryEnd::Tried(Exit::Done) => continue,
+                RecoveryEnd::Tried(exit) => {
                     if exit == Exit::Undecided {
                         recovery.undecided_domus.push(domu.clone());
                     }
                     let what = msg!("its interrupted migration could not be recovered");
                     (what, Advice::recover(domu))
                 }
-                Err(holder) => (holder, Advice::Do(msg!("Try again later."))),
+                RecoveryEnd::StillBusy(holder) => (holder, Advice::Do(msg!("Try again later."))),
             };
             let objection = Objection::new(Check::Interrupted, what, advice);
             recovery
@@ -104,9 +113,8 @@ impl BatchRun<'_> {
     }
 
     /// Recovers a migration as soon as no other process works on it: neither one that migrates the
-    /// domU, nor a program that a killed one has started, nor one on the other host. The error says
-    /// who is still working on it when the time is over.
-    fn recover(&self, context: Context<'_>, entry: &StateEntry) -> Result<Exit, Message> {
+    /// domU, nor a program that a killed one has started, nor one on the other host.
+    fn recover(&self, context: Context<'_>, entry: &StateEntry) -> RecoveryEnd {
         // A host that shuts down does not wait here. It migrates the other domUs first, and comes
         // back to this one later.
         let longest_wait = if self.request.is_shutdown() {
@@ -114,14 +122,18 @@ impl BatchRun<'_> {
         } else {
             LONGEST_MIGRATION
         };
-        let deadline = self.request.selection().deadline.unwrap_or(longest_wait);
-        let until = context.system.clock() + deadline.min(longest_wait);
+        // The TIME of `--deadline` can only shorten the wait.
+        let wait = match self.request.selection().deadline {
+            Some(time) => time.min(longest_wait),
+            None => longest_wait,
+        };
+        let until = context.system.clock() + wait;
         let mut has_reported_wait = false;
         loop {
             let setback = match describe_lock_holder(context, entry) {
                 Some(holder) => RecoverySetback::Busy(holder),
                 None => match recover::end_interrupted_migration(context, &entry.domu) {
-                    Ok(exit) => return Ok(exit),
+                    Ok(exit) => return RecoveryEnd::Tried(exit),
                     Err(failure) => RecoverySetback::Failed(failure),
                 },
             };
@@ -136,10 +148,10 @@ impl BatchRun<'_> {
                 || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
             {
                 return match setback {
-                    RecoverySetback::Busy(holder) => Err(holder),
+                    RecoverySetback::Busy(holder) => RecoveryEnd::StillBusy(holder),
                     RecoverySetback::Failed(failure) => {
                         context.err(failure.text());
-                        Ok(failure.exit)
+                        RecoveryEnd::Tried(failure.exit)
                     }
                 };
             }

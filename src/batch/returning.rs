@@ -4,8 +4,12 @@
 //! A domU that has left may have been passed on since, so the search follows its [`Trail`]: each
 //! host's state file names the next host to ask. The result is [`Candidates`], in which each domU
 //! is planned, needs nothing done, or is listed with the objection that keeps it from returning.
-//! Of those lists, `no_route` counts among the blocked domUs of the plan, while `skipped` does not
-//! keep the other domUs from migrating.
+//! Such a domU is in one of two lists:
+//!
+//! * `no_route`, if the command has been asked for a migration that it cannot do. These become the
+//!   blocked domUs of the plan.
+//! * `skipped`, if the domU is not where the state file says, or may have been moved in another
+//!   way. These do not keep the other domUs from migrating.
 
 use crate::batch::candidates::{Candidates, blocked_by};
 use crate::batch::run::BatchRun;
@@ -25,6 +29,7 @@ use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::msg;
+use crate::peer::DomuAndResources;
 
 /// The search for one domU.
 struct DomuSearch {
@@ -73,6 +78,7 @@ impl BatchRun<'_> {
             let snapshot = here.snapshot(system, domu, &[], SnapshotPurpose::General)?;
             let entry = snapshot.state_entry.as_ref();
             match entry.filter(|entry| entry.state == MigrationState::Away) {
+                // The usual case: it is away, and its trail begins at the host that it was sent to.
                 Some(entry) if snapshot.domains.is_empty() => {
                     searches.push(DomuSearch {
                         domu: domu.clone(),
@@ -92,6 +98,7 @@ impl BatchRun<'_> {
                     let objection = Objection::new(Check::Domu, what, Advice::recover(domu));
                     candidates.skipped.push(blocked_by(domu, us, objection));
                 }
+                // In the remaining cases the state file does not have it as away.
                 None if snapshot.running_domain().is_some() => {
                     let why = format!("is already running on {us}");
                     candidates.nothing_to_do.push((domu.clone(), why));
@@ -132,7 +139,7 @@ impl BatchRun<'_> {
             }
             let wanted = round
                 .iter()
-                .map(|(host, search)| (host.clone(), (search.domu.clone(), vec![])));
+                .map(|(host, search)| snapshot_request(host, &search.domu));
             let mut peers = Peers::new(self.context.system, us);
             peers.ask_each(self.context.system, wanted);
             for (host, mut search) in round {
@@ -228,6 +235,7 @@ impl BatchRun<'_> {
         }
         let taken_over = self.add_taken_over(&elsewhere, candidates)?;
         elsewhere.retain(|domu| !taken_over.contains(domu));
+        // The rest were not taken over from this host, so a person decides whether to fetch them.
         let condition = msg!("they should run at home");
         let advice = match &elsewhere[..] {
             [only] => reverse_advice(only),
@@ -291,7 +299,7 @@ impl BatchRun<'_> {
         }
         let requests = wanted
             .iter()
-            .map(|&(host, domu)| (host.clone(), (domu.clone(), vec![])));
+            .map(|&(host, domu)| snapshot_request(host, domu));
         let mut peers = Peers::new(self.context.system, us);
         peers.ask_each(self.context.system, requests);
         let (mut found, mut sources) = (Vec::new(), Vec::new());
@@ -310,6 +318,11 @@ impl BatchRun<'_> {
         }
         Ok(found)
     }
+}
+
+/// An item for [`Peers::ask_each`] that names only the domU, and none of its resources.
+fn snapshot_request(host: &HostName, domu: &DomuName) -> (HostName, DomuAndResources) {
+    (host.clone(), (domu.clone(), Vec::new()))
 }
 
 fn peer_unreachable_objection(domu: &DomuName) -> Objection {

@@ -134,12 +134,12 @@ pub struct DomuSnapshot {
     /// There is no migration key, so a domU can be sent from here only over root's own ssh.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_key: bool,
-    /// The hosts that count as dead here. Of the domU's disks, each declaration lists only those
-    /// that a third host has as well. Empty if there is no such disk.
+    /// The hosts that count as dead here. Each declaration is cut down to those of the domU's
+    /// resources that have a third host. If the domU has no such resource, this list is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dead_hosts: Vec<DeadHost>,
-    /// For the same disks: pairs of a resource and an absent host, where the metadata shows that
-    /// the replica here is ahead of that host's.
+    /// For the same resources: pairs of a resource and an absent host, where the metadata shows
+    /// that the replica here is ahead of that host's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ahead_of")]
     pub ahead_of_absent_hosts: Vec<(ResourceName, HostName)>,
@@ -400,7 +400,7 @@ impl DomuSnapshot {
             .map(|entry| &entry.host)
     }
 
-    /// Whether the state file has an unfinished migration of the domU.
+    /// Whether the state file has the domU on its way to or from this host.
     pub(crate) fn has_unfinished_migration(&self) -> bool {
         self.state_entry
             .as_ref()
@@ -430,6 +430,8 @@ impl DomuSnapshot {
         {
             return false;
         }
+        // A host is Primary for the domU's own resources only to use them. For a shared resource it
+        // always is, so there the sign is that the disks on both hosts lie on the same one.
         let is_primary = |resource: &ResourceSnapshot| resource.replica.role == Role::Primary;
         let mut shared = self.shared_resources().into_iter();
         there.replicas.iter().any(is_primary)

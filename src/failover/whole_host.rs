@@ -4,7 +4,8 @@
 //! 1. Ask all hosts, and refuse if a dead one shows a sign of life.
 //! 2. Select the *orphans*, the domUs that the dead hosts leave down ([`select_orphans`]).
 //! 3. Ask the operator, and run a `failover DOMU` process for each orphan that is *ready* to start
-//!    here ([`start_selected`]). An orphan is *uncertain* if its data here may be old.
+//!    here ([`start_selected`]). An orphan is *uncertain* instead if its data here may be old. The
+//!    *chosen* orphans are the ready ones, and the uncertain ones if the operator accepts old data.
 //! 4. Save the *declaration* that the hosts are dead, and report the orphans that are left.
 //!
 //! Where a function has both `args` and `dead`, `dead` is the host of `--host`. `all_dead` also has
@@ -162,7 +163,9 @@ fn select_orphans<'a>(
     })
 }
 
-/// Those of the named hosts that are known, and may be dead.
+/// Those of the named hosts that are known, and may be dead. A host that is clearly up has been
+/// refused before. But one without an answer may still have responded, or was not contacted for
+/// lack of a key. Such a host is left out.
 fn hosts_to_declare(context: Context<'_>, fleet: &Fleet, all_dead: &[HostName]) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for host in all_dead {
@@ -197,61 +200,65 @@ fn start_selected(
     } else {
         (&[], &uncertain[..])
     };
-    let mut ready = [&orphans_ready_on(orphans, us), accepted].concat();
-    by_lists::sort_as_at_boot(&mut ready, fleet);
+    let mut chosen = [&orphans_ready_on(orphans, us), accepted].concat();
+    by_lists::sort_as_at_boot(&mut chosen, fleet);
 
-    let exit = if ready.is_empty() {
+    // There are orphans, so starting none of them is no success.
+    let exit = if chosen.is_empty() {
         Exit::PartlyFailed
     } else {
-        print_risks_and_confirm(context, args, dead, selection, &ready, accepted)?;
+        print_risks_and_confirm(context, args, dead, selection, &chosen, accepted)?;
         // The processes ask no question, so they get the operator's consent as an option.
         let args = &FailoverArgs {
             accept_old_data: !accepted.is_empty(),
             ..args.clone()
         };
-        let exit = start_ready_domus(context, args, dead, selection, configs, &ready);
+        let exit = start_chosen_domus(context, args, dead, selection, configs, &chosen);
         match declare_after_starts(context, args, us, &selection.declaration, exit) {
-            // All starts have succeeded, but other domUs that may have been running stay down.
-            Exit::Done if ready.len() < orphans.missed_domu_count() => Exit::PartlyFailed,
+            // All starts have succeeded, but more domUs that may have been running were down than
+            // were chosen.
+            Exit::Done if chosen.len() < orphans.missed_domu_count() => Exit::PartlyFailed,
             exit => exit,
         }
     };
 
     report::print_pacemaker_domus(context, dead, &selection.pacemaker_orphans);
-    // The report of the remaining orphans does not repeat that a domU's data may be old.
+    // The warning that a domU's data may be old is printed once for each uncertain orphan. The
+    // report of the remaining orphans prints it for those that have not had it yet.
     let already_reported = if left_out.len() > 1 {
-        // Several share one message. A single one gets its own in that report.
+        // Several that are left out share one warning.
         report::print_possibly_stale_domus(context, args, dead, us, left_out);
         left_out
     } else {
-        // These were listed among the risks.
+        // The accepted ones were listed among the risks. A single one that is left out gets its
+        // warning in the report.
         accepted
     };
     report::print_remaining_orphans(context, args, dead, fleet, orphans, already_reported);
     // Without a start, the operator has not been asked yet whether the hosts are dead. Pacemaker's
     // domUs need no declaration, as it fences hosts itself. The result stays `PartlyFailed`.
-    if ready.is_empty() && selection.has_non_pacemaker_domus {
+    if chosen.is_empty() && selection.has_non_pacemaker_domus {
         declare_if_confirmed(context, args, us, &selection.declaration);
     }
     Ok(exit)
 }
 
-/// Prints the risks of starting the `ready` domUs, and fails unless the operator agrees.
+/// Prints the risks of starting the `chosen` domUs, and fails unless the operator agrees.
 /// `uncertain` has those of them whose data here may be old.
 fn print_risks_and_confirm(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     selection: &OrphanSelection<'_>,
-    ready: &[DomuName],
+    chosen: &[DomuName],
     uncertain: &[DomuName],
 ) -> CommandResult<()> {
     if let Some(text) =
-        by_lists::guessed_domus_warning(&selection.orphans, ready, selection.all_dead)
+        by_lists::guessed_domus_warning(&selection.orphans, chosen, selection.all_dead)
     {
         context.warn(text);
     }
-    report::print_risks(context, args, dead, selection.fleet, ready, uncertain);
+    report::print_risks(context, args, dead, selection.fleet, chosen, uncertain);
     if args.dry_run || args.yes {
         return Ok(());
     }
@@ -259,15 +266,15 @@ fn print_risks_and_confirm(
     context.confirm(&msg!("Is {} dead, and shall they be started? [y/N]", dead))
 }
 
-/// Starts the `ready` domUs, each in a process of its own. While those run, they share the configs
+/// Starts the `chosen` domUs, each in a process of its own. While those run, they share the configs
 /// that this process has parsed, and their probes of the dead hosts.
-fn start_ready_domus(
+fn start_chosen_domus(
     context: Context<'_>,
     args: &FailoverArgs,
     dead: &HostName,
     selection: &OrphanSelection<'_>,
     configs: &ConfigReader,
-    ready: &[DomuName],
+    chosen: &[DomuName],
 ) -> Exit {
     let fleet = selection.fleet;
     parsed_configs::save(
@@ -281,7 +288,7 @@ fn start_ready_domus(
         SharedProbes::begin(context.system, fleet, selection.all_dead)
     };
     let down_count = selection.orphans.missed_domu_count();
-    let exit = run_failovers(context, args, dead, &fleet.here.host, ready, down_count);
+    let exit = run_failovers(context, args, dead, &fleet.here.host, chosen, down_count);
     if let Some(probes) = probes {
         probes.end();
     }
@@ -393,6 +400,7 @@ fn declare_with_reason(
     if args.dry_run {
         return Exit::Done;
     }
+    // After a signal or the deadline nothing more is changed, so the declaration is left undone.
     if context.should_stop() {
         return Exit::PartlyFailed;
     }

@@ -23,15 +23,16 @@ pub(super) fn expected_to_run(
     let mut domus = Vec::new();
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
+        if !config.is_for_boot() || known.contains(domu) {
+            continue;
+        }
         let file = config.path.rsplit('/').next().unwrap_or_default();
         // The boot state is trusted only for a domU with a resource of its own. On a shared
         // resource, a domU that has run here may have been started elsewhere since.
         let should_run = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
-        if config.is_for_boot()
-            && !known.contains(domu)
-            && (should_run || boot_state.waits_for_proof(domu))
-            && !host_state.has_moved_elsewhere(system, domu)
-        {
+        // Nothing has shown yet that it runs elsewhere, or that it may start here.
+        let is_waiting = boot_state.waits_for_proof(domu);
+        if (should_run || is_waiting) && !host_state.has_moved_elsewhere(system, domu) {
             domus.push(domu.clone());
         }
     }
@@ -67,8 +68,9 @@ pub(super) fn unusable_configs(
     // Nor does a config that could be read and has a disk on DRBD.
     let mut harmless_paths = HashSet::new();
     for config in host_state.all_configs(system) {
-        // A `one_host_disk` lies on DRBD too, although its resource need not be listed. What is
-        // wrong with it is found by `domus_with_unusable_disk`.
+        // A `one_host_disk` is a disk on a shared resource that only one host at a time can use. So
+        // it lies on DRBD, even if `all_resources` lacks its resource. It is reported as a problem
+        // of its own, see `domus_with_unusable_disk`.
         let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
         if is_on_drbd || accounted_for.contains(&config.domu) {
             harmless_paths.extend(config.other_paths.iter().chain([&config.path]));
@@ -77,6 +79,7 @@ pub(super) fn unusable_configs(
     let mut problems = Vec::new();
     for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
+        // Only a config about which `xen-drbd-auto` has decided since the boot is reported.
         let was_tried = boot_state.last_entry(&file).is_some();
         // A config with an error is not among `all_configs`, so only its file name tells its domU.
         let is_accounted_for = accounted_for.iter().any(|domu| is_named_after(&path, domu));

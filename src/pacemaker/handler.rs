@@ -62,8 +62,9 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
     let began_at = system.clock();
     let mut noted_at = None;
     loop {
-        let inspected = inspect(context, &us, resource, began_at, noted_at)?;
+        let inspected = inspect_and_outdate_peer(context, &us, resource, began_at, noted_at)?;
         let Some((peer, mut lost)) = inspected else {
+            // Nobody is lost any more. Any other answer would declare one host's data to be bad.
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
         };
@@ -94,7 +95,7 @@ fn fence_peer(context: Context<'_>, resource: &ResourceName) -> CommandResult<Fe
 ///
 /// `began_at` is when the handler started, and `noted_at` when it noted in the cluster that the
 /// peer's data is old.
-fn inspect(
+fn inspect_and_outdate_peer(
     context: Context<'_>,
     us: &HostName,
     resource: &ResourceName,
@@ -145,6 +146,7 @@ fn inspect(
     let lost = LostPeer {
         is_primary,
         is_up_to_date,
+        // Only with `fencing resource-and-stonith` does DRBD suspend writes until it has an answer.
         is_suspended: file.options.fencing == Fencing::Stonith,
         peer_data: peer_data.ok(),
         cluster: cluster::view_of_host(system, &peer),

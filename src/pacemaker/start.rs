@@ -87,30 +87,35 @@ fn start_without_missing_peers(
     let resources = all_resources_of(&disks);
     let missing = missing_peers(&host_state.drbd, &resources)?;
     let down_hosts = cluster::hosts_down(context.system);
-    let is_down = |peer: &MissingPeer| down_hosts.iter().any(|host| host.same_host(&peer.host));
-    let are_all_down = missing.iter().all(is_down);
     // The start was refused for another reason than a missing peer.
     if missing.is_empty() {
         return Err(refused);
     }
+
+    let is_down = |peer: &MissingPeer| down_hosts.iter().any(|host| host.same_host(&peer.host));
+    if missing.iter().all(is_down) {
+        check_old_data_notes(context, &host_state.host, &resources)?;
+        let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
+        hosts.sort();
+        hosts.dedup();
+        return failover::start_after_fencing(context, domu, hosts).map(drop);
+    }
+
+    // A host that is Primary answers `DataState::Primary`, whatever its disk is like. So these two
+    // answers also show that it does not run the domU.
     let has_unusable_data = |peer: &MissingPeer| {
         let remote = RemoteHost::new(context.system, &host_state.host, &peer.host);
         let state = remote.data_state(&peer.resource);
         matches!(state, Ok(DataState::Outdated | DataState::Inconsistent))
     };
-    // A missing peer may still run the domU.
-    if !are_all_down && !missing.iter().all(has_unusable_data) {
-        return Err(refused);
-    }
-    check_old_data_notes(context, &host_state.host, &resources)?;
-    if !are_all_down {
+    if missing.iter().all(has_unusable_data) {
+        check_old_data_notes(context, &host_state.host, &resources)?;
         let cause = StartCause::ClusterWithOutdatedPeers;
         return single::start(context, domu, cause, TRUST_QUORUM).map(drop);
     }
-    let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
-    hosts.sort();
-    hosts.dedup();
-    failover::start_after_fencing(context, domu, hosts).map(drop)
+
+    // A missing peer may still run the domU.
+    Err(refused)
 }
 
 /// Fails if the cluster's configuration has a note that the data here is old. A host that went on

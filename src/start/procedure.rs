@@ -46,8 +46,8 @@ impl StartCheck<'_> {
 }
 
 /// Asks the other hosts, looks at this one again, and has the gate decide. The caller holds the
-/// domU's lock. `before` is an earlier inspection of this host. It may be older than that lock,
-/// except in a failover, which may rely on it without looking again.
+/// domU's lock. `before` is an earlier inspection of this host, which may be older than that lock.
+/// Only a failover must pass one made under the lock, because this host may not be inspected again.
 pub(crate) fn check<'a>(
     system: &dyn System,
     before: &HostState,
@@ -57,7 +57,7 @@ pub(crate) fn check<'a>(
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
     // A failover asks the hosts as a fleet. Only on a shared resource does the gate need their
-    // answers too.
+    // answers too. Where nobody is asked, no time passes, so `before` is still fresh.
     let (answers, host_state) =
         if cause.is_failover() && !start_needs_all_sharing_hosts(&planned.disks) {
             (PeerAnswers::default(), before.clone())
@@ -158,7 +158,7 @@ impl<'a> Starter<'a> {
         // A failover releases the lock for starts here, so that the failovers of one host can
         // overlap. Other starts see by now that the disks are in use, so the domU's own lock is
         // enough.
-        let lock = if wanted.cause.is_failover() {
+        let kept_lock = if wanted.cause.is_failover() {
             drop(self.lock);
             None
         } else {
@@ -169,8 +169,9 @@ impl<'a> Starter<'a> {
             Err(outcome) => outcome,
         };
         let resources_to_restore = boot_state.resources_to_restore_for(domu);
-        let saved = match &lock {
-            Some(_still_held) => note_and_save(context, wanted, &outcome, boot_state),
+        let saved = match &kept_lock {
+            // Nobody else has saved the boot state since `begin`, so ours is saved as a whole.
+            Some(_) => note_and_save(context, wanted, &outcome, boot_state),
             // Other starts may have saved the boot state meanwhile, so ours must not replace it.
             // Only the outcome is carried over, and which options the claim has restored.
             None => {
@@ -186,7 +187,8 @@ impl<'a> Starter<'a> {
         }
     }
 
-    /// Demotes the disks of a claim again without a domU, and saves the boot state.
+    /// Demotes the disks of a claim again without a domU, and saves the boot state. If there is no
+    /// claim, because `claim` has failed, the error says why it failed.
     pub(crate) fn give_up(mut self, claim: Result<Claim<'_>, StartOutcome>) -> Result<(), Message> {
         let result = match claim {
             Ok(claim) => claim.give_up(&mut self.boot_state),
@@ -215,8 +217,8 @@ fn relock_and_save(
 }
 
 /// Saves the boot state, with an entry for the domU if it was started: the daemon may be waiting to
-/// start it, and must see that it runs. A cold move gets no entry, nor does a config outside the
-/// daemon's folder.
+/// start it, and must see that it runs. A cold move gets no entry: it is a migration, which the
+/// state file records. Nor does a config outside the daemon's folder, as entries go by file name.
 fn note_and_save(
     context: Context<'_>,
     wanted: WantedStart<'_>,

@@ -43,6 +43,9 @@ const MAX_ATTEMPTS: u32 = 20;
 /// After so many attempts have failed in a row, [`Session::settle`] gives up.
 const MAX_FAILED_ATTEMPTS: u32 = 3;
 
+/// What inspecting the peer has given. `None`: there is no migration key to ask it with.
+type PeerInspectionResult = Option<Result<DomuSnapshot, PeerError>>;
+
 impl Session<'_> {
     /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
     /// or to wait for. `success_reported`: `xl` has said that the target reported success.
@@ -55,6 +58,7 @@ impl Session<'_> {
         let settlement = settle_loop.run()?;
         let (is_placement_saved, step_error) =
             (settle_loop.is_placement_saved, settle_loop.step_error);
+        // The domU has arrived, but the loop, which needs the peer's answer, has not saved that.
         if matches!(settlement.outcome, Outcome::Arrived(_)) && !is_placement_saved {
             placement::record_unconfirmed_arrival(self, migration);
         }
@@ -178,16 +182,12 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             self.session.last_peer_snapshot = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(self.start);
             // A domain without a name may be this domU, so nothing is decided while there is one.
-            let peer_has_nameless =
-                matches!(&there, Some(Ok(there)) if there.nameless_domain_count > 0);
-            if waited < NAMELESS_DOMAIN_LIMIT
-                && (peer_has_nameless || here.nameless_domain_count > 0)
-            {
+            if waited < NAMELESS_DOMAIN_LIMIT && has_nameless_domain(&here, &there) {
                 system.sleep_uninterrupted(Duration::from_secs(1));
                 continue;
             }
 
-            let settlement = self.decide_and_save_placement(&here, there.as_ref(), waited);
+            let settlement = self.decide_and_save_placement(&here, &there, waited);
             let is_peer_silent = matches!(&there, Some(Err(error)) if error.is_transient());
             if is_peer_silent {
                 // If a step has failed, that is probably why. So only the silence is reported.
@@ -195,10 +195,12 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             }
             let wait = self.reason_to_wait(&settlement, &here, is_peer_silent);
 
+            // A decision can have steps as well as a reason to wait. The steps come first.
             if !settlement.steps.is_empty() {
                 if self.attempt_steps(&settlement, &here).is_break() {
                     return Ok(settlement);
                 }
+                // Inspect again at once, to see what the steps have achieved.
                 if wait.is_none() {
                     continue;
                 }
@@ -216,12 +218,21 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             if waited >= ANNOUNCE_WAIT_AFTER {
                 self.announce_wait(what, limit, is_peer_silent);
             }
-            if self.was_signalled_before {
-                system.sleep_uninterrupted(Duration::from_secs(1));
-            } else if self.session.context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+            if self.pause() == SleepEnd::Interrupted {
                 return Ok(settlement);
             }
         }
+    }
+
+    /// Sleeps until the next inspection. A signal interrupts that, and so ends the loop, unless one
+    /// had come before the loop began.
+    fn pause(&self) -> SleepEnd {
+        let context = self.session.context;
+        if self.was_signalled_before {
+            context.system.sleep_uninterrupted(Duration::from_secs(1));
+            return SleepEnd::Elapsed;
+        }
+        context.sleep(Duration::from_secs(1))
     }
 
     /// Decides from the snapshots. The first decision that says where the domU runs is saved, if
@@ -229,9 +240,10 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
     fn decide_and_save_placement(
         &mut self,
         here: &DomuSnapshot,
-        there: Option<&Result<DomuSnapshot, PeerError>>,
+        there: &PeerInspectionResult,
         waited: Duration,
     ) -> Settlement {
+        // Until then, a receiver on the target may end by itself. After that, it is stopped.
         self.migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
         // A suspended domain proves that the domU has written nothing here since the handover.
         // That is remembered, because a step may destroy the domain.
@@ -270,6 +282,7 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
         }
         let peer = &self.migration.to;
         let mut replicas = here.replicas.iter();
+        // A peer to which DRBD is connected is up, and so is worth the longer wait.
         let is_alive = replicas.any(|resource| is_connected(resource, peer));
         let limit = if is_alive && !self.was_signalled_before {
             WAIT_LIMIT
@@ -292,6 +305,8 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             Ok(()) => {
                 self.step_error = None;
                 self.failures_in_a_row = 0;
+                // The steps were mere bookkeeping, so another inspection can be saved. But if DRBD
+                // has lost its connection, the loop goes on, and decides again with that known.
                 if settlement.needs_no_reinspection()
                     && session.is_connected_after(settlement, here)
                 {
@@ -326,15 +341,21 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
     }
 }
 
+/// Whether `xl list` shows a domain without a name on either host.
+fn has_nameless_domain(here: &DomuSnapshot, there: &PeerInspectionResult) -> bool {
+    here.nameless_domain_count > 0
+        || matches!(there, Some(Ok(there)) if there.nameless_domain_count > 0)
+}
+
 /// The decision from both snapshots. If anything is left to do and the peer could not be inspected,
 /// the first advice says how to reach it.
 fn decide(
     here: &DomuSnapshot,
-    there: Option<&Result<DomuSnapshot, PeerError>>,
+    there: &PeerInspectionResult,
     migration: &Migration,
     success_reported: bool,
 ) -> Settlement {
-    let error = there.and_then(|there| there.as_ref().err());
+    let error = there.as_ref().and_then(|there| there.as_ref().err());
     let reason = error.map(PeerError::message).unwrap_or_default();
     let peer = match there {
         Some(Ok(there)) => PeerView::Inspected(there),
