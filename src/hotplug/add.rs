@@ -30,6 +30,7 @@ use crate::host::peers::Peers;
 use crate::host::start_facts;
 use crate::host::store::{autostart_files, status_file};
 use crate::hotplug::caller::{self, XlProcess};
+use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
@@ -50,7 +51,7 @@ const CONNECTING_TIME: Duration = Duration::from_secs(10);
 pub(super) fn add(context: Context<'_>, path: &str) -> Result<(), Message> {
     let (backend, name) = store::read(context.system, path)?;
     attach(context, &backend, &name).map_err(|why| match backend.domid {
-        0 => msg!("disk {} refused: {}", backend.target, why),
+        DOM0_ID => msg!("disk {} refused: {}", backend.target, why),
         _ => msg!("disk {} refused for {}: {}", backend.target, name, why),
     })
 }
@@ -66,21 +67,13 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         LockedResource::lock_for_disk(system, &backend.target, arriving.as_ref())?;
     let mut dead_peers = resource.dead_peers();
     let mut decision = NewDisk::new(backend, name, &resource, minor).decide(&dead_peers)?;
-    let relies_on_declaration = decision == AttachDecision::Claim(Proof::DeclaredDeadEarlier);
-    // A refusal may only be due to DRBD still connecting, and then it is worth waiting. That does
-    // not hold for an arriving guest: it is paused, and goes on at its source as soon as it is
-    // refused.
-    let is_worth_waiting = matches!(decision, AttachDecision::Refuse(_))
-        && hotplug::is_connecting(&resource.replica)
-        && !name.ends_with("--incoming");
-    // The hosts that were declared dead must still be silent, over ssh and over DRBD. They are
-    // probed before the wait for DRBD, so that the probe counts towards it: the other volumes are
-    // waiting for the lock of this resource.
-    if relies_on_declaration {
+    // The hosts that were declared dead must still be silent over ssh. They are probed before the
+    // wait for DRBD, so that the probe counts towards it: the other volumes are waiting for the
+    // lock of this resource.
+    if decision == AttachDecision::Claim(Proof::DeclaredDeadEarlier) {
         check_still_silent(system, &dead_peers)?;
     }
-    // A connection can end a refusal as well as a declaration, so decide again after the wait.
-    if is_worth_waiting || relies_on_declaration {
+    if should_wait_for_drbd(&decision, &resource, name) {
         while hotplug::is_connecting(&resource.replica) && system.clock() < until {
             system.sleep_uninterrupted(Duration::from_millis(500));
             resource.refresh()?;
@@ -98,6 +91,26 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         minor,
         &dead_peers,
     )
+}
+
+/// Whether to give DRBD time to connect, and then to decide again. `name` is that of the domain.
+fn should_wait_for_drbd(
+    decision: &AttachDecision,
+    resource: &LockedResource<'_>,
+    name: &str,
+) -> bool {
+    match decision {
+        // A connection would show that a host that was declared dead is up.
+        AttachDecision::Claim(proof) => *proof == Proof::DeclaredDeadEarlier,
+        // A refusal may only be due to DRBD still connecting. But an arriving guest must not wait:
+        // it is paused, and goes on at its source as soon as it is refused.
+        AttachDecision::Refuse(_) => {
+            hotplug::is_connecting(&resource.replica) && !name.ends_with("--incoming")
+        }
+        AttachDecision::PromoteBesidePrimary
+        | AttachDecision::PromoteWithoutPeers
+        | AttachDecision::AlreadyPrimary => false,
+    }
 }
 
 /// Promotes the resource as decided, and gives the device to the backend.
@@ -125,7 +138,7 @@ fn carry_out(
             // xl prints what its scripts print, so these warnings reach the person who starts the
             // guest. They are left out under xend, which may be waiting for this very call.
             if let Ok(domu) = name.parse()
-                && backend.domid != 0
+                && backend.domid != DOM0_ID
                 && !backend.is_xend_drbd_disk
             {
                 local_disks::warn(context, &domu);
@@ -136,7 +149,7 @@ fn carry_out(
         AttachDecision::AlreadyPrimary => {
             store::connect(system, &backend.path, minor)?;
             // After pygrub, the guest itself still needs its reservation.
-            if backend.domid != 0 {
+            if backend.domid != DOM0_ID {
                 reservation::end(resource, minor);
             }
             Ok(())
@@ -178,9 +191,6 @@ struct NewDisk<'a> {
     name: &'a str,
     resource: &'a LockedResource<'a>,
     minor: u32,
-    /// All backends of this host. `attach_reason` lists them if the decision depends on them, and
-    /// otherwise leaves this empty.
-    backends: Vec<BackendWithState>,
     /// The `xl` that has called this script, if any.
     xl: Option<XlProcess>,
 }
@@ -198,23 +208,30 @@ impl<'a> NewDisk<'a> {
             name,
             resource,
             minor,
-            backends: Vec::new(),
             xl: XlProcess::parent(resource.system),
         }
     }
 
     /// Collects the facts about this disk, and decides how it is attached.
-    fn decide(mut self, dead_peers: &[DeadPeer]) -> Result<AttachDecision, Message> {
+    fn decide(&self, dead_peers: &[DeadPeer]) -> Result<AttachDecision, Message> {
         let system = self.system;
         let domu: DomuName = match self.name.parse() {
-            Ok(domu) if self.backend.domid != 0 => domu,
+            Ok(domu) if self.backend.domid != DOM0_ID => domu,
             _ => UNNAMED.parse()?,
         };
         let (mut entry, read_errors) = match status_file::read(system, &hostname::host(system)?) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
             Err(why) => (None, vec![why.message_after_changes().english()]),
         };
-        let reason = self.attach_reason(&domu, entry.as_ref())?;
+        self.check_not_mounted()?;
+        let (reason, is_shared) = if self.is_reboot(entry.as_ref()) {
+            // With `rename-restart` the old domain keeps its disks, so other users are no obstacle.
+            (AttachReason::Reboot, false)
+        } else {
+            let backends = self.backends_if_needed()?;
+            let reason = self.reason_other_than_reboot(&domu, entry.as_ref(), &backends)?;
+            (reason, self.is_shared(&backends))
+        };
         let mut lock_holder = start_facts::domu_lock_holder(system, &domu);
         // Under xend the source does not wait for the target, and may have demoted its disk
         // already. The arrival then looks like a start, which its own migration must not prevent.
@@ -241,7 +258,7 @@ impl<'a> NewDisk<'a> {
             replica,
             resource_config,
             state_entry: entry.as_ref(),
-            is_shared: self.is_shared(),
+            is_shared,
             trust_quorum: boot_state.is_ok_and(|boot_state| boot_state.trust_quorum),
             dead_peers,
             lock_holder,
@@ -250,23 +267,25 @@ impl<'a> NewDisk<'a> {
         }))
     }
 
-    /// Finds out why the disk is attached. Fails if something else on this host uses the device.
-    fn attach_reason(
-        &mut self,
+    /// All backends of this host, or none if they cannot change the decision. Listing them takes
+    /// time while a migrating guest is paused.
+    fn backends_if_needed(&self) -> Result<Vec<BackendWithState>, Message> {
+        // Nothing uses a Secondary, and a disk for exclusive writing is never shared.
+        if !self.resource.is_primary() && self.backend.mode == DiskAccessMode::Write {
+            return Ok(Vec::new());
+        }
+        store::list(self.system)
+    }
+
+    /// Finds out why the disk is attached, if its guest does not reboot. Fails if another guest on
+    /// this host uses the device, or is about to.
+    fn reason_other_than_reboot(
+        &self,
         domu: &DomuName,
         entry: Option<&StateEntry>,
+        backends: &[BackendWithState],
     ) -> Result<AttachReason, Message> {
-        self.check_not_mounted()?;
-        // With `rename-restart` the old domain keeps its disks, so other users are no obstacle.
-        if self.is_reboot(entry) {
-            return Ok(AttachReason::Reboot);
-        }
-        // Listing the backends takes time while a migrating guest is paused. Nothing uses a
-        // Secondary, so the list is only needed for a Primary, or for `is_shared`.
-        if self.resource.is_primary() || self.backend.mode != DiskAccessMode::Write {
-            self.backends = store::list(self.system)?;
-        }
-        if self.is_used_by_same_guest()? {
+        if self.is_used_by_same_guest(backends)? {
             return Ok(AttachReason::InUseBySameGuest);
         }
         // This program has claimed the resource for this very domU, and is creating it.
@@ -324,7 +343,7 @@ impl<'a> NewDisk<'a> {
             return self.name.ends_with("--incoming");
         }
         let is_expected = entry.is_some_and(|entry| entry.state.is_incoming());
-        self.backend.domid != 0
+        self.backend.domid != DOM0_ID
             && self.resource.replica.peer_is_primary()
             && (is_expected || caller::xend_is_receiving(self.system))
     }
@@ -332,9 +351,12 @@ impl<'a> NewDisk<'a> {
     /// Whether the disk is for a domain that runs already. Dom0 always does.
     fn domain_is_running(&self) -> bool {
         let id = self.backend.domid;
+        if id == DOM0_ID {
+            return true;
+        }
         // xend may be waiting for this very call, so it is not asked.
-        if id == 0 || self.backend.is_xend_drbd_disk {
-            return id == 0;
+        if self.backend.is_xend_drbd_disk {
+            return false;
         }
         let domains = xen::domains(self.system, Toolstack::Xl).unwrap_or_default();
         domains.iter().any(|d| d.id == id && d.state.is_executing())
@@ -343,14 +365,14 @@ impl<'a> NewDisk<'a> {
     /// Whether other guests may use this disk too. That needs two things: this guest does not have
     /// it for exclusive writing, and it does have a `drbd:` disk for exclusive writing on another
     /// resource. That other disk keeps the guest from running twice.
-    fn is_shared(&self) -> bool {
-        let has_own_disk = self.backends.iter().any(|other| {
+    fn is_shared(&self, backends: &[BackendWithState]) -> bool {
+        let has_own_disk = backends.iter().any(|other| {
             other.backend.domid == self.backend.domid
                 && other.backend.mode == DiskAccessMode::Write
                 && other.has_block_drbd
                 && !self.is_on_same_resource(&other.backend)
         });
-        self.backend.mode != DiskAccessMode::Write && self.backend.domid != 0 && has_own_disk
+        self.backend.mode != DiskAccessMode::Write && self.backend.domid != DOM0_ID && has_own_disk
     }
 
     fn is_on_same_resource(&self, other: &Backend) -> bool {
@@ -359,9 +381,9 @@ impl<'a> NewDisk<'a> {
     }
 
     /// Whether this guest uses the resource already. An error if another one uses the device.
-    fn is_used_by_same_guest(&self) -> Result<bool, Message> {
+    fn is_used_by_same_guest(&self, backends: &[BackendWithState]) -> Result<bool, Message> {
         let mut is_in_use = false;
-        for user in self.backends.iter().filter(|b| self.resource.is_used_by(b)) {
+        for user in backends.iter().filter(|b| self.resource.is_used_by(b)) {
             let Some(name) = store::domain_name(self.system, user.backend.domid)? else {
                 continue;
             };
@@ -390,6 +412,7 @@ impl<'a> NewDisk<'a> {
     }
 
     /// Fails if the device is reserved for another guest, in a mode that conflicts with this one.
+    /// A reservation of the `xl` that has called this script is the guest's own, as after pygrub.
     fn check_not_reserved(&self) -> Result<(), Message> {
         for other in reservation::read(self.system, self.resource.name()) {
             if other.minor == self.minor

@@ -16,7 +16,7 @@ use crate::xen;
 use crate::xen::store::{self, Backend};
 
 /// The domain id of Dom0, to which a disk is attached while pygrub reads it.
-const DOM0_ID: u32 = 0;
+pub(super) const DOM0_ID: u32 = 0;
 
 /// Handles the removal of the backend at `path` in xenstore.
 pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {

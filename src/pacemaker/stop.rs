@@ -35,8 +35,11 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
     let domu = &parameters.domu;
     // The last sixth of Pacemaker's timeout is kept for the steps after the guest has ended.
     let until = system.clock() + parameters.timeout * 5 / 6;
+    // End an arrival, and then a start, a recovery or a migration from here. The locks are kept, so
+    // that none of these begins during the stop.
     let _receive_lock = end_holder_and_lock(context, &domu_lock::receive_lock_name(domu))?;
     let _domu_lock = end_holder_and_lock(context, &domu_lock::lock_name(domu))?;
+    // This comes before the shutdown, because the domain may have disks that its config lacks.
     let resources = drbd_resources_of(context, domu);
     shut_down(context, parameters, until)?;
     destroy(context, domu, until)?;
@@ -55,6 +58,7 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
 /// that survives or a reboot that goes on is a failure.
 fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandResult<()> {
     let system = context.system;
+    // xend has no log that announces a restart, so several checks must find no domain.
     let mut checks_left = monitor::REBOOT_CHECKS;
     loop {
         // This is asked before the domains are listed. In that order a restart that ends in between
@@ -71,13 +75,14 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
             }
             checks_left = monitor::REBOOT_CHECKS;
         } else if is_restarting {
+            // The next domain is still to come, and a later pass destroys it.
             if is_late {
                 return Err(failed(format!("{domu} is still rebooting")));
             }
         } else if checks_left == 0 || is_late {
+            // There is no domain and no sign of a restart. That is enough once the time is over.
             return Ok(());
         } else {
-            // xend has no log that announces a restart, so several checks must find no domain.
             checks_left -= 1;
         }
         system.sleep_uninterrupted(SECOND);
@@ -169,7 +174,8 @@ fn domains_of_domu(
     Ok(domains.into_iter().filter_map(with_name_kind).collect())
 }
 
-/// Asks the guest to shut down, and waits until it has or the time is over.
+/// Asks the guest to shut down, and waits until it has or the time is over. A domain that does not
+/// execute cannot react. It is left to [`destroy`], as is one with the name of a migration.
 fn shut_down(
     context: Context<'_>,
     parameters: &AgentParameters,

@@ -28,9 +28,11 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         problems.push(Problem::LocalDiskFailed {
             resource: name.clone(),
             peer: PeerName::of(link),
+            // The checks of a migration object to a failed disk of a shared resource.
             can_migrate: !disk.is_shared(),
         });
     }
+    // A host that has no disk on purpose depends on a connected one all the time.
     if disk.reaches_no_disk() {
         let with_disk = disk.links.iter().filter(|link| !link.is_diskless);
         let peers = with_disk.map(PeerName::of).collect();
@@ -73,8 +75,9 @@ fn connected_peer_problem(disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> Option<
     }
 }
 
-/// For a `disk` that has failed, the problem that it must not be replaced yet: no connected host
-/// has the data, and one with a disk is not connected. It also applies to a domU that is down.
+/// The problem of a failed `disk` if no connected host has the data, and a host with a disk is not
+/// connected. The failed disk must not be replaced yet, because what was written since the
+/// disconnect is only on it. That also holds for a domU that is down.
 pub(super) fn only_disk_away_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let mut links = disk.links.iter();
     let disconnected = links.find(|link| !link.is_connected() && !link.is_diskless)?;

@@ -72,8 +72,8 @@ impl Rehearsal {
         let mut guests = GuestsByHost::new();
         for domu in domus {
             let here = domu.here();
-            // A domU that is seen nowhere is not taken to be on a peer if this is its home and it
-            // was not sent away.
+            // If its home sees it nowhere and has not sent it away, it may simply be down. The
+            // peer that `likely_host` names is then only a guess.
             let is_unseen = matches!(domu.location, Location::Unknown(_));
             let may_be_down_at_home = is_unseen && here.is_home() && here.sent_to().is_none();
             if let Some(host) = domu.location.likely_host()
@@ -310,7 +310,7 @@ fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
 }
 
 /// Cuts a replica's connection to the dead host. A disk that does not get the host's writes now
-/// becomes Outdated, whatever DRBD would call it.
+/// would lack the last ones. So it becomes Outdated, even where DRBD would still call it UpToDate.
 fn disconnect(replica: &mut Replica, file: Option<&ResourceConfig>, dead: &HostName) {
     for peer in &mut replica.peers {
         if !DrbdLink::of(peer, file).may_lead_to(dead) {
@@ -387,6 +387,7 @@ struct RehearsedGuest<'r, 'a> {
 
 impl RehearsedGuest<'_, '_> {
     /// The hosts on which a failover would start the domU. `orphan`: the domU after the death.
+    /// The list is empty if only a host that was not asked may start it. That is not reported.
     fn starting_hosts(&self, orphan: Option<&Domu<'_>>) -> Result<Vec<HostName>, FailoverObstacle> {
         let mut starting_hosts = Vec::new();
         if let Some(orphan) = orphan {
@@ -396,11 +397,10 @@ impl RehearsedGuest<'_, '_> {
                 }
             }
         }
-        if starting_hosts.is_empty() {
-            // If no obstacle is known, the list stays empty, and the domU is not reported.
-            if let Some(obstacle) = self.why_no_host_starts() {
-                return Err(obstacle);
-            }
+        if starting_hosts.is_empty()
+            && let Some(obstacle) = self.why_no_host_starts()
+        {
+            return Err(obstacle);
         }
         Ok(starting_hosts)
     }
@@ -427,85 +427,102 @@ impl RehearsedGuest<'_, '_> {
             && here.can_start()
             && here.disks.iter().all(|disk| disk.replica.is_up_to_date());
         if is_advised || plan.to_start.iter().any(|orphan| orphan.is_ready_on(host)) {
-            // A failover overrules the quorum of a domU's own resources, and of no shared one.
-            let shared = here.disks.iter().filter(|disk| disk.is_shared());
-            if let Some(obstacle) = lost_quorum(host, shared, self.dead) {
-                return Err(obstacle);
-            }
-            if let Some(obstacle) = self.config_obstacle(host) {
-                return Err(obstacle);
-            }
-            return Ok(Some(host.clone()));
+            return match self.why_start_fails(here) {
+                Some(obstacle) => Err(obstacle),
+                None => Ok(Some(host.clone())),
+            };
         }
-        // The plan does not start the domU here, and its lists say why. A skip is an obstacle only
-        // on the host that would have started the domU. A fault of the config is reported first.
+        match self.why_plan_leaves_it_down(plan, here) {
+            Some(obstacle) => Err(obstacle),
+            // Another survivor may start it. If none does, `why_no_host_starts` finds the reason.
+            None => Ok(None),
+        }
+    }
+
+    /// Why the domU would not come up on a survivor that tries to start it.
+    fn why_start_fails(&self, survivor: &DomuOnHost<'_>) -> Option<FailoverObstacle> {
+        // A failover overrules the quorum of a domU's own resources, and of no shared one.
+        let shared = survivor.disks.iter().filter(|disk| disk.is_shared());
+        lost_quorum(survivor.host, shared, self.dead)
+            .or_else(|| self.config_obstacle(survivor.host))
+    }
+
+    /// Why a survivor's `plan`, which is for this domU alone, does not start it. `None`: the plan
+    /// gives no reason that concerns this survivor.
+    fn why_plan_leaves_it_down(
+        &self,
+        plan: Orphans,
+        survivor: &DomuOnHost<'_>,
+    ) -> Option<FailoverObstacle> {
+        let host = survivor.host;
         for (skipped, reason) in plan.skipped {
+            // A skip counts only on a host that could otherwise have started the domU: it has a
+            // config, and the plan prefers no other host.
             let is_for_this_host = skipped.start_on.as_ref().is_none_or(|other| other == host);
-            if is_for_this_host && here.has_config {
+            if is_for_this_host && survivor.has_config {
                 let skip = FailoverObstacle::Skipped(host.clone(), reason);
-                return Err(self.config_obstacle(host).unwrap_or(skip));
+                // If the config has a fault too, that is reported instead.
+                return Some(self.config_obstacle(host).unwrap_or(skip));
             }
         }
         if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
-            return Err(FailoverObstacle::MarkedAsStopped);
+            return Some(FailoverObstacle::MarkedAsStopped);
         }
         // Its home survives and does not wait to start it, so it looks as if stopped on purpose.
-        if plan
-            .stopped_at_home
-            .iter()
-            .any(|orphan| orphan.is_ready_on(host))
-        {
-            return Err(FailoverObstacle::UnknownAtHome(host.clone()));
-        }
-        // Another survivor may start it. If none does, `why_no_host_starts` finds the reason.
-        Ok(None)
+        let mut stopped_at_home = plan.stopped_at_home.iter();
+        let is_taken_for_stopped = stopped_at_home.any(|orphan| orphan.is_ready_on(host));
+        is_taken_for_stopped.then(|| FailoverObstacle::UnknownAtHome(host.clone()))
     }
 
     /// Why no survivor starts the domU. `None`: a host that was not asked may do so.
     fn why_no_host_starts(&self) -> Option<FailoverObstacle> {
         let on_current_host = self.domu.on(self.dead);
         let links = on_current_host.into_iter().flat_map(DomuOnHost::links);
-        // A host with a disk that has not answered may be the one that starts the domU, unless that
-        // disk is not known to be UpToDate.
-        let mut silent_with_old_data = None;
+        // Of a host without an inventory, only DRBD's link to it tells anything. With an UpToDate
+        // disk it may be the one that starts the domU. With any other it cannot be counted on.
+        let mut unseen_with_old_data = None;
         for link in links.filter(|link| !link.is_diskless) {
             let Some(host) = link.host() else { continue };
-            match self.domu.reach(host) {
-                AnswerStatus::Answered => {}
-                _ if !link.is_up_to_date() => {
-                    silent_with_old_data = silent_with_old_data.or(Some(host))
-                }
-                AnswerStatus::NotAsked => return None,
-                AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_) => {
+            match (self.domu.reach(host), link.is_up_to_date()) {
+                (AnswerStatus::Answered, _) => {}
+                (AnswerStatus::NotAsked, true) => return None,
+                (AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_), true) => {
                     return Some(FailoverObstacle::NoAnswer(host.clone()));
                 }
+                (_, false) => unseen_with_old_data = unseen_with_old_data.or(Some(host)),
             }
         }
-        let is_standby = |on_host: &&DomuOnHost<'_>| {
-            !on_host.host.same_host(self.dead)
-                && !on_host.disks.is_empty()
-                && !on_host.disks.iter().any(DiskOnHost::is_diskless)
-        };
-        // Report the standby that is nearest to starting it: one whose disks are ready.
-        let standbys = self.domu.hosts.iter().filter(is_standby);
-        let nearest = standbys
-            .map(|on_host| (on_host.host, self.why_not_on(on_host)))
-            .min_by_key(|(host, why)| (why.follows_from_other_problem(), *host));
-        Some(match (nearest, silent_with_old_data) {
-            (Some((_, why)), _) => why,
+        let on_best_standby = self.obstacle_of_best_standby();
+        Some(match (on_best_standby, unseen_with_old_data) {
+            (Some(why), _) => why,
             (None, Some(host)) => FailoverObstacle::NotReplicated(host.clone()),
             (None, None) => FailoverObstacle::NoStandby,
         })
     }
 
+    /// The obstacle on the standby that is nearest to starting the domU: one whose disks are ready,
+    /// if there is any. `None`: no standby has answered.
+    fn obstacle_of_best_standby(&self) -> Option<FailoverObstacle> {
+        let is_standby = |on_host: &&DomuOnHost<'_>| {
+            !on_host.host.same_host(self.dead)
+                && !on_host.disks.is_empty()
+                && !on_host.disks.iter().any(DiskOnHost::is_diskless)
+        };
+        let standbys = self.domu.hosts.iter().filter(is_standby);
+        let (_, why) = standbys
+            .map(|on_host| (on_host.host, self.why_not_on(on_host)))
+            .min_by_key(|(host, why)| (why.follows_from_other_problem(), *host))?;
+        Some(why)
+    }
+
     /// Why a host with the domU's disks cannot start it.
     fn why_not_on(&self, standby: &DomuOnHost<'_>) -> FailoverObstacle {
         let host = standby.host.clone();
-        let is_current = |disk: &DiskOnHost<'_>| {
+        let gets_all_writes = |disk: &DiskOnHost<'_>| {
             let mut to_dead_host = disk.links.iter().filter(|link| link.may_lead_to(self.dead));
             disk.replica.is_up_to_date() && to_dead_host.all(DrbdLink::is_connected)
         };
-        if !standby.disks.iter().all(is_current) {
+        if !standby.disks.iter().all(gets_all_writes) {
             return FailoverObstacle::NotReplicated(host);
         }
         let mut shared = standby.disks.iter().filter(|disk| disk.is_shared());
@@ -518,7 +535,7 @@ impl RehearsedGuest<'_, '_> {
         if let Some(obstacle) = self.config_obstacle(&host) {
             return obstacle;
         }
-        // The standby has all that can be checked here, so only the most general reason is left.
+        // Nothing above explains why the plan has not started it. `NotReplicated` is the fallback.
         if standby.has_config {
             return FailoverObstacle::NotReplicated(host);
         }
@@ -623,6 +640,8 @@ impl RehearsedGuest<'_, '_> {
         let configured = self
             .config(on_current_host.host)
             .map(ConfigSummary::all_resources);
+        // `missing_disks` has the failover's rule for which disks count. It takes a record of a
+        // list, so one is made up for the running domU.
         let running = ListedDomu {
             resources_in_use: in_use.map(|disk| disk.name().clone()).collect(),
             resources: configured.into_iter().flatten().cloned().collect(),
@@ -700,6 +719,7 @@ fn memory_shortage(
     dead: &HostName,
     mut waiting: Vec<RehearsedStart<'_, '_>>,
 ) -> Option<MemoryShortage> {
+    // A domU that is left to a host that was not asked takes no memory on these.
     waiting.retain(|start| !start.starting_hosts.is_empty());
     let mut left_free = Vec::new();
     let (before_first, from_first) = hosts.inventories.split_at(first);

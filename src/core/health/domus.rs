@@ -23,6 +23,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::MigrationState;
 use crate::core::storage::own_resource_advice;
 use crate::msg;
+use std::ops::ControlFlow;
 
 /// Checks each domU that `check` was asked about.
 pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
@@ -33,8 +34,7 @@ pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Checks one domU: its problems, and then the migration that fits where it is. That is the return
-/// if it runs on another host, and otherwise the migration to each partner.
+/// Checks one domU: its problems, its config, and then its next migration.
 fn check_domu(
     facts: &HostFacts<'_>,
     checked: &CheckedDomu,
@@ -43,26 +43,8 @@ fn check_domu(
 ) {
     let domu = &checked.domu;
     let on_all_hosts = Domu::from_snapshots(here, facts.snapshots_of_peers(checked));
-    for problem in on_all_hosts.problems() {
-        let note = problem.note(&here.host);
-        match problem.problem {
-            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
-                findings.push(Finding::warning(domu, "table", note));
-            }
-            // The checks of a migration do not report this, as the domU can still leave.
-            Problem::LocalDiskFailed { .. } if problem.host == here.host => {
-                findings.push(Finding::fault(domu, "drbd", note));
-            }
-            Problem::NoUplink { .. } => {
-                findings.push(Finding::fault(domu, "bridges", note));
-            }
-            // The checks of a migration would only show its consequences.
-            Problem::RunningOnSecondary(_) => {
-                return findings.push(Finding::fault(domu, "drbd", note));
-            }
-            // The other problems are left to the checks below, and to `status`.
-            _ => {}
-        }
+    if report_problems(domu, &on_all_hosts, &here.host, findings).is_break() {
+        return;
     }
     findings.extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
     if let Some(running) = on_all_hosts
@@ -73,7 +55,52 @@ fn check_domu(
             findings.push(Finding::warning(domu, "config", note));
         }
     }
-    // The direction of a migration depends on where the domU is.
+    check_next_migration(facts, checked, here, &on_all_hosts, findings);
+}
+
+/// Reports those of the domU's problems that `check` shows as well as `status`. `Break`: one of
+/// them makes all further checks of the domU pointless.
+fn report_problems(
+    domu: &DomuName,
+    on_all_hosts: &Domu<'_>,
+    us: &HostName,
+    findings: &mut Vec<Finding>,
+) -> ControlFlow<()> {
+    for problem in on_all_hosts.problems() {
+        let note = problem.note(us);
+        match problem.problem {
+            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_) => {
+                findings.push(Finding::warning(domu, "table", note));
+            }
+            // The checks of a migration do not report this, as the domU can still leave.
+            Problem::LocalDiskFailed { .. } if problem.host == *us => {
+                findings.push(Finding::fault(domu, "drbd", note));
+            }
+            Problem::NoUplink { .. } => {
+                findings.push(Finding::fault(domu, "bridges", note));
+            }
+            // The checks of a migration would only show its consequences.
+            Problem::RunningOnSecondary(_) => {
+                findings.push(Finding::fault(domu, "drbd", note));
+                return ControlFlow::Break(());
+            }
+            // The other problems are left to the checks of a migration, and to `status`.
+            _ => {}
+        }
+    }
+    ControlFlow::Continue(())
+}
+
+/// Checks the migration that fits where the domU is: the return if it runs on another host, and
+/// otherwise the migration to each partner. If there is none to check, it reports why.
+fn check_next_migration(
+    facts: &HostFacts<'_>,
+    checked: &CheckedDomu,
+    here: &DomuSnapshot,
+    on_all_hosts: &Domu<'_>,
+    findings: &mut Vec<Finding>,
+) {
+    let domu = &checked.domu;
     if here.domains.is_empty()
         && let Some(on_host) = on_all_hosts
             .hosts
@@ -100,7 +127,7 @@ fn check_domu(
         let note = Note::new(what, suggest_similar_name(facts, domu));
         return findings.push(Finding::fault(Subject::File("table"), "table", note));
     }
-    check_migrations_to_partners(facts, checked, here, &on_all_hosts, findings);
+    check_migrations_to_partners(facts, checked, here, on_all_hosts, findings);
 }
 
 /// Checks a domU that has no valid entry in the table, and so no migration to check.
@@ -111,6 +138,7 @@ fn check_without_valid_entry(
     findings: &mut Vec<Finding>,
 ) {
     let domu = &checked.domu;
+    // With a valid entry, the checks of the migration would object to the StandAlone disk.
     if let Some(split) = running_twice_warning(here) {
         let advice = Advice::recover(domu);
         findings.push(Finding::fault(
@@ -200,10 +228,7 @@ fn check_migrations_to_partners(
             .iter()
             .map(|objection| finding(&domu.into(), objection)),
     );
-    // The domU has migrated away, and has ended there without a `stop`.
-    let is_stopped_away = on_all_hosts.here().has_state(MigrationState::Away)
-        && on_all_hosts.location == Location::Stopped
-        && !on_all_hosts.is_kept_off();
+    let is_stopped_away = has_stopped_while_away(on_all_hosts);
     if let Some(entry) = &here.state_entry
         && is_stopped_away
     {
@@ -211,12 +236,12 @@ fn check_migrations_to_partners(
         let advice = on_all_hosts.here().how_to_start(domu);
         findings.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
     }
-    // `migrate` refuses an entry that has a fault.
     let has_faulty_entry = facts
         .table_faults
         .iter()
         .any(|fault| Some(fault.line) == checked.table_line);
-    // Neither is an objection, so both have to be ruled out before the domU is called ready.
+    // `migrate` refuses an entry that has a fault, and a domU that is stopped away is not here to
+    // be sent. The objections show neither, so the lack of one is not enough to call it ready.
     let may_be_ready = !has_faulty_entry && !is_stopped_away;
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
@@ -240,13 +265,21 @@ fn check_migrations_to_partners(
             findings.push(Finding::ready(&about, what));
         }
     }
-    // Unreachable peers have findings of their own.
+    // Without this, the report might not mention the domU. It is no fault of the domU, because
+    // each unreachable peer has a finding of its own.
     let is_unseen =
         |partner: &PartnerCheck<'_>| partner.there.is_none() && partner.objections.is_empty();
     if here.running_domain().is_some() && partners.iter().all(is_unseen) {
         let what = msg!("not checked, its peers are unreachable");
         findings.push(Finding::ok(domu, "domu", what));
     }
+}
+
+/// Whether the domU has migrated away, and has ended there without a `stop`.
+fn has_stopped_while_away(on_all_hosts: &Domu<'_>) -> bool {
+    on_all_hosts.here().has_state(MigrationState::Away)
+        && on_all_hosts.location == Location::Stopped
+        && !on_all_hosts.is_kept_off()
 }
 
 /// The objections that all partners have, if there are several partners. They come from a problem

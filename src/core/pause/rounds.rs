@@ -62,9 +62,9 @@ impl MeasuredRound {
         self.capped_work + self.uncapped_seconds * processors
     }
 
-    /// The bytes of this round for each second of work in the round `before`. The guest changes its
-    /// memory at least so fast. It may be much faster, because a page counts once however often it
-    /// was written.
+    /// The bytes of this round for each second of work in the round `before`, during which the
+    /// guest has changed them. The guest changes its memory at least so fast. It may be much
+    /// faster, because a page counts once however often it was written.
     pub(super) fn rate_during(&self, before: &MeasuredRound) -> f64 {
         // The lower bound prevents a division by zero.
         self.bytes as f64 / before.work().max(0.001)
@@ -154,7 +154,8 @@ impl Rounds {
             .then(|| bytes as f64 / time.as_secs_f64())
     }
 
-    /// Whether no more receipts are due for the stream up to `position`.
+    /// Whether no more receipts are due for the stream up to `position`. The target sends one for
+    /// every `BYTES_PER_RECEIPT` bytes, so a smaller rest gets none.
     pub(super) fn is_confirmed(&self, position: u64) -> bool {
         position < self.receipt.position + BYTES_PER_RECEIPT
     }
@@ -162,6 +163,7 @@ impl Rounds {
     /// Whether the guest is suspended after round `number`, which must have ended.
     pub(super) fn is_last_live(&self, number: usize) -> bool {
         let is_small = |round: &MeasuredRound| round.bytes < FEW_PAGES;
+        // The first round has all of the memory, so only later ones show what the guest changes.
         number >= LIVE_ROUNDS || (number >= 2 && self.all.get(number - 1).is_some_and(is_small))
     }
 }

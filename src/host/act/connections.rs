@@ -72,7 +72,8 @@ pub(super) fn reconnect_thirds(
     if has_one_peer(context, resource) {
         return Ok(());
     }
-    // If no migration in the state file has changed the resource, none has disconnected a third.
+    // The state file tells which migration has changed the resource, and so which hosts are its
+    // thirds. If there is no such migration, no third was disconnected.
     let Some(partner) = partner_in_migration(system, context, resource)? else {
         return Ok(());
     };
@@ -184,18 +185,8 @@ pub(super) fn connect_permit(
     let link = DrbdLink::of(peer, Some(&resource.configured));
     // Until the other host has answered, its role, its changes and its quorum are unknown.
     let mut peer_end = LinkEnd::far_end_of(name, &link);
-    // It is asked only if they can matter. One case is a quorum, for which DRBD may overwrite the
-    // side that lacks it. An end without a disk has no data at stake, and a third that is resumed
-    // was absent.
-    let does_quorum_matter = resource.configured.quorum
-        && !link.is_diskless
-        && intent != ConnectIntent::ResumeConnecting;
-    // The other is a policy for split brains, which may prove harmless once both ends are known.
-    let is_refused_by_policy = || {
-        may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides)
-            .is_err_and(|refusal| refusal.is_by_policy())
-    };
-    if does_quorum_matter || is_refused_by_policy() {
+    // The host is asked only if these can matter.
+    if does_quorum_matter(resource, &link, intent) || is_refused_by_policy(&local_end, &peer_end) {
         // If DRBD names no host, a resource's only peer must be the partner.
         let only_peer = (resource.replica.peers.len() == 1).then_some(&context.peer);
         if let Some(host) = link.host().or(only_peer)
@@ -205,6 +196,24 @@ pub(super) fn connect_permit(
         }
     }
     may_connect(&local_end, &peer_end, intent).map_err(|refusal| refusal.message())
+}
+
+/// Whether the permit depends on which end has the quorum. DRBD may overwrite the one without.
+fn does_quorum_matter(
+    resource: &ResourceSnapshot,
+    link: &DrbdLink<'_>,
+    intent: ConnectIntent,
+) -> bool {
+    // An end without a disk has no data at stake. And to resume connecting to an absent third only
+    // restores the state from before the migration.
+    resource.configured.quorum && !link.is_diskless && intent != ConnectIntent::ResumeConnecting
+}
+
+/// Whether a policy for split brains forbids the connect. Of an unknown end the worst is assumed,
+/// so the policy may prove harmless once that end is known.
+fn is_refused_by_policy(local_end: &LinkEnd, peer_end: &LinkEnd) -> bool {
+    may_connect(local_end, peer_end, ConnectIntent::KeepBothSides)
+        .is_err_and(|refusal| refusal.is_by_policy())
 }
 
 /// This host's end of the connection to `peer`.
@@ -228,11 +237,13 @@ fn read_local_end(
     }
     // `context.drbd` may be older than `resource`, so the role and the disks come from `resource`.
     in_force.replica = resource.replica.clone();
-    // An end without a data generation of its own cannot overwrite the other by its quorum.
+    // The metadata may show that this end has begun no data generation of its own. `may_connect`
+    // then knows that it cannot overwrite the other end by its quorum.
     if resource.configured.quorum {
         drbd.add_generations(system, [&mut in_force.replica]);
     }
-    // The policies of both readings of drbd.conf count, beside those in force.
+    // drbd.conf may have changed between `context.drbd` and `resource`, so the policies of both
+    // count, beside those in force.
     Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
 }
 
