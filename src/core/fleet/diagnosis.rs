@@ -80,6 +80,7 @@ impl<'a> Domu<'a> {
             return None;
         }
         let home = self.home().and_then(|home| self.on(home))?;
+        // Only a domU on DRBD is reported, as in `is_stopped_as_seen_by`.
         (!home.disks.is_empty()).then(|| self.problem_on(home, Problem::Stopped))
     }
 
@@ -255,14 +256,18 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// Whether two replicas are disconnected from each other, and a host with a failed disk may be
-    /// connected to both. Attaching that disk could pass the data of one side on to the other.
+    /// Whether the failed disk of a resource may lie between two replicas that are disconnected
+    /// from each other. Attaching it could pass the data of one side on to the other.
+    ///
+    /// The caller knows that a disk has failed. Its host may not have answered, so it counts as
+    /// connected to both sides unless its own answer shows otherwise.
     fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
         let replicas = || self.disks().filter(|disk| disk.name() == name);
         // A failed disk that is connected to one peer at most cannot join two sides.
         let is_failed_on_one_side = |disk: &DiskOnHost<'_>| {
             disk.has_failed() && disk.links.iter().filter(|link| link.is_connected()).count() < 2
         };
+        // It takes three hosts for one to be between two others.
         let is_split = replicas().any(|disk| disk.links.len() > 1 && disk.replica.is_standalone());
         is_split && !replicas().any(is_failed_on_one_side)
     }
@@ -424,14 +429,18 @@ impl<'a> Domu<'a> {
 
     /// Whether the entry leads to a host that neither has the domU nor has forwarded it.
     pub(super) fn is_entry_outdated(&self, on: &DomuOnHost<'a>, entry: &StateEntry) -> bool {
-        let host = match &self.location {
+        let actual_host = match &self.location {
             Location::On(host, _) => *host,
             Location::PrimaryOn(Some(host)) => host,
+            // No domain or role names the one host that has the domU, so the entry may be right.
             _ => return false,
         };
-        if host.same_host(&entry.host) || host.same_host(on.host) {
+        // The domU is where the entry says, or it is on this host, which other rules report.
+        if actual_host.same_host(&entry.host) || actual_host.same_host(on.host) {
             return false;
         }
+        // The domU is on a third host. The entry still leads there if its host has passed the domU
+        // on, which only an answer of that host can rule out.
         self.on(&entry.host)
             .is_some_and(|next| !next.has_state(MigrationState::Passed))
     }
@@ -472,8 +481,11 @@ impl<'a> Domu<'a> {
 
     /// Whether it is certain that no other host has a domain of the domU or uses its disks.
     fn is_only_on(&self, on: &DomuOnHost<'a>) -> bool {
+        // On shared resources the roles tell nothing, so a host that has not answered may have it.
+        let may_be_on_unseen_host =
+            || on.is_only_on_shared_resources() && !self.links_to_possible_hosts().is_empty();
         on.exclusive_disks().all(DiskOnHost::is_secondary_elsewhere)
-            && (!on.is_only_on_shared_resources() || self.links_to_possible_hosts().is_empty())
+            && !may_be_on_unseen_host()
             && self
                 .hosts
                 .iter()
@@ -649,10 +661,11 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
     let Some(snapshot) = on.snapshot else {
         return Vec::new();
     };
+    let host_errors = on.read_errors;
     let mut problems: Vec<Problem> = snapshot
         .read_errors
         .iter()
-        .filter(|what| !on.read_errors.contains(what))
+        .filter(|what| !host_errors.contains(what))
         .map(|what| Problem::ReadError(what.clone()))
         .collect();
     if let Some(config) = snapshot.config.found()

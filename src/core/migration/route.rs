@@ -45,12 +45,14 @@ impl<'a> Route<'a> {
             add_host(&mut way_back, host);
         }
         // A visitor can have an entry that was copied from its home, and that names this host. Such
-        // an entry is not used.
+        // an entry is not used. Without a way back there is no other route, so the entry stays, and
+        // the precheck refuses a migration to this host.
         let names_this_host =
             |entry: &TableEntry| entry.hosts.iter().any(|host| host.same_host(us));
         let entry = entry.filter(|entry| way_back.is_empty() || !names_this_host(entry));
         let mut hosts = entry.map_or(&way_back, |entry| &entry.hosts).clone();
-        // If the domU is away already, the host that it went to comes first.
+        // If the domU is away already, the host that it went to comes first, so that a repeated
+        // `migrate` finds it running there.
         if let Some(away) =
             state_entry.filter(|state_entry| state_entry.state == MigrationState::Away)
         {
@@ -105,7 +107,8 @@ impl Migration {
         now: Moment,
     ) -> Migration {
         let visit = source.state_entry.as_ref().filter(|_| source.is_visiting());
-        // The domU's home is the first of these three that applies.
+        // The domU's home is the first of these three that applies. If none does, it is the source,
+        // for which `Migration::home` is `None`.
         // 1. The home that the entry of a visitor names.
         let home_by_visit = visit.map(|entry| entry.home_for(&source.host));
         // 2. The host that asks for the domU, even if the state file here does not say so: the domU

@@ -90,22 +90,20 @@ pub(crate) fn derive_record(
     let entry = listed_entry(previously_kept, facts);
     let is_in_boot_folder =
         matches!(&facts.config, FileLookup::Found(file) if file.is_in_boot_folder);
+    // The fields that are not named keep their previous values, until the steps below know better.
     let mut record = ListedDomu {
         entry,
         resources_in_use: resources_in_use(previously_kept, facts),
         mark: facts.placement.mark.clone(),
         is_taken_over: facts.placement.is_taken_over(),
+        // It stays set, to show that a config which is elsewhere now was moved by the operator.
         was_in_boot_folder: is_in_boot_folder
             || previously_kept.is_some_and(|record| record.was_in_boot_folder),
         is_visitor: false,
         is_removed: false,
         ..previous.cloned().unwrap_or_default()
     };
-    if let Some(volumes) = &facts.volumes {
-        record.volumes_in_use.clone_from(volumes);
-    } else if record.resources_in_use.is_empty() {
-        record.volumes_in_use.clear();
-    }
+    update_volumes_in_use(&mut record, facts);
     update_config(&mut record, facts);
     let was_kept = previously_kept.is_some();
     // A domU without DRBD resources has no standby.
@@ -183,10 +181,22 @@ fn resources_in_use(previously_kept: Option<&ListedDomu>, facts: &ListFacts) -> 
     }
 }
 
+/// Updates the shared volumes in use. If no domain shows them now, the previous ones stay for as
+/// long as `resources_in_use` does, because they lie on those resources.
+fn update_volumes_in_use(record: &mut ListedDomu, facts: &ListFacts) {
+    if let Some(volumes) = &facts.volumes {
+        record.volumes_in_use.clone_from(volumes);
+    } else if record.resources_in_use.is_empty() {
+        record.volumes_in_use.clear();
+    }
+}
+
 /// Updates the record from the config file. `record` has the previous config, and the disks that
 /// are in use now.
 fn update_config(record: &mut ListedDomu, facts: &ListFacts) {
     let FileLookup::Found(config) = &facts.config else {
+        // If no earlier config has named the resources either, those in use stand in for them. A
+        // record without any would not be listed.
         if record.resources.is_empty() {
             record.resources.clone_from(&record.resources_in_use);
         }
@@ -200,6 +210,7 @@ fn update_config(record: &mut ListedDomu, facts: &ListFacts) {
         record.config_file_name.clone_from(file);
     }
     record.starts_at_boot = facts.placement.at_boot == AtBoot::Yes;
+    // The standbys keep the previous version, rather than get one that may lack disks.
     if may_be_truncated(config, record, &facts.presence) {
         return;
     }
@@ -225,14 +236,18 @@ fn is_sent_to_standbys(config: &FoundConfigFile, record: &ListedDomu, facts: &Li
 /// Whether the config may be truncated: it has only some of the disks that it had, or none, and no
 /// start has confirmed that.
 fn may_be_truncated(config: &FoundConfigFile, record: &ListedDomu, presence: &Presence) -> bool {
+    // Only a domain that runs without DRBD confirms a config without any resource.
     if config.resources.is_empty() {
         let runs_without_drbd = *presence == Presence::DomainHere(Some(Vec::new()));
         return !runs_without_drbd;
     }
+    // A truncation adds nothing, so a config with a disk that is not in use was edited.
     let has_no_new_disk = config
         .resources
         .iter()
         .all(|resource| record.resources_in_use.contains(resource));
+    // The previous config had the disk, and this one lacks it. A start with this one would have
+    // taken the disk out of `resources_in_use`.
     let is_dropped =
         |name: &ResourceName| record.resources.contains(name) && !config.resources.contains(name);
     has_no_new_disk && record.resources_in_use.iter().any(is_dropped)

@@ -34,6 +34,7 @@ pub(super) fn settle(
     let mut settled = settle_once(&mut session, &migration)?;
     search_if_undecided(&mut session, here, &mut migration, &mut settled)?;
     reconnect_replicas(&mut session, here, &migration, scope, &mut settled)?;
+    // If the domU is on neither host, this ends the migration and prints its own report.
     if let Some(exit) = on_neither_host::end_migration(&mut session, &migration, &mut settled)? {
         return Ok(exit);
     }
@@ -57,15 +58,22 @@ pub(super) fn settle(
         exit = exit.max(report_exit);
     }
 
-    // The exit code is "unreachable" if nothing was changed and the peer's silence is the reason:
-    // only its part of the cleanup is left, or only it knows where the domU is.
-    let is_elsewhere = here.domains.is_empty() && !is_source(here);
-    let is_peer_unreachable = session.is_unreachable_and_unchanged();
-    Ok(match exit {
-        Exit::Failed if is_peer_unreachable => Exit::Unreachable,
-        Exit::Undecided if is_peer_unreachable && is_elsewhere => Exit::Unreachable,
+    Ok(final_exit(&session, here, exit))
+}
+
+/// Turns `exit` into "unreachable" if nothing was changed and the peer's silence is the reason.
+fn final_exit(session: &Session<'_>, here: &DomuSnapshot, exit: Exit) -> Exit {
+    if !session.is_unreachable_and_unchanged() {
+        return exit;
+    }
+    match exit {
+        // Only the peer's part of the cleanup is left.
+        Exit::Failed => Exit::Unreachable,
+        // Only the peer knows where the domU is. If this host has a domain or was sending the
+        // domU, the migration itself is in doubt, which stays "undecided".
+        Exit::Undecided if here.domains.is_empty() && !is_source(here) => Exit::Unreachable,
         exit => exit,
-    })
+    }
 }
 
 fn settle_once(
@@ -102,13 +110,15 @@ fn search_if_undecided(
         session.connect_peer(&migration.to);
         *settled = settle_once(session, migration)?;
     } else if let Some(error) = &found.first_peer_error {
+        // The outcome stays undecided. The domU may be on the host that has not answered.
         context.err(search::unreachable_failure(context, &here.host, error).text());
     }
     Ok(())
 }
 
-/// Reconnects DRBD, provided that the options are restored: first the third replicas, then any
-/// other. The migration is settled again after each attempt.
+/// Reconnects DRBD: first the third replicas, then any other. The migration is settled again after
+/// each attempt. The options must be restored first, because DRBD refuses to connect two hosts that
+/// differ in `allow-two-primaries`.
 fn reconnect_replicas(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
@@ -123,15 +133,16 @@ fn reconnect_replicas(
     if has_thirds && is_cleaned_up(settled) && third_replicas::connect(session, migration)? {
         *settled = settle_once(session, migration)?;
     }
-    // A host that has replaced the peer knows nothing of the migration. So nothing is pending for
-    // it, even if DRBD is disconnected, and that case is looked for here.
-    let is_disconnected = scope == RecoveryScope::Everything
+    // A disconnected replica normally shows in `pending`. That is not so if the peer knows nothing
+    // of the migration, as when its machine was replaced. The cause need not be the migration then,
+    // so only a full recovery looks for it.
+    let is_disconnected_unreported = scope == RecoveryScope::Everything
         && session.last_peer_snapshot.as_ref().is_some_and(|there| {
             there.state_entry.is_none()
                 && !split_brain::standalone_problems(here, Some(there)).is_empty()
         });
     let (settlement, _) = &*settled;
-    let needs_reconnect = is_disconnected || !settlement.pending.is_empty();
+    let needs_reconnect = is_disconnected_unreported || !settlement.pending.is_empty();
     if needs_reconnect && is_cleaned_up(settled) && reconnect::try_reconnect(session)? {
         *settled = settle_once(session, migration)?;
     }
