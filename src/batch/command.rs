@@ -143,11 +143,13 @@ impl BatchRun<'_> {
         // The second inspection recovers again, so it would repeat a recovery that has just failed.
         let has_recovery_failed = !recovery.blocked_domus.is_empty();
         if !all_can_migrate && !has_recovery_failed {
+            // A refusal must not say "no changes made" if either pass has tried a recovery.
             let was_tried = recovery.was_tried;
             self.inspect_here()?;
             (recovery, candidates) = self.recover_and_inspect_once()?;
             recovery.was_tried |= was_tried;
         }
+        // Every plan lists the domUs of `no_route` as blocked, so those of the recovery go there.
         candidates.no_route.append(&mut recovery.blocked_domus);
         // The notes of the recovery come first.
         candidates.notes.splice(0..0, recovery.notes.drain(..));
@@ -170,12 +172,13 @@ impl BatchRun<'_> {
                     .is_some_and(is_evacuated)
             });
         }
-        let cluster = ExternallyManagedDomus::read(self.context.system);
-        let (clustered, domus): (Vec<DomuName>, Vec<DomuName>) =
-            domus.into_iter().partition(|domu| cluster.contains(domu));
+        let managed_domus = ExternallyManagedDomus::read(self.context.system);
+        let (managed, domus): (Vec<DomuName>, Vec<DomuName>) = domus
+            .into_iter()
+            .partition(|domu| managed_domus.contains(domu));
         let mut candidates = self.inspect(&domus)?;
         self.skip_given_up(&mut candidates);
-        self.skip_clustered(&mut candidates.skipped, &cluster, &clustered);
+        self.skip_managed(&mut candidates.skipped, &managed_domus, &managed);
         Ok((recovery, candidates))
     }
 
@@ -190,17 +193,17 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Reports those of the `clustered` domUs that run here as skipped, because Pacemaker manages
-    /// them. That replaces any other reason for which they were skipped.
-    fn skip_clustered(
+    /// Reports those of the `selected` domUs that run here as skipped, because Pacemaker or libvirt
+    /// manages them. That replaces any other reason for which they were skipped.
+    fn skip_managed(
         &self,
         skipped: &mut Vec<BlockedDomu>,
-        cluster: &ExternallyManagedDomus,
-        clustered: &[DomuName],
+        managed_domus: &ExternallyManagedDomus,
+        selected: &[DomuName],
     ) {
-        skipped.retain(|blocked| !cluster.contains(&blocked.domu));
-        for domu in clustered.iter().filter(|domu| self.here.has_domain(domu)) {
-            if let Some((why, advice)) = cluster.short_refusal(domu) {
+        skipped.retain(|blocked| !managed_domus.contains(&blocked.domu));
+        for domu in selected.iter().filter(|domu| self.here.has_domain(domu)) {
+            if let Some((why, advice)) = managed_domus.short_refusal(domu) {
                 let why = Objection::new(Check::Domu, why, advice);
                 skipped.push(blocked_by(domu, &self.here.host, why));
             }
@@ -335,15 +338,13 @@ impl BatchRun<'_> {
         // Save the list of evacuated domUs before the wait below, during which the host may be
         // switched off.
         self.finish_evacuated_list();
-        // A host that shuts down waits for its reasons to stay up to end, before the summary. Any
-        // other run looks for them once, after the summary.
-        let reasons_after_wait = if request.is_shutdown() {
-            let reasons = self.wait_while_needed()?;
+        let mut reasons_to_stay_up = ReasonsToStayUp::default();
+        // An exit code cannot prevent a shutdown, so wait for the reasons to stay up to end.
+        if request.is_shutdown() {
+            reasons_to_stay_up = self.wait_while_needed()?;
             self.forget_failures_of_domus_elsewhere(recovery, &mut progress);
-            Some(reasons)
-        } else {
-            None
-        };
+        }
+
         let result = &progress.result;
         let still_here = self.remaining_domains();
         let should_be_gone = |domain| request.is_failure_if_remaining(domain);
@@ -352,12 +353,15 @@ impl BatchRun<'_> {
             exit = Exit::PartlyFailed;
         }
         self.print_summary(&progress, &still_here);
+
         let has_moved_all = exit == Exit::Done;
-        let reasons_to_stay_up: ReasonsToStayUp = match reasons_after_wait {
-            Some(reasons) => reasons,
-            None => self.find_reasons_to_stay_up(has_moved_all)?,
-        };
+        // Any other run looks for the reasons once. That also takes back the mark "emptied", unless
+        // the host may go down.
+        if !request.is_shutdown() {
+            reasons_to_stay_up = self.find_reasons_to_stay_up(has_moved_all)?;
+        }
         self.print_reasons_to_stay_up(&reasons_to_stay_up);
+        // A run that has not moved all domUs keeps the exit code of that failure.
         let must_stay_up = has_moved_all && !reasons_to_stay_up.is_empty();
         if must_stay_up {
             exit = Exit::PartlyFailed;

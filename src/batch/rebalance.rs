@@ -114,7 +114,7 @@ fn is_left_alone(
     args: &RebalanceArgs,
     managed_domus: &ExternallyManagedDomus,
 ) -> bool {
-    args.except.contains(&domu.name) || managed_domus.refusal(&domu.name).is_some()
+    args.except.contains(&domu.name) || managed_domus.contains(&domu.name)
 }
 
 /// The domUs whose replicas `recover` can make agree, each with the host to run it on. DRBD leaves
@@ -215,7 +215,7 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'
     }
     hosts.push(reporter);
     // The host that runs the domU comes last, if its cleanup is pending. It tells the others where
-    // the domU is, once their own migration is over.
+    // the domU is, once their own migration is over. With two hosts there is no third one to tell.
     let has_third_host = domu.hosts.len() > 2;
     let is_cleanup_pending = runner.has_state(MigrationState::Here);
     if has_third_host && is_cleanup_pending && !hosts.contains(&runner.host) {
@@ -384,7 +384,8 @@ fn select_visitors(
             exits.extend(obstacle_exits);
             continue;
         }
-        // The domU cannot go to a home whose table has lost its entry.
+        // The domU cannot go to a home whose table has lost its entry. There is a note only if the
+        // files of other hosts show that the domU belongs there, and no table has it.
         if let Some((_, home)) = away_from_home(&domu)
             && domu.on(home).is_some_and(|on| on.table_hosts.is_none())
             && let Some(note) = fleet.lost_entry_note(home, &domu.name, None)
@@ -396,7 +397,8 @@ fn select_visitors(
             continue;
         }
         visitors.extend(announce_visitor(context, managed_domus, &domu));
-        if managed_domus.refusal(&domu.name).is_none() {
+        // Only Pacemaker or libvirt may start a domU that they manage, so it is not reported.
+        if !managed_domus.contains(&domu.name) {
             exits.extend(report_if_down(context, &domu, us));
         }
     }

@@ -77,7 +77,8 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
             name,
             OwnCommand::Start(name)
         ));
-        // `start` does not create a domU with such a disk, and only lifts the mark once it runs.
+        // Only `xl create` can start a domU with such a disk. The operator runs that first, and
+        // then `start`, to lift the stop mark.
         if remote_runner.is_none() && has_one_host_disk(&locked.here) {
             context.out(msg!(
                 "As long as its disk is usable on one host at a time, run xl create on {} before that.",
@@ -195,7 +196,8 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
         let again = Advice::Then(OwnCommand::Stop(name).to_string());
         Err(refused(domu, why, shut_down.on(host)).with_advice(again))
     } else if domu.here().is_home() && !runner.is_home() {
-        // A home may stop its domU on the peer that it is visiting.
+        // A home may stop its domU on the peer that the domU is visiting. A peer that takes itself
+        // for the home too would deny the request (`core/lifecycle/permission.rs`).
         Ok(())
     } else {
         let stop_there = OwnCommand::Stop(name).as_fix().on(host);

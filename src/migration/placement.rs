@@ -29,7 +29,7 @@ pub(crate) fn fallback_hosts(
 }
 
 /// Moves the domU's takeover, if it has one, to the host that runs it. Returns false if the outcome
-/// does not say which host that is.
+/// does not settle that yet. The caller then tries again with the next outcome.
 ///
 /// This comes before the state files are cleaned up, so that `recover` repeats it after a crash.
 pub(super) fn record_outcome(
@@ -41,7 +41,10 @@ pub(super) fn record_outcome(
     let host = match outcome {
         Outcome::Arrived(_) => &there.host,
         Outcome::Stayed(_) => &here.host,
-        _ => return false,
+        Outcome::ArrivedWithProblems(_)
+        | Outcome::InProgress(_)
+        | Outcome::RunsNowhere(_)
+        | Outcome::Undecided(_) => return false,
     };
     if here.takeover().is_some() || there.takeover().is_some() {
         // The snapshot of a domU that has just arrived lacks its config, so ask for a full one.
@@ -73,8 +76,9 @@ pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &
             msg!("{} does not answer", to),
         );
     }
-    // The target's list is not consulted, so it counts as the home only if the takeover names it.
-    // Then the takeover ends, which takes only a write here.
+    // If the target is the domU's home, the takeover ends, which takes only a write here. Whether
+    // the target has a table entry for the domU is not looked up, so it counts as the home only if
+    // the takeover names it.
     let event = PlacementEvent::RunsOnUnasked {
         host: to,
         has_entry: false,

@@ -97,7 +97,8 @@ pub(super) fn run_checks(
     }
     let checks_all = args.domus.is_empty() || args.domus.iter().any(|word| word == "ALL");
 
-    // Collect what this host and the peers show of these domUs.
+    // Collect what this host and the peers show of these domUs. The scope names no resources,
+    // because this host finds them itself.
     let scope = InventoryScope {
         domus: domus
             .iter()
@@ -106,6 +107,7 @@ pub(super) fn run_checks(
         health: true,
     };
     let mut here = own_inventory::of(context, host_state.clone(), &scope, None)?;
+    // A peer's clock is right if its answer has a time between `asked_from` and `asked_until`.
     let asked_from = Moment::from(context.system.now()).0;
     let mut asked = ask_peers(context, &host_state, &here, &domus, args, checks_all);
     add_disks_of_peers(context, &host_state, &mut here, &asked)?;
@@ -120,7 +122,7 @@ pub(super) fn run_checks(
     let table_faults =
         fleet::table_faults(context.system, &host_state, (!checks_all).then_some(&names));
     let known_domu_names = names_in_configs_and_xen(context, &host_state);
-    let asked_between = (asked_from, Moment::from(context.system.now()).0);
+    let asked_until = Moment::from(context.system.now()).0;
 
     // What would not survive each host's death can only be told from the whole fleet, which
     // `--peer` does not ask.
@@ -145,7 +147,7 @@ pub(super) fn run_checks(
         has_table: !host_state.table.is_missing,
         is_state_duplicate_current: status_file::duplicate_matches(context.system),
         peer_answers: &asked,
-        asked_between,
+        asked_between: (asked_from, asked_until),
         rehearsal,
         domus,
         evacuation_deadline: evacuation_deadline(context),
@@ -466,6 +468,8 @@ fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) ->
     }
     partners.retain(|host| !host.same_host(&host_state.host));
     let faulty = host_state.table.faulty_line(&domu);
+    // Unlike the partners, the route has the hosts among which `migrate` would choose now, also for
+    // a domU without an entry.
     let route = route::find(context.system, host_state, &domu);
     CheckedDomu {
         domu,

@@ -51,6 +51,7 @@ impl Domu<'_> {
             Location::ByStateFile(host) => match self.reach(host) {
                 AnswerStatus::NotAsked => DomuState::Away,
                 AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
+                // `Answered` does not occur: this location never names a host that has answered.
                 AnswerStatus::Unanswered | AnswerStatus::Answered => DomuState::Unreachable,
             },
             // A domU that was stopped on purpose is off, even if not every host has been seen.
@@ -129,6 +130,7 @@ impl Domu<'_> {
     /// its table entry nor a state file names one of them. Such a missing host keeps the domU from
     /// starting, but the domU is not shown as being there.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
+        // Without the home's table entry, it is not known which hosts the domU may go to.
         let Some(table_hosts) = self.home().and_then(|home| self.on(home)?.table_hosts) else {
             return false;
         };

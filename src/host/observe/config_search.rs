@@ -98,7 +98,8 @@ impl HostState {
     }
 
     /// The config file that is named like the domU, if `xl` has yet to parse it. The caller runs
-    /// that in parallel with its other calls. Once all configs were read, nothing is left to parse.
+    /// that in parallel with its other calls. There is nothing to run for `xm`, whose configs this
+    /// program parses itself, or once all configs were read.
     pub(super) fn unparsed_config_named_after(
         &self,
         system: &dyn System,
@@ -207,7 +208,7 @@ impl HostState {
     /// Reads all configs, and returns one for each domU.
     fn read_configs(&self, system: &dyn System) -> Vec<ConfigSummary> {
         let mut found: Vec<ConfigSummary> = Vec::new();
-        // The disks whose paths do not exist here, each with the index of its config in `found`.
+        // The *absent* disks, whose paths do not exist here, each with the index of its config.
         let mut absent_disks = Vec::new();
         for (file, config) in self.parsed_configs(system) {
             let Ok(domu) = config.name.parse() else {
@@ -221,12 +222,13 @@ impl HostState {
                 }
                 continue;
             }
+            let config_index = found.len();
             let disks = self.present_disks(system, &config.disks);
             for disk in disks
                 .iter()
                 .filter(|disk| self.is_absent_disk(system, disk))
             {
-                absent_disks.push((found.len(), disk.clone()));
+                absent_disks.push((config_index, disk.clone()));
             }
             found.push(self.summarize_config(domu, file.path, &disks));
         }
@@ -242,7 +244,7 @@ impl HostState {
                     .chain(&disk.may_be_on)
                     .cloned(),
             );
-            // It counts as missing only if it may appear on a shared resource.
+            // An absent disk is *missing* only if it may appear once a shared resource is ready.
             if disk.is_missing() {
                 config.missing_disk.get_or_insert(disk);
             }

@@ -105,6 +105,7 @@ impl ConflictingServices {
             .iter()
             .zip(&self.xendomains_config_texts)
         {
+            // A link to the config, or a duplicate of it, starts the same domU under any file name.
             let is_same_text = own_text.as_ref() == Some(xendomains_text);
             if refers_to_domu(file_name(xendomains_config)) || is_same_text {
                 let what = msg!("xendomains starts it as well, without checking DRBD");
@@ -300,7 +301,9 @@ fn waiting_drbdadm(system: &dyn System) -> Option<String> {
         .into_iter()
         .filter(|name| name.bytes().all(|b| b.is_ascii_digit()));
     let proc_file_has = |pid: &str, file: &str, word: &str| {
-        read_text(system, &format!("/proc/{pid}/{file}")).is_some_and(|text| text.contains(word))
+        system
+            .read(Path::new(&format!("/proc/{pid}/{file}")))
+            .is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(word))
     };
     pids.find(|pid| {
         proc_file_has(pid, "comm", "drbdadm") && proc_file_has(pid, "cmdline", "wait-con-int")
@@ -313,11 +316,6 @@ fn note_with_fix(what: Message, command: &str) -> Note {
 
 /// The services that bring up DRBD resources at boot, by the beginning of their names.
 pub(crate) const DRBD_BOOT_SERVICES: [&str; 3] = ["drbd", "pacemaker", "linstor"];
-
-fn read_text(system: &dyn System, path: &str) -> Option<String> {
-    let bytes = system.read(Path::new(path)).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned() + "\n")
-}
 
 #[cfg(test)]
 mod tests {

@@ -146,6 +146,7 @@ pub(crate) fn save_received(
     list: &DomuList,
     configs: &ConfigTexts,
 ) -> Result<(), Message> {
+    // The list refers to the texts by their digests, so it is saved only once they are.
     write(system, &configs_path(host), configs)?;
     write(system, &list_path(host), list)
 }
@@ -163,7 +164,8 @@ pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(
     Ok(())
 }
 
-/// Marks a domU as removed in the received lists, and removes the texts of its config.
+/// Marks a domU as removed in the received lists, and removes the texts of its config. Its records
+/// stay, as they do when the sender removes a domU (`core/standby/accept.rs`).
 pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     // The standbys forget the domU too, and so change their copy of this host's list. The record of
     // what was delivered to them is then wrong, and is dropped.
