@@ -37,15 +37,16 @@ pub(crate) fn renew_absence_proofs(
     for dead in dead_hosts::read(system) {
         with_dead_host.extend(dead.disks.into_keys());
     }
-    // Perhaps only the last host has the proof, so all before it get a second turn.
+    // This host may learn the proof only from the last peer. All before that one get a second turn,
+    // so that they can learn it from this host.
     let all_but_last = &hosts[..hosts.len() - 1];
     for host in hosts.iter().chain(all_but_last) {
-        // The peer has sent no view yet, so this only collects ours.
-        let our_view = compare_absences(system, drbd, host, &resources, &[]);
+        let our_view = view_for(system, drbd, host, &resources);
         match RemoteHost::new(system, this_host, host).exchange_absences(&our_view) {
             Ok(their_view) => {
+                // An equal view proves nothing new. What another one proves is saved as if the peer
+                // had sent it in a request, but the answer is not needed.
                 if their_view != our_view {
-                    // This saves what its view proves. The peer expects no answer to it.
                     answer_absences(system, drbd, host, &their_view);
                 }
                 let proved = their_view
@@ -73,6 +74,16 @@ pub(crate) fn answer_absences(
 ) -> Vec<PeerAbsence> {
     let resources = unique(their_view.iter().map(|absence| &absence.resource));
     compare_absences(system, drbd, peer, &resources, their_view)
+}
+
+/// This host's view of the resources that it has in common with `peer`. Nothing is saved.
+fn view_for(
+    system: &dyn System,
+    drbd: &DrbdState,
+    peer: &HostName,
+    resources: &[&ResourceName],
+) -> Vec<PeerAbsence> {
+    compare_absences(system, drbd, peer, resources, &[])
 }
 
 /// Learns from a peer's view of the absent hosts, saves what is new, and returns this host's view.

@@ -40,6 +40,10 @@ use std::time::Duration;
 /// A time after which DRBD has noticed a cut link, which takes it up to ten seconds.
 const TIME_TO_NOTICE_CUT_LINK: Duration = Duration::from_secs(11);
 
+/// How the transfer has ended. `Ok` says whether the toolstack has printed that it succeeded. Where
+/// the domU is, only [`settle`] can tell.
+type TransferResult = Result<bool, TransferFailure>;
+
 /// Migrates the domU from this host. `known` is what an earlier inspection has found out about it.
 pub(crate) fn send(
     context: Context<'_>,
@@ -144,6 +148,7 @@ pub(super) fn send_inspected(
             return Ok(Exit::Done);
         }
         if reverse::has_ended_away(&here, there) {
+            // The text is that of `reverse`. But nothing was changed, so this is always a refusal.
             return Err(Failure {
                 exit: Exit::Refused,
                 ..reverse::not_running_failure(&here, there)
@@ -164,17 +169,8 @@ pub(super) fn send_inspected(
         return moved;
     }
     events::emit_begin(context, &here, to);
-    // Send the config to the target. An older version does not accept it. Such a failure stops the
-    // migration only if the target has no config of its own, and the check for one is not ignored.
-    if let Some(there) = &mut there
-        && standby::configs::send(context.system, &here, there).is_err()
-        && let (None, Some(config_here)) = (there.config.found(), here.config.found())
-        && !precheck::ignored_checks(&here, Some(there), ignored).contains(&Check::Config)
-    {
-        let missing = [precheck::no_config_objection(&here, config_here, to)];
-        let mut failure = checks::refusal(context, domu, to, &missing);
-        failure.append_text(precheck::ignore_hint(&missing));
-        return Err(failure);
+    if let Some(there) = &mut there {
+        send_config_to_target(context, &here, there, to, ignored)?;
     }
     send_live(
         &mut session,
@@ -184,6 +180,31 @@ pub(super) fn send_inspected(
         options,
         flags,
     )
+}
+
+/// Sends the domU's config to the target. That may fail, because an older version does not accept
+/// it. The migration is then refused only if the target needs it.
+fn send_config_to_target(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: &mut DomuSnapshot,
+    to: &HostName,
+    ignored: &[Check],
+) -> CommandResult<()> {
+    if standby::configs::send(context.system, here, there).is_ok() {
+        return Ok(());
+    }
+    // Nothing is missing if the target has a config of its own, or if this host has none either.
+    let (None, Some(config_here)) = (there.config.found(), here.config.found()) else {
+        return Ok(());
+    };
+    if precheck::ignored_checks(here, Some(&*there), ignored).contains(&Check::Config) {
+        return Ok(());
+    }
+    let missing = [precheck::no_config_objection(here, config_here, to)];
+    let mut failure = checks::refusal(context, &here.domu, to, &missing);
+    failure.append_text(precheck::ignore_hint(&missing));
+    Err(failure)
 }
 
 /// Runs a live migration that has passed its checks, cleans up, and reports the outcome.
@@ -214,32 +235,21 @@ fn send_live(
         migration,
         plan: &plan,
         target_abilities: there.and_then(|there| there.wire_abilities),
-        // A target that has asked for the domU has sent its options, so its entry is not read.
+        // The target's table entry may limit the pause, too. A target that has asked for the domU
+        // has sent its options with the request, so its table entry is not read.
         max_pause_there: there
             .filter(|_| context.asked_by.is_none())
             .and_then(|there| pause::max_pause_in_entry(context, there)),
         options,
         flags,
     };
-    let sent = transfer::run(session, here, &live_transfer, &mut progress);
+    let sent: TransferResult = transfer::run(session, here, &live_transfer, &mut progress);
     // The transport may slow the guest with a cap. It lifts that itself, unless it is killed.
     let cap_lifted = pause::lift_leftover_cap(context, domu);
     if let Err(failure) = &cap_lifted {
         context.err(failure.text());
     }
-
-    // Note the figures for the history.
-    recording.note_pause(progress.pause);
-    // The speed under a `--bwlimit` of this one command says nothing about later migrations.
-    if sent.is_ok() && context.wire.bwlimit.is_none() {
-        recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
-    }
-    // Only a limit or a request counts as a cancellation. If this program has ended the transfer
-    // because of a fault, such as a lost DRBD connection, that is a failure.
-    let is_deliberate = sent.as_ref().is_err_and(|failure| failure.is_deliberate);
-    if is_deliberate {
-        recording.note_cancelled();
-    }
+    note_transfer_in_history(context, &mut recording, here, &progress, &sent);
 
     // Find out where the domU is, and clean up.
     let settled = settle(session, migration, &sent);
@@ -288,6 +298,26 @@ fn send_live(
     }))
 }
 
+/// Notes the figures of the transfer, and whether it was cancelled.
+fn note_transfer_in_history(
+    context: Context<'_>,
+    recording: &mut HistoryRecorder<'_>,
+    here: &DomuSnapshot,
+    progress: &Progress<'_>,
+    sent: &TransferResult,
+) {
+    recording.note_pause(progress.pause);
+    // The speed under a `--bwlimit` of this one command says nothing about later migrations.
+    if sent.is_ok() && context.wire.bwlimit.is_none() {
+        recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
+    }
+    // Only a limit or a request counts as a cancellation. If this program has ended the transfer
+    // because of a fault, such as a lost DRBD connection, that is a failure.
+    if sent.as_ref().is_err_and(|failure| failure.is_deliberate) {
+        recording.note_cancelled();
+    }
+}
+
 /// What is left to do on the source when the domU is on the target.
 fn clean_up_after_arrival(context: Context<'_>, here: &DomuSnapshot) {
     // The saved cap is no longer needed: whatever cap the domU has on the target is its own.
@@ -307,7 +337,8 @@ fn print_hints_after_failure(
     if failure.has_log {
         context.err(msg!("Log on {}: /run/xen-migrate/{}.log", us, domu));
     }
-    // Whether `xl` has failed by itself or was cancelled, it may have suspended the guest.
+    // `has_log` means that `xl` has run and failed by itself. Then, or if it was cancelled, it may
+    // have suspended the guest.
     let may_have_suspended = failure.has_log || failure.cancelled;
     if may_have_suspended {
         session::warn_if_unwatched(context, &session.inspect_here()?);
@@ -346,6 +377,7 @@ fn report_crash_on_target(
     crash::announce(context, target);
     crash::report(context, target, source);
     context.system.sleep_uninterrupted(crash::RESTART_TIME);
+    // What `xl` has reported was before the crash, and does not tell where the domU is now.
     let success_reported = false;
     let outcome = session.settle(migration, success_reported)?;
     let location_text = msg!("{} has booted again on {}.", source.domu, migration.to);
@@ -376,12 +408,11 @@ fn target_unreachable(
         .fold(error.into(), Failure::with_advice)
 }
 
-/// Finds out where the domU is, and cleans up. `sent` is `Ok(true)` if the toolstack has printed
-/// that the migration succeeded.
+/// Finds out where the domU is, and cleans up.
 fn settle(
     session: &mut Session<'_>,
     migration: &Migration,
-    sent: &Result<bool, TransferFailure>,
+    sent: &TransferResult,
 ) -> CommandResult<SettlementAndError> {
     let success_reported = matches!(sent, Ok(true));
     let outcome = session.settle(migration, success_reported)?;

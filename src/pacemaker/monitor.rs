@@ -35,13 +35,15 @@ enum MonitorFinding {
 pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<bool> {
     let system = context.system;
     let until = system.clock() + parameters.timeout * 2 / 3;
-    // Only a recurring monitor expects the domU to run, and so doubts a first "not running".
+    // How many more times "not running" is doubted. A recurring monitor expects the domU to run,
+    // and so doubts it from the start. A probe does not.
     let mut checks_left = if parameters.is_recurring {
         REBOOT_CHECKS
     } else {
         0
     };
     loop {
+        // A certain finding ends the loop. Any other is the answer only if no further check fits.
         let result_if_time_is_up = match inspect(context, &parameters.domu)? {
             MonitorFinding::Running => return Ok(true),
             MonitorFinding::Broken(why) => return Err(failed(why)),
@@ -50,6 +52,8 @@ pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> Com
                 checks_left -= 1;
                 Ok(false)
             }
+            // The domU may be rebooting, and then has no domain for a moment. So from now on even
+            // a probe doubts "not running".
             MonitorFinding::InTransition(why) => {
                 checks_left = REBOOT_CHECKS;
                 Err(failed(why))
@@ -81,7 +85,7 @@ fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<MonitorFindin
         .find(|(name_kind, _)| *name_kind == DomainNameKind::Plain)
     else {
         // No domain has the domU's own name. One with a migration's name is a leftover, unless it
-        // is still being received.
+        // is still being received: then the domU has not been handed over to this host yet.
         let receiving = system.lock_holder(&domu_lock::receive_lock_name(domu));
         return Ok(match own_domains.first() {
             Some((DomainNameKind::Incoming, _)) if receiving.is_some() => {
@@ -125,6 +129,7 @@ fn inspect_domain(
         system.log(&format!("{domu} is paused"));
         return MonitorFinding::Running;
     }
+    // Only a disk that is seen to be closed counts. If they cannot be listed, the domU is running.
     let disks = xen::vital_block_devices(system, toolstack, domain.id).unwrap_or_default();
     match disks.iter().find(|disk| disk.is_closed()) {
         // A boot loader closes the disks, too, until the kernel opens them.

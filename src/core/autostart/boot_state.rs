@@ -69,8 +69,8 @@ pub struct BootState {
     #[serde(default)]
     #[serde(rename = "stopped")]
     pub daemon_stopped_at: Option<Moment>,
-    /// Configs whose domU may be rebooting on another host: its disks were Primary there less than
-    /// [`REBOOT_GRACE_SECONDS`] ago.
+    /// Configs whose start is put off for [`REBOOT_GRACE_SECONDS`], because their domU may be
+    /// rebooting on another host. See [`BootState::delay_claim`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "rebooting")]
     pub maybe_rebooting: BTreeSet<String>,
@@ -170,6 +170,7 @@ impl DecisionEntry {
             StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_stopped_on_purpose => {
                 true
             }
+            // A peer is Primary, but at first that may be a claim which it rolls back.
             StartOutcome::Decided(Decision::Ignored(reason)) if reason.is_healthy => {
                 self.unchanged_seconds >= PEER_PRIMARY_SETTLE_SECONDS
             }
@@ -295,6 +296,11 @@ impl StartOutcome {
     }
 }
 
+/// Whether a key of [`BootState::domus`] is a full path, as only that of a taken-over domU is.
+fn is_key_of_takeover(file: &str) -> bool {
+    file.starts_with('/')
+}
+
 impl BootState {
     /// Adds a result. If it is the same as the last one, only the times of that entry change.
     /// Each start has an entry of its own.
@@ -350,8 +356,12 @@ impl BootState {
     }
 
     /// Turns a claim into a wait while the domU may be rebooting on another host, and notes that in
-    /// `maybe_rebooting`. Returns the decision to act on. `two_primaries` says whether drbd.conf
-    /// always allows two Primaries.
+    /// `maybe_rebooting`. Returns the decision to act on. Once the caller has recorded the wait,
+    /// the age of that entry tells how long the delay has lasted.
+    ///
+    /// `two_primaries`: DRBD would not keep a start here from overlapping with such a reboot,
+    /// because it allows two Primaries on a resource of the domU's own, or on a shared one of a
+    /// host with xend.
     pub fn delay_claim(
         &mut self,
         file: &str,
@@ -378,7 +388,8 @@ impl BootState {
         let is_delayed = self.maybe_rebooting.contains(file);
         if let Some(last) = self.last_entry(file) {
             match &last.outcome {
-                // Its disks were Primary there at the last check.
+                // Its disks were Primary there at the last check. They may have become free only a
+                // moment ago, so the delay begins now, however old that check is.
                 StartOutcome::Decided(Decision::Ignored(reason))
                     if !reason.is_stopped_on_purpose =>
                 {
@@ -464,21 +475,21 @@ impl BootState {
         self.domus.get(file)?.entries.last()
     }
 
-    /// Whether a domU that was taken over is listed. Its key is the full path of its config.
+    /// Whether a domU that was taken over is listed.
     pub(crate) fn has_taken_over_domus(&self) -> bool {
-        self.domus.keys().any(|file| file.starts_with('/'))
+        self.domus.keys().any(|file| is_key_of_takeover(file))
     }
 
     /// Removes the taken-over domUs that are not among these files, and so are left to their homes
     /// again.
     pub(crate) fn forget_returned_takeovers(&mut self, files: &BTreeSet<&String>) {
         self.domus
-            .retain(|file, _| !file.starts_with('/') || files.contains(file));
+            .retain(|file, _| !is_key_of_takeover(file) || files.contains(file));
     }
 
     /// Removes the domUs whose config is not among `files`. With `keeps_waiting`, those that still
-    /// wait are kept, because their files may be missing only for a moment. Returns those files,
-    /// for the caller to report.
+    /// wait are kept, because their files may be missing only for a moment. Returns the missing
+    /// files of the domUs that were kept, for the caller to report.
     pub(crate) fn retain_configs(
         &mut self,
         files: &BTreeSet<&String>,

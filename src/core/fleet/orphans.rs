@@ -132,10 +132,13 @@ impl Orphans {
     /// decide.
     fn add_with_absent_home(&mut self, domu: &Domu<'_>) {
         let orphan = domu.to_orphan();
+        // The keeper comes from the survivors' own files. If it is not the home, they show a
+        // takeover or a migration, so the domU was in use.
+        let has_left_home = domu.placement.keeper != Keeper::Home;
         let mut hosts = domu.hosts.iter();
-        let is_wanted_by_survivor = domu.placement.keeper != Keeper::Home
-            || hosts.any(|on_host| on_host.awaits_autostart || on_host.has_config_for_boot);
-        if is_wanted_by_survivor {
+        let is_autostarted_by_survivor =
+            hosts.any(|on_host| on_host.awaits_autostart || on_host.has_config_for_boot);
+        if has_left_home || is_autostarted_by_survivor {
             return self.add_wanted(domu);
         }
         match domu.failover_selection(orphan.start_on.as_ref()) {
@@ -187,7 +190,8 @@ impl Orphans {
             .chain(self.maybe_running_elsewhere.iter().map(|(domu, _)| domu))
     }
 
-    /// Whether the domU is not started, because it was or may have been stopped on purpose.
+    /// Whether the domU is left down because it is off, or because its home has answered and does
+    /// not start it. One of `maybe_kept_off` does not count: its mark could not be read.
     pub(crate) fn counts_as_stopped_on_purpose(&self, domu: &DomuName) -> bool {
         self.kept_off.iter().any(|(name, _)| name == domu)
             || self
@@ -273,7 +277,7 @@ impl Domu<'_> {
         other_possible_hosts.retain(|host| !is_dead(host));
         if !other_possible_hosts.is_empty() {
             OrphanCase::MaybeRunningOn(other_possible_hosts)
-        } else if self.was_kept_by_dead_host() {
+        } else if self.is_wanted_by_absent_host() {
             OrphanCase::Wanted
         } else {
             OrphanCase::StoppedAtHome
@@ -283,11 +287,10 @@ impl Domu<'_> {
     /// What the lists on a host say about starting the domU. `None` stands for this host.
     pub(crate) fn failover_selection(&self, host: Option<&HostName>) -> Selection {
         let host = host.unwrap_or(self.here().host);
-        let mut inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
-        let (Some(inventory), Some(on_host)) = (
-            inventories.find(|inventory| inventory.host == *host),
-            self.on(host),
-        ) else {
+        // The lists are in the host's inventory, and the config there tells which of them matter.
+        // If either is missing, they say nothing.
+        let (Some(inventory), Some(on_host)) = (self.inventory_for_failover(host), self.on(host))
+        else {
             return Selection::DecideByLocalConfig;
         };
         let Some(config) = inventory.config(&self.name) else {
@@ -304,6 +307,13 @@ impl Domu<'_> {
             lists: &inventory.received_lists,
             absent_hosts: &absent,
         })
+    }
+
+    /// A host's inventory, with its lists and the refusals of its gate. `None` if it has not
+    /// answered, or if this [`Domu`] was made from snapshots alone.
+    fn inventory_for_failover(&self, host: &HostName) -> Option<&Inventory> {
+        let mut inventories = self.fleet?.inventories().into_iter();
+        inventories.find(|inventory| inventory.host == *host)
     }
 
     /// The hosts that have not answered, among those with which `on_host` mirrors the domU's disks.
@@ -346,13 +356,13 @@ impl Domu<'_> {
 
     /// Why the gate on a host would refuse to start it in a `failover ALL`.
     fn failover_refusal(&self, host: &HostName) -> Option<Note> {
-        let mut inventories = self.fleet?.inventories().into_iter();
-        let inventory = inventories.find(|inventory| inventory.host == *host)?;
+        let inventory = self.inventory_for_failover(host)?;
         Some(inventory.failover_refusals.get(&self.name)?.to_note())
     }
 
     /// The reason to skip a domU that is off and has been removed since, so that only a leftover
-    /// config here still names it.
+    /// config here still names it. Otherwise it would be reported as kept off. A removed domU that
+    /// is not off is left to [`Orphans::add_with_absent_home`], which asks the same lists.
     fn skip_reason_if_removed(&self) -> Option<SkipReason> {
         // A domU still exists if a survivor is its home, or has taken it over.
         let belongs_to_survivor =
@@ -368,16 +378,16 @@ impl Domu<'_> {
         }
     }
 
-    /// Whether a dead host has run the domU in place of its home. A list that is not kept current
-    /// may be from before the domU went home.
-    fn was_kept_by_dead_host(&self) -> bool {
+    /// Whether the list of a host that has not answered says that the domU should run there. Only
+    /// a list that is kept current counts, because another may be from before the domU went home.
+    fn is_wanted_by_absent_host(&self) -> bool {
         let inventories = self.fleet.into_iter().flat_map(Fleet::inventories);
         let mut lists = inventories.flat_map(|inventory| &inventory.received_lists);
         lists.any(|(host, list)| {
-            let is_kept = list
+            let should_run = list
                 .current_record(&self.name)
                 .is_some_and(|listed| listed.should_run);
-            is_kept && list.is_kept_current && self.reach(host) != AnswerStatus::Answered
+            should_run && list.is_kept_current && self.reach(host) != AnswerStatus::Answered
         })
     }
 
@@ -423,6 +433,7 @@ impl Domu<'_> {
         if self.is_rebooting() {
             return true;
         }
+        // With this location no host that answers has a domain, so only the Primary matters.
         if let Location::PrimaryOn(host) = &self.location {
             // A Primary that nothing names cannot be shown to be one of the dead hosts.
             return host.as_ref().is_none_or(|host| !has_host(dead, host));
@@ -441,8 +452,7 @@ impl Domu<'_> {
         })
     }
 
-    /// The domU as an orphan, with the best host to start it on. While a host has an interrupted
-    /// migration of it, no other may start it.
+    /// The domU as an orphan, with the best host to start it on.
     fn to_orphan(&self) -> Orphan {
         let best = self
             .hosts
@@ -451,8 +461,9 @@ impl Domu<'_> {
             .map(|on_host| (on_host, on_host.disks.iter().find_map(state_if_maybe_old)))
             .min_by_key(|(on_host, stale_state)| {
                 let is_refused = self.failover_refusal(on_host.host).is_some();
-                // `false` sorts first: the newest data, then an interrupted migration, then the
-                // home, then a gate that has nothing against it.
+                // `false` sorts first. The newest data matters most. Next comes a host with an
+                // interrupted migration of the domU, because no other may start it meanwhile. Then
+                // the home, and then a gate that has nothing against it.
                 (
                     stale_state.is_some(),
                     !on_host.has_migration_in_flight(),
@@ -503,6 +514,7 @@ impl DiskOnHost<'_> {
 
 /// The state of the disk if its data may be old. `None`: it has the newest data.
 fn state_if_maybe_old(disk: &DiskOnHost<'_>) -> Option<Disk> {
+    // A Consistent disk is as good as an UpToDate one if no absent host has newer data.
     if disk.replica.is_up_to_date() || disk.is_ahead_of_absent_peers {
         return disk.may_have_stale_data().then_some(Disk::UpToDate);
     }
