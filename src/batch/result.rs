@@ -39,7 +39,7 @@ pub(super) struct BatchResult {
     pub blocked_domus: Vec<BlockedDomu>,
     /// The exit code for each domU, in the order in which they ended.
     pub exits: Vec<(DomuName, Exit)>,
-    /// What was planned and not begun.
+    /// The domUs that were planned and not begun. They have no exit code.
     pub not_begun: Vec<DomuName>,
     /// The domUs to plan again for another host: those whose target refused them or was
     /// unreachable, and those that were not begun.
@@ -66,7 +66,8 @@ impl BatchResult {
         }
     }
 
-    /// Forgets how a domU has ended, because it is tried again.
+    /// Forgets how a domU has ended, because it is tried again. `crashes` stays, so that nothing
+    /// more migrates to those targets.
     pub(super) fn forget(&mut self, domu: &DomuName) {
         self.exits.retain(|(name, _)| name != domu);
         self.blocked_domus.retain(|blocked| blocked.domu != *domu);
@@ -107,6 +108,8 @@ impl BatchResult {
     pub(super) fn add_to_setbacks(&self, history: &mut RetryHistory) {
         for (domu, exit) in &self.exits {
             history.record_exit(domu, *exit);
+            // Each failed migration may have slowed and suspended the guest, so their number is
+            // limited. A refusal does no harm, and an `Undecided` domU waits for a person.
             if *exit == Exit::Failed {
                 let has_crashed = self.crashes.iter().any(|(_, crashed)| crashed == domu);
                 // Another attempt would hide the crash, or would be cancelled too.
@@ -135,6 +138,7 @@ impl BatchResult {
     /// the cleanup is pending.
     pub(super) fn may_have_moved_any(&self, still_here: &[RemainingDomain]) -> bool {
         let unmoved = self.failed_in_place(still_here);
+        // The other exit codes of a single domU mean that its migration has changed nothing.
         self.exits.iter().any(|(domu, exit)| {
             matches!(exit, Exit::Done | Exit::Failed | Exit::Undecided) && !unmoved.contains(&domu)
         })
@@ -161,12 +165,12 @@ impl BatchResult {
     pub(super) fn exit(&self) -> Exit {
         let mut exits: Vec<Exit> = self.exits.iter().map(|(_, exit)| *exit).collect();
         exits.extend(self.not_begun.iter().map(|_| Exit::Failed));
+        let has_crashes = !self.crashes.is_empty();
+        let has_other_domus = exits.len() > self.crashes.len();
         match recover::combined_exit(&exits) {
             // A domU that crashed on its target has left this host all the same. So if there were
             // other domUs too, the run counts as partly done.
-            Exit::Failed if exits.len() > self.crashes.len() && !self.crashes.is_empty() => {
-                Exit::PartlyFailed
-            }
+            Exit::Failed if has_crashes && has_other_domus => Exit::PartlyFailed,
             exit => exit,
         }
     }

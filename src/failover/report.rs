@@ -4,6 +4,7 @@
 //! [`Orphans`] has the domUs that are down, sorted by what the failover does with them. In the
 //! arguments, `dead` is the host that the command is for, and `args.dead` has those of `--dead`.
 //! Most advice repeats the operator's command with the same options, for another host or domU.
+//! Advice about an [`Orphan`] is for the host that could start it, or else for this host.
 
 use super::by_lists;
 use super::overlooked;
@@ -231,7 +232,8 @@ fn print_startable_elsewhere(
 
 /// Says that a domU is not started because its data on `host` may be old.
 fn old_data_message(domu: &DomuName, host: &HostName, disk: &Disk) -> Message {
-    // A disk that is UpToDate is in doubt because of its connection, so that is named.
+    // An UpToDate disk is only in doubt if it is StandAlone, because a peer may have gone on
+    // without it. So the message names that state instead.
     let drbd_state = match disk {
         Disk::UpToDate => Connection::StandAlone.to_string(),
         disk => disk.to_string(),
@@ -380,20 +382,26 @@ fn print_skipped(context: Context<'_>, args: &FailoverArgs, us: &HostName, orpha
     for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
         let host = start_on.as_ref().unwrap_or(us);
         let text = msg!("{} is not started: {}", domu, reason.describe());
-        let mut advice = Vec::new();
-        if let SkipReason::Refused(evidence) = reason {
-            advice.clone_from(&evidence.advice);
-        } else if !matches!(reason, SkipReason::OtherDisks(_)) {
-            advice.push(failover_advice_if(args, domu, msg!("it should run")));
-        } else if host == us && config_copies::has_offer(context.system, domu) {
-            advice.push(OwnCommand::ReplaceConfig(domu).as_fix());
-            advice.push(Advice::Then(failover_command(args, domu)));
-        } else {
-            advice.push(Advice::Do(msg!(
-                "Put a config with the right disks into /etc/xen."
-            )));
-            advice.push(Advice::Then(failover_command(args, domu)));
-        }
+        let advice = match reason {
+            SkipReason::Refused(refusal) => refusal.advice.clone(),
+            // The config has to be corrected first, or the domU would start on the wrong disks.
+            SkipReason::OtherDisks(_) => {
+                // An offer is a peer's config that waits here for `check --replace-config`.
+                let correction = if host == us && config_copies::has_offer(context.system, domu) {
+                    OwnCommand::ReplaceConfig(domu).as_fix()
+                } else {
+                    Advice::Do(msg!("Put a config with the right disks into /etc/xen."))
+                };
+                vec![correction, Advice::Then(failover_command(args, domu))]
+            }
+            // These only suggest that the domU is not wanted, which the operator may know better.
+            SkipReason::NotRunning(_)
+            | SkipReason::Removed(_)
+            | SkipReason::DisksOf(_)
+            | SkipReason::Unlisted(_) => {
+                vec![failover_advice_if(args, domu, msg!("it should run"))]
+            }
+        };
         let advice: Vec<_> = advice
             .into_iter()
             .map(|advice| advice.on(host).as_seen_from(us))
@@ -411,7 +419,8 @@ fn failover_advice_if(args: &FailoverArgs, domu: &DomuName, condition: Message) 
 
 /// The failover of one domU, with the options that were typed.
 fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
-    // If `--dead` was given, the command names every dead host. Otherwise it names none.
+    // Without `--dead`, the failover of one domU finds the dead host by itself. With it, it guesses
+    // no further host, so the one of `--host` has to be named too.
     let dead = match &args.host {
         Some(host) if !args.dead.is_empty() => named_dead_hosts(args, host),
         _ => Vec::new(),

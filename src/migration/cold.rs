@@ -66,6 +66,7 @@ pub(super) fn send(
     }
     let with_absent_thirds = thirds::resources_to_disconnect(source, target);
     announce(session, source, migration, &with_absent_thirds)?;
+    // `reverse --evacuated` must not take this move for one of an earlier shutdown.
     shutdown_list::unlist_before_migration(context, domu);
     events::emit_begin(context, source, to);
     let recording = HistoryRecorder::begin(context, Operation::MigrateCold, domu)
@@ -206,6 +207,7 @@ fn copy_config(
     flags: &MigrateFlags,
 ) -> CommandResult<()> {
     let (context, to) = (session.context, &migration.to);
+    // `send_to` notes the copy in the snapshot. That is discarded: the target is inspected anew.
     standby::configs::send_to(context.system, source, &mut target.clone(), to)?;
     let (here, there) = send::inspect(session, Transfer::Cold)?;
     let there = there.transpose()?;
@@ -244,11 +246,13 @@ fn announce(
     };
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
         Ok(()) => Ok(()),
+        // The target has no entry for this move, so putting back the old one here undoes it all.
         Err(error) if error.has_changed_nothing() => {
             cold_steps::write_state_entry(context, domu, source.state_entry.clone())
                 .map_err(failed)?;
             Err(error.into())
         }
+        // The target may have written its entry, so the one here stays for `recover`.
         Err(error) => Err(failed(error.message()).with_advice(Advice::recover(domu))),
     }
 }
@@ -303,6 +307,7 @@ fn roll_back_on_peer(
     }
     let mut failure = failed(stayed_message(domu, &source.host, Some(cause)));
     let with_absent_thirds = thirds::resources_to_disconnect(source, target);
+    // The snapshot `target` is from before the move, so this puts back the old state entry.
     let cleaned = cold_steps::reconnect_after_move(context, domu, &peer.host, &with_absent_thirds)
         .and_then(|()| cold_steps::write_state_entry(context, domu, target.state_entry.clone()));
     if let Err(why) = cleaned {

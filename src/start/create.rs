@@ -81,8 +81,10 @@ pub(crate) fn prepare<'a>(
     // Forget the cap that a migration has saved while it slowed the domU's last domain. The new
     // domain has the cap of its config.
     let _ = caps::remove(system, domu);
+    // The domU's qemu and its `xl` must not be ended together with the operator's login.
     login_scope::leave_login_session(system);
     let path = autostart_files::copy_config(system, toolstack, planned)?;
+    // The memory only adds to the time limit of the call.
     let memory = planned.config.settings.memory().unwrap_or(0);
     Ok(Creation {
         call: xen::create_call(toolstack, &path, memory, &domu_lock::lock_name(domu))?,
@@ -101,8 +103,8 @@ impl Creation<'_> {
         system: &dyn System,
         answer: Result<Output, CallError>,
     ) -> Result<(Option<Domain>, Option<Message>), CreateFailure> {
-        let created = xen::parse_create_output(self.toolstack, &self.call, answer);
-        let domains = match (list_domains_with_retries(system, self.toolstack), &created) {
+        let reported = xen::parse_create_output(self.toolstack, &self.call, answer);
+        let domains = match (list_domains_with_retries(system, self.toolstack), &reported) {
             (Ok(domains), _) => domains,
             // The toolstack reported success, so the domU is kept even if the domains cannot be
             // listed.
@@ -115,9 +117,9 @@ impl Creation<'_> {
             d.name == self.planned.domu.as_str()
                 && !self.domains_before.iter().any(|b| b.id == d.id)
         };
-        match (created, domains.into_iter().find(is_new)) {
+        match (reported, domains.into_iter().find(is_new)) {
             (Ok(_), Some(domain)) => Ok((Some(domain), None)),
-            (Ok(created), None) => Err(msg!("created, but gone at once: {}", created).into()),
+            (Ok(output), None) => Err(msg!("created, but gone at once: {}", output).into()),
             (Err(error), None) => Err(error.into()),
             // If the toolstack reports an error by itself, it has already removed its own domain
             // (`create_domain` in xl_vmcontrol.c: `error_out`). So this domain belongs to another
@@ -143,7 +145,7 @@ impl Creation<'_> {
 
 /// Checks a new domU until its disks are connected. An error means that the domU is certainly dead.
 /// `Ok(Some(_))` is a warning. A domU that cannot be checked gets only that, because a running domU
-/// must not be destroyed.
+/// must not be destroyed. `created` is the domain from [`Creation::result`].
 pub(crate) fn check(
     system: &dyn System,
     toolstack: Toolstack,
@@ -158,6 +160,8 @@ pub(crate) fn check(
                 return Ok(Some(msg!("created, but cannot be checked: {}", why)));
             }
         };
+        // `Creation::result` could not list the domains, so the new one's id is not known. This
+        // comes after the listing, so the warning has the error if that still fails.
         let Some(id) = created.map(|d| d.id) else {
             return Ok(Some(msg!("created, but cannot be checked")));
         };

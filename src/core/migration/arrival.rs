@@ -10,7 +10,7 @@ use crate::core::message::Message;
 use crate::core::migration::cleanup;
 use crate::core::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, resources_of};
-use crate::core::status_file::MigrationState;
+use crate::core::status_file::{MigrationState, StateEntry};
 use crate::core::xen::{BlockDevice, ShutdownReason};
 use crate::msg;
 
@@ -24,7 +24,8 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
         return vec![];
     }
     // The options are restored only while every resource is connected. Otherwise they would differ
-    // between the hosts, and DRBD could not connect again.
+    // between the hosts, and DRBD could not connect again. The source must have been demoted too:
+    // dual-primary mode cannot end while both hosts are Primary.
     let can_restore_options = |name| {
         here.replica(name).is_some_and(|resource| {
             resource.replica.is_connected() && !resource.replica.peer_is_primary()
@@ -35,20 +36,20 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
     }
     let changed = cleanup::resources_with_changed_options(here).into_iter();
     let mut steps: Vec<Action> = changed.map(Action::RestoreOptions).collect();
-    // Only an entry that names another host as the home proves that the domU is a visitor. For an
-    // entry that names none, recording the arrival is left to the source.
-    let comes_home = entry.state == MigrationState::Returning
-        || entry
-            .home
-            .as_ref()
-            .is_none_or(|home| home.same_host(&here.host));
-    // A visitor's arrival is saved in its state entry. At its home the domU needs no entry, but it
-    // is not removed yet, because the source has to restore its own options first. If the link is
-    // cut before that, `recover` finds the reason in the entry.
-    if !comes_home {
+    // Only a visitor's arrival is recorded now. At its home that would remove the entry, which has
+    // to stay until the source has restored its own options: if the link is cut before that,
+    // `recover` finds the reason in the entry.
+    if is_known_visitor(entry, &here.host) {
         steps.push(Action::RecordArrival);
     }
     steps
+}
+
+/// Whether the entry of an incoming domU proves that its home is not `us`. One that names no home
+/// proves nothing, and then recording the arrival is left to the source.
+fn is_known_visitor(entry: &StateEntry, us: &HostName) -> bool {
+    entry.state != MigrationState::Returning
+        && entry.home.as_ref().is_some_and(|home| !home.same_host(us))
 }
 
 /// Whether the domU runs here in a single domain, with its disks in order, and everything could be
@@ -111,7 +112,9 @@ pub(crate) fn disk_problems(there: &DomuSnapshot) -> Vec<Message> {
 /// Whether the domU that has arrived on `there` has a disk on this resource, or its disks are not
 /// known. The config on either host may name resources that the running domU does not have.
 pub(super) fn may_use_resource(there: &DomuSnapshot, resource: &ResourceName) -> bool {
-    there.disks.known().is_none_or(Vec::is_empty) || resources_of(&there.disks).contains(&resource)
+    // An empty list rules out no resource either.
+    let are_disks_unknown = there.disks.known().is_none_or(Vec::is_empty);
+    are_disks_unknown || resources_of(&there.disks).contains(&resource)
 }
 
 #[cfg(test)]

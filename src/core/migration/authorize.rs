@@ -46,6 +46,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
             is_migrated_disk(here, name, peer)
                 && here.domains.iter().all(|domain| domain.domain.state.dying)
         }
+        // These two clean up after a migration. A third host took no part in it, so has no entry.
         Action::RestoreOptions(name) => {
             is_stranded_third_replica(here, name, peer) || may_end_dual_primary(here, name, peer)
         }
@@ -64,7 +65,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
         }
         Action::TakeDataOf(name, host) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
-        // This repairs a `drbd::mismatch`, which DRBD only leaves with three or more disks.
+        // This repairs a `drbd::mismatch`, and those only arise with three or more disks.
         Action::Resync(name, _) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| resource.configured.has_three_disks()),
         Action::StopReceiver => has_entry,
@@ -177,17 +178,14 @@ fn is_primary(resource: &ResourceSnapshot) -> bool {
 /// options of a migration on to every replica. If a host of the migration boots with those of
 /// drbd.conf, a replica that took no part in it is left StandAlone.
 fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
-    here.domains.is_empty()
-        && !here
-            .state_entry
-            .as_ref()
-            .is_some_and(StateEntry::is_unfinished)
+    let entry = here.state_entry.as_ref();
+    let takes_part = !here.domains.is_empty() || entry.is_some_and(StateEntry::is_unfinished);
+    !takes_part
         && here.replica(name).is_some_and(|resource| {
             let links = resource.links();
-            !is_primary(resource)
-                && resource.replica.peers.len() > 1
-                && links.iter().any(|link| link.is_to_partner(peer))
-                && links.iter().any(DrbdLink::is_standalone)
+            let is_idle_third = !is_primary(resource) && resource.replica.peers.len() > 1;
+            let is_linked_to_asker = links.iter().any(|link| link.is_to_partner(peer));
+            is_idle_third && is_linked_to_asker && links.iter().any(DrbdLink::is_standalone)
         })
 }
 
@@ -212,12 +210,15 @@ fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &H
         // The domU is being sent from here, or is in a migration with another host.
         Some(entry) if entry.state == MigrationState::Leaving => false,
         Some(entry) if entry.state.is_in_flight() && !entry.host.same_host(peer) => false,
-        _ if is_on_other_host(here, peer) => false,
-        // `reverse` on this host holds the lock while it waits for the peer.
+        // The domU is expected back from this peer. The lock is no obstacle then, because `reverse`
+        // on this host holds it while it waits for the peer.
         Some(entry) if entry.state == MigrationState::Returning => true,
         _ => here.locked_by.is_none(),
     };
-    here.domains.is_empty() && resources.iter().all(is_free) && state_allows_it
+    here.domains.is_empty()
+        && resources.iter().all(is_free)
+        && state_allows_it
+        && !is_on_other_host(here, peer)
 }
 
 /// Whether the domU seems to be on another host than `peer`, which offers to send it: the state

@@ -26,7 +26,7 @@ use crate::system::{LockSignal, System};
 use crate::xen::{self, XenError};
 use std::time::Duration;
 
-/// Why an attempt has failed, and whether the next one may succeed.
+/// Why an attempt has failed, and `true` if the next one may succeed, so that [`retry`] goes on.
 pub(super) type AttemptError = (Message, bool);
 
 fn attempt_error(error: DrbdCommandError) -> AttemptError {
@@ -51,7 +51,7 @@ pub(crate) struct ActionContext {
     pub replicas: Vec<ResourceSnapshot>,
 }
 
-/// Does an action, except `Send`, which `migration/transfer.rs` does.
+/// Does an action, except `SendDomu`, which `migration/transfer.rs` does.
 pub(crate) fn perform_action(
     system: &dyn System,
     context: &ActionContext,
@@ -238,6 +238,7 @@ fn expect_incoming(
         };
         let entry = StateEntry {
             resources_to_restore: dual_primary_resources.to_vec(),
+            // A domU that returns has its home here, and `Returning` without a home says so.
             home: if returns { None } else { home.clone() },
             previous_host: forwarded_to,
             ..StateEntry::new(&context.domu, state, &context.peer, now)
@@ -311,6 +312,7 @@ fn cancel_incoming(system: &dyn System, domu: &DomuName) -> Result<(), InspectEr
         entry
             .resources_to_restore
             .retain(|name| options_still_differ(system, &drbd, name));
+        // `never_ran_here` is about the cancelled arrival, so a restored entry must not keep it.
         match entry.state {
             MigrationState::Returning => {
                 entry.state = MigrationState::Away;
@@ -379,20 +381,20 @@ fn change_options(
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
-    // What is known from before serves the first attempt only, which takes both values. A retry
-    // reads everything.
+    // `take` empties these two, so they serve the first attempt only. A retry reads everything.
     let mut earlier_drbd = context.and_then(|context| context.drbd.clone());
-    let mut assumed = context.and_then(|context| snapshot_with_known_options(context, resource));
+    let mut earlier_snapshot =
+        context.and_then(|context| snapshot_with_known_options(context, resource));
     let changes_for = |snapshot: &ResourceSnapshot| match wanted {
         WantedOptions::DrbdConf => snapshot.changes_to_restore(),
         WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
     retry(system, Duration::from_secs(20), || {
-        let is_assumed = assumed.is_some();
+        let are_options_assumed = earlier_snapshot.is_some();
         // Even with assumed options, this gives DRBD's version and checks that the resource is up.
-        let with_options = !is_assumed;
-        let (drbd, read) = read_replica(system, earlier_drbd.take(), resource, with_options)?;
-        let snapshot = assumed.take().cloned().unwrap_or(read);
+        let with_options = !are_options_assumed;
+        let (drbd, fresh) = read_replica(system, earlier_drbd.take(), resource, with_options)?;
+        let snapshot = earlier_snapshot.take().cloned().unwrap_or(fresh);
         let Some(version) = drbd.major_version else {
             return retryable_error("which DRBD this is could not be seen");
         };
@@ -404,7 +406,7 @@ fn change_options(
             return retryable_error(format!("the options of {resource} could not be read"));
         };
         // Options that were only assumed to be right still have to be checked below.
-        if changes.is_empty() && !is_assumed {
+        if changes.is_empty() && !are_options_assumed {
             return Ok(());
         }
         drbd::change_options(system, version, &snapshot.configured, &changes)

@@ -26,8 +26,8 @@ const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     /// Fills in what a start on a shared resource asks for: the replicas whose data differs from a
-    /// peer's, and the users of disks. The users are only gathered if drbd.conf allows two
-    /// Primaries anywhere, and a resource is Primary here and is or may be so on another host too.
+    /// peer's, and the users of disks. Finding the users reads all configs, so it is only done if a
+    /// resource may be Primary here and on another host. Otherwise no two hosts can write to it.
     pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         snapshot.differing_replicas = self.differing_replicas();
         let may_have_two_primaries = |replica: &Replica| {
@@ -69,20 +69,22 @@ impl HostState {
         let disks = snapshot
             .config_requirements()
             .map_or(snapshot.disks.iter().as_slice(), |boot| &boot.disks);
-        // Without a config, any volume may be one of its disks.
-        let are_disks_unknown = disks.is_empty() && self.has_shared_guests(system);
-        if snapshot.shared_replicas.is_empty() && !are_disks_unknown {
+        // Without a config, any volume of a shared resource here may be one of its disks.
+        let may_use_any_volume = disks.is_empty() && self.has_shared_guests(system);
+        let may_use_shared_resource = !snapshot.shared_replicas.is_empty() || may_use_any_volume;
+        if !may_use_shared_resource {
             return Vec::new();
         }
         let mut users = self.disk_users(system).to_vec();
         users.retain(|user| {
             user.domu != snapshot.domu
-                && (are_disks_unknown || user.first_blocked_disk(disks).is_some())
+                && (may_use_any_volume || user.first_blocked_disk(disks).is_some())
         });
         users
     }
 
-    /// What the running domUs here write to, except for the resources that a domU has to itself.
+    /// What the running domUs here write to. A resource that is a domU's own disk is only included
+    /// if it allows two Primaries.
     pub(crate) fn disk_users(&self, system: &dyn System) -> &[DiskUser] {
         self.disk_users.get_or_init(|| self.running_users(system))
     }

@@ -19,6 +19,50 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 /// The hotplug script of drbd-utils before 9.31.
 pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 
+/// Tells which domUs, domains and resources belong in the inventory for a scope.
+struct ScopeFilter<'a> {
+    scope: &'a InventoryScope,
+    /// The domUs that are included although the scope does not name them: see [`users_of_disks`].
+    users_of_disks: Vec<DomuName>,
+    /// The resources of the included domUs: those in their configs, and those the asker knows.
+    resources: HashSet<ResourceName>,
+}
+
+impl<'a> ScopeFilter<'a> {
+    fn new(
+        host_state: &HostState,
+        all_configs: &[ConfigSummary],
+        scope: &'a InventoryScope,
+    ) -> Self {
+        let known_to_asker = scope.domus.iter().flat_map(|(_, resources)| resources);
+        let mut filter = ScopeFilter {
+            scope,
+            users_of_disks: users_of_disks(host_state, all_configs, scope),
+            resources: known_to_asker.cloned().collect(),
+        };
+        for config in all_configs {
+            if filter.has_domu(&config.domu) {
+                filter.resources.extend(config.all_resources().cloned());
+            }
+        }
+        filter
+    }
+
+    fn has_domu(&self, domu: &DomuName) -> bool {
+        self.scope.includes(domu) || self.users_of_disks.contains(domu)
+    }
+
+    fn has_domain(&self, name: &str) -> bool {
+        // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
+        name == "(null)" || domu_of(name).is_some_and(|domu| self.has_domu(&domu))
+    }
+
+    fn has_resource(&self, name: &ResourceName) -> bool {
+        let is_for_all_domus = self.scope.domus.is_empty();
+        is_for_all_domus || self.resources.contains(name)
+    }
+}
+
 /// The inventory of this host, limited to the domUs of `scope`. `asker` is the peer that has asked
 /// for it. DRBD's metadata is read only for the resources that `is_wanted` accepts.
 ///
@@ -32,13 +76,8 @@ pub(crate) fn take_inventory(
 ) -> Result<Inventory, InspectError> {
     let system = context.system;
     let mut configs = host_state.all_configs(system).to_vec();
-    // First narrow the configs down to the scope, because they decide which resources are in it.
-    let users = users_of_disks(&host_state, &configs, scope);
-    let is_asked_for = |domu: &DomuName| scope.includes(domu) || users.contains(domu);
-    // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
-    let is_domain_in_scope =
-        |name: &str| name == "(null)" || domu_of(name).is_some_and(|domu| is_asked_for(&domu));
-    configs.retain(|c| is_asked_for(&c.domu));
+    let filter = ScopeFilter::new(&host_state, &configs, scope);
+    configs.retain(|c| filter.has_domu(&c.domu));
     let health = if scope.health {
         Some(health::inspect(
             context,
@@ -50,25 +89,16 @@ pub(crate) fn take_inventory(
     } else {
         None
     };
-    let is_for_all_domus = scope.domus.is_empty();
-    let is_resource_in_scope = |name: &ResourceName| {
-        is_for_all_domus
-            || configs
-                .iter()
-                .flat_map(ConfigSummary::all_resources)
-                .any(|resource| resource == name)
-            || scope.domus.iter().any(|(_, known)| known.contains(name))
-    };
 
     // Gather the facts that need the whole `host_state`.
     let peers = peers(&host_state);
     let stalled_resyncs = resyncs::stalled(system, &host_state.drbd.replicas);
-    let needs_metadata = |name: &ResourceName| is_resource_in_scope(name) && is_wanted(name);
+    let needs_metadata = |name: &ResourceName| filter.has_resource(name) && is_wanted(name);
     let dead_hosts = host_state
         .drbd
         .valid_dead_declarations(system, needs_metadata);
     let mut taken_over = host_state.taken_over(system).clone();
-    taken_over.retain(|domu, _| is_asked_for(domu));
+    taken_over.retain(|domu, _| filter.has_domu(domu));
     let resources = host_state
         .drbd
         .replicas
@@ -87,7 +117,7 @@ pub(crate) fn take_inventory(
     let bridges = host_state.bridges(system).clone();
     let mut received_lists = host_state.received_lists(system).clone();
     for list in received_lists.values_mut() {
-        list.domus.retain(|domu, _| is_asked_for(domu));
+        list.domus.retain(|domu, _| filter.has_domu(domu));
         // Only the host that keeps a list needs the versions of its configs.
         for domu_in_list in list.domus.values_mut() {
             domu_in_list.config = None;
@@ -103,22 +133,22 @@ pub(crate) fn take_inventory(
         ..
     } = host_state;
     let (busy_domus, receiving) = locked_domus(system, &status_file, &configs);
-    domains.retain(|d| d.id != 0 && is_domain_in_scope(&d.name));
-    drbd.replicas.retain(|r| is_resource_in_scope(&r.resource));
+    domains.retain(|d| d.id != 0 && filter.has_domain(&d.name));
+    drbd.replicas.retain(|r| filter.has_resource(&r.resource));
     drbd.conf
         .resources
-        .retain(|config| is_resource_in_scope(&config.resource));
+        .retain(|config| filter.has_resource(&config.resource));
     status_file
         .state_entries
-        .retain(|state_entry| is_asked_for(&state_entry.domu));
-    table.entries.retain(|entry| is_asked_for(&entry.domu));
+        .retain(|state_entry| filter.has_domu(&state_entry.domu));
+    table.entries.retain(|entry| filter.has_domu(&entry.domu));
     let awaiting_autostart = domus_awaiting_autostart(system, &configs);
     let without_options = |entry: TableEntry| InventoryTableEntry {
         domu: entry.domu,
         hosts: entry.hosts,
     };
     let mut marks = domu_notes::marks(system);
-    marks.retain(|domu, _| is_asked_for(domu));
+    marks.retain(|domu, _| filter.has_domu(domu));
     Ok(Inventory {
         marks,
         stalled_resyncs,
