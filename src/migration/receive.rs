@@ -80,41 +80,9 @@ fn admit<'a>(
         return Ok(None);
     };
     let peer = peer.ok_or_else(|| msg!("the request does not say who sends"))?;
-    let (domu, host) = (&incoming.domu, &incoming.host);
     let us = hostname::host(system)?;
-    let may_be_this_host =
-        host.is_address() || host.same_host(&us) || host.as_str() == hostname::fqdn(system, &us);
-    if !may_be_this_host {
-        return Err(msg!("{} is meant for {}, and this is {}", domu, host, us));
-    }
-    let expected_entry = || {
-        let status_file = status_file::read(system, &us)?;
-        let is_expected =
-            |entry: &&StateEntry| entry.state.is_incoming() && entry.host.same_host(&peer);
-        let entry = status_file.state_entry(domu).filter(is_expected).cloned();
-        entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
-    };
-    // This first check refuses an unannounced domU before its lock is taken.
-    expected_entry()?;
-    let purpose = format!("migrate2 receiving {domu} from {peer}");
-    let lock = system.lock(&domu_lock::receive_lock_name(domu), &purpose);
-    let lock = lock.map_err(|error| match error {
-        LockError::Held(holder) => msg!("{} is being received already: {}", domu, holder),
-        LockError::Io(why) => msg!("the lock of {}: {}", domu, why),
-    })?;
-    // The entry is read again, because an earlier transfer may have written it until it released
-    // the lock.
-    let entry = expected_entry()?;
-    // An earlier transfer under the same entry has noted that the domU never ran here
-    // ([`FailedReceive::note_never_ran`]). This one may let it run, so that note is removed.
-    if entry.never_ran_here {
-        status_file::update(system, |file| {
-            file.set_entry(StateEntry {
-                never_ran_here: false,
-                ..entry
-            })
-        })?;
-    }
+    check_is_meant_for(system, &us, &incoming)?;
+    let lock = lock_expected_domu(system, &us, &incoming.domu, &peer)?;
     let drbd = read_drbd_for_checks(system, &us, &incoming.checks);
     if !drbd.read_errors.is_empty() {
         return Err(Message::plain(drbd.read_errors.join("; ")));
@@ -135,6 +103,65 @@ fn admit<'a>(
     }
     receiver.prepare_block_drbd();
     Ok(Some(receiver))
+}
+
+/// Refuses a domU that the source has meant for another host.
+fn check_is_meant_for(
+    system: &dyn System,
+    us: &HostName,
+    incoming: &IncomingDomu,
+) -> Result<(), Message> {
+    let (domu, host) = (&incoming.domu, &incoming.host);
+    // An address cannot be compared with the name of this host, so any is accepted.
+    if host.is_address() || host.same_host(us) || host.as_str() == hostname::fqdn(system, us) {
+        return Ok(());
+    }
+    Err(msg!("{} is meant for {}, and this is {}", domu, host, us))
+}
+
+/// Takes the lock for receiving a domU that the state file expects from `peer`, and makes its entry
+/// ready for this transfer.
+fn lock_expected_domu(
+    system: &dyn System,
+    us: &HostName,
+    domu: &DomuName,
+    peer: &HostName,
+) -> Result<Box<dyn LockGuard>, Message> {
+    // This first check refuses an unannounced domU before its lock is taken.
+    expected_entry(system, us, domu, peer)?;
+    let purpose = format!("migrate2 receiving {domu} from {peer}");
+    let lock = system.lock(&domu_lock::receive_lock_name(domu), &purpose);
+    let lock = lock.map_err(|error| match error {
+        LockError::Held(holder) => msg!("{} is being received already: {}", domu, holder),
+        LockError::Io(why) => msg!("the lock of {}: {}", domu, why),
+    })?;
+    // The entry is read again, because an earlier transfer may have written it until it released
+    // the lock.
+    let entry = expected_entry(system, us, domu, peer)?;
+    // An earlier transfer under the same entry has noted that the domU never ran here
+    // ([`FailedReceive::note_never_ran`]). This one may let it run, so that note is removed.
+    if entry.never_ran_here {
+        status_file::update(system, |file| {
+            file.set_entry(StateEntry {
+                never_ran_here: false,
+                ..entry
+            })
+        })?;
+    }
+    Ok(lock)
+}
+
+/// The entry of the state file that expects the domU from `peer`. It is an error if there is none.
+fn expected_entry(
+    system: &dyn System,
+    us: &HostName,
+    domu: &DomuName,
+    peer: &HostName,
+) -> Result<StateEntry, Message> {
+    let status_file = status_file::read(system, us)?;
+    let is_expected = |entry: &&StateEntry| entry.state.is_incoming() && entry.host.same_host(peer);
+    let entry = status_file.state_entry(domu).filter(is_expected).cloned();
+    entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
 }
 
 /// Reads only as much of DRBD as the checks need. Before the transfer, the roles matter only if
@@ -176,7 +203,8 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[St
     {
         arrival::remove(system, &receiver.incoming.domu);
     }
-    // An error text reaches the source as a refusal, but does not change the exit code.
+    // An error text is logged and sent to the source like a refusal. The exit code stays that of
+    // `xl`, so the one from `refuse` is not used.
     if let Ok(output) = &ended
         && !output.stderr.is_empty()
     {
@@ -245,34 +273,10 @@ impl Receiver<'_> {
 
     /// Does what is due at a stage of the stream. [`Flow::Stop`] refuses the domU.
     fn on_stage(&mut self, stage: StreamStage) -> Flow {
-        let domu = self.incoming.domu.clone();
-        if stage == StreamStage::UnknownFormat && !self.incoming.checks.to_promote.is_empty() {
-            self.log(&format!("unknown format of the memory stream of {domu}: its disks are Primary during the whole copy"));
-        }
-        if stage == StreamStage::PermissionToRun && self.has_relayed_ready {
-            // The source has given the domU away, so it is too late to refuse.
-            self.never_ran = false;
-            return Flow::Continue;
-        }
-        let checked = self.check(stage);
-        // From the moment at which the memory is complete until the permission above, it is certain
-        // that the domU has not run here. In a stream of unknown format that moment is not seen.
-        match stage {
-            StreamStage::MemoryComplete => self.never_ran = true,
-            StreamStage::UnknownFormat => self.never_ran = false,
-            StreamStage::ReceiverReady | StreamStage::PermissionToRun => {}
-        }
-        // A request to stop, as from `reverse --timeout`, refuses the domU whatever the check says.
-        let checked = if self.context.should_stop() {
-            Err(Message::plain(STOPPED_AS_ASKED))
-        } else {
-            checked
-        };
-        // If this stage passes, "ready" is relayed to the source.
-        self.has_relayed_ready |= stage == StreamStage::ReceiverReady && checked.is_ok();
-        let Err(why) = checked else {
+        let Err(why) = self.pass_stage(stage) else {
             return Flow::Continue;
         };
+        let domu = &self.incoming.domu;
         let text = msg!("refused {}: {}", domu, why);
         self.log(&text.english());
         self.context
@@ -281,24 +285,58 @@ impl Receiver<'_> {
         Flow::Stop
     }
 
-    /// Does the work of a stage: it promotes when the memory is complete, and checks the disks
-    /// before "ready". An error refuses the domU.
-    fn check(&mut self, stage: StreamStage) -> Result<(), Message> {
-        // A host that has begun to refuse domUs meanwhile can still refuse this one: until the
-        // source hears "ready", it resumes the domU.
-        if stage != StreamStage::PermissionToRun
-            && let Some(why) = maintenance::why_host_refuses_domus(self.context.system)
-        {
-            return Err(why);
-        }
-        match stage {
-            // With an unknown format, the beginning is the only chance to promote.
-            StreamStage::UnknownFormat | StreamStage::MemoryComplete => self.promote(),
-            StreamStage::ReceiverReady => self.may_say_ready(),
-            // `on_stage` has dealt with a permission that follows "ready".
+    /// Does the work of a stage, and notes how far the migration has got. An error refuses the
+    /// domU.
+    fn pass_stage(&mut self, stage: StreamStage) -> Result<(), Message> {
+        let checked = match stage {
+            // The end of the memory will not be seen, so this is the only chance to promote. Nor
+            // will it ever be certain that the domU has not run here.
+            StreamStage::UnknownFormat => {
+                self.log_early_promotion();
+                self.never_ran = false;
+                self.check_host_takes_domus().and_then(|()| self.promote())
+            }
+            // From now until the permission, it is certain that the domU has not run here.
+            StreamStage::MemoryComplete => {
+                self.never_ran = true;
+                self.check_host_takes_domus().and_then(|()| self.promote())
+            }
+            StreamStage::ReceiverReady => self
+                .check_host_takes_domus()
+                .and_then(|()| self.may_say_ready()),
+            // The source has given the domU away, so it is too late to refuse.
+            StreamStage::PermissionToRun if self.has_relayed_ready => {
+                self.never_ran = false;
+                return Ok(());
+            }
             StreamStage::PermissionToRun => {
                 Err(msg!("the permission came before it was asked for"))
             }
+        };
+        // A request to stop, as from `reverse --timeout`, refuses the domU whatever the check says.
+        if self.context.should_stop() {
+            return Err(Message::plain(STOPPED_AS_ASKED));
+        }
+        checked?;
+        if stage == StreamStage::ReceiverReady {
+            self.has_relayed_ready = true;
+        }
+        Ok(())
+    }
+
+    fn log_early_promotion(&self) {
+        let domu = &self.incoming.domu;
+        if !self.incoming.checks.to_promote.is_empty() {
+            self.log(&format!("unknown format of the memory stream of {domu}: its disks are Primary during the whole copy"));
+        }
+    }
+
+    /// Refuses if this host has begun to refuse domUs since it admitted this one. That is not too
+    /// late: until the source hears "ready", it resumes the domU.
+    fn check_host_takes_domus(&self) -> Result<(), Message> {
+        match maintenance::why_host_refuses_domus(self.context.system) {
+            Some(why) => Err(why),
+            None => Ok(()),
         }
     }
 

@@ -96,11 +96,18 @@ struct RemoteUse<'a> {
     file: Option<&'a ResourceConfig>,
     /// The link to the host on which the resource is in use.
     user_link: &'a DrbdLink<'a>,
-    /// The replica on that host by its own answer, which `unconnected_dependent` adds. `None`: the
-    /// user is known from the link or from the plan, and its disk is judged by the link.
-    user_replica: Option<&'a Replica>,
+    user_evidence: UserEvidence<'a>,
     /// The links to all other hosts of the resource.
     third_links: Vec<&'a DrbdLink<'a>>,
+}
+
+/// What shows the state of the user's own disk.
+#[derive(Clone, Copy)]
+enum UserEvidence<'a> {
+    /// DRBD's link from this host.
+    Link,
+    /// The user is not connected, and has shown this replica in its answer.
+    OwnAnswer(&'a Replica),
 }
 
 /// The third hosts of a [`RemoteUse`], by whether its user can rely on them.
@@ -119,46 +126,47 @@ impl DependencyFacts<'_> {
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
         let mut candidates = Vec::new();
         for replica in self.replicas {
-            let file = self.file_of(replica);
-            let links = links(replica, file);
-            for user_link in &links {
-                let remote_use = RemoteUse {
-                    replica,
-                    file,
-                    user_link,
-                    user_replica: None,
-                    third_links: links.iter().filter(|link| *link != user_link).collect(),
-                };
-                if self.is_user(replica, user_link) {
-                    candidates.extend(self.dependent(&remote_use));
-                } else if !user_link.is_connected() && may_serve_others(replica, file) {
-                    candidates.extend(self.unconnected_dependent(remote_use));
-                }
+            let links = links(replica, self.file_of(replica));
+            for link in &links {
+                candidates.extend(self.dependent_behind(replica, link, &links));
             }
         }
         most_certain_of_each(candidates)
     }
 
-    /// Like `dependent`, for a possible user that is not connected. DRBD here does not show its
-    /// role, so only its answer can tell whether it uses the resource.
-    fn unconnected_dependent<'a>(&'a self, mut remote_use: RemoteUse<'a>) -> Option<Dependent> {
-        let (replica, user_link) = (remote_use.replica, remote_use.user_link);
-        let complete_answer = self
-            .inventory_of(user_link)
-            .filter(|inventory| inventory.read_errors.is_empty());
-        let Some(inventory) = complete_answer else {
-            if replica.peer_is_primary() {
-                // The domU is known to run on another host.
+    /// The domU that uses the resource at the other end of `link`, if it needs this host or may.
+    fn dependent_behind(
+        &self,
+        replica: &Replica,
+        link: &DrbdLink<'_>,
+        all_links: &[DrbdLink<'_>],
+    ) -> Option<Dependent> {
+        let file = self.file_of(replica);
+        let user_evidence = if self.is_user(replica, link) {
+            UserEvidence::Link
+        } else if link.is_connected() || !may_serve_others(replica, file) {
+            // The host is connected and not Primary, or the resource here serves no other host.
+            return None;
+        } else if let Some(inventory) = self.complete_inventory_of(link) {
+            // DRBD here does not show the host's role, but its answer does.
+            let user_replica = inventory.replica(&replica.resource)?;
+            if user_replica.role != Role::Primary {
                 return None;
             }
-            return self.unconfirmed_user(&replica.resource, user_link);
-        };
-        let user_replica = inventory.replica(&replica.resource)?;
-        if user_replica.role != Role::Primary {
+            UserEvidence::OwnAnswer(user_replica)
+        } else if replica.peer_is_primary() {
+            // Nothing shows the host's role, but the domU is known to run on another one.
             return None;
-        }
-        remote_use.user_replica = Some(user_replica);
-        self.dependent(&remote_use)
+        } else {
+            return self.unconfirmed_user(&replica.resource, link);
+        };
+        self.dependent(&RemoteUse {
+            replica,
+            file,
+            user_link: link,
+            user_evidence,
+            third_links: all_links.iter().filter(|other| *other != link).collect(),
+        })
     }
 
     fn file_of(&self, replica: &Replica) -> Option<&ResourceConfig> {
@@ -194,6 +202,7 @@ impl DependencyFacts<'_> {
             certainty: if may_be_down {
                 Certainty::IfSilentHostIsUp
             } else {
+                // The host is up and may run the domU, so this one stays up for it.
                 Certainty::IfUnaskedHostGoes
             },
             unavailable_thirds: Vec::new(),
@@ -298,8 +307,16 @@ impl DependencyFacts<'_> {
         inventories.find(|inventory| link.leads_to(&inventory.host))
     }
 
-    /// Whether the link's host has not reacted, or no request to it was planned.
+    /// The inventory of the link's host, if that could read everything.
+    fn complete_inventory_of(&self, link: &DrbdLink<'_>) -> Option<&Inventory> {
+        self.inventory_of(link)
+            .filter(|inventory| inventory.read_errors.is_empty())
+    }
+
+    /// Whether the link's host has not reacted, or no request to it was planned. Once the hosts
+    /// were asked, a link without one definite host is not silent: it has no answer to look up.
     fn is_silent(&self, link: &DrbdLink<'_>) -> bool {
+        // Without a fleet, no request to any host was planned.
         let Some(fleet) = self.fleet else { return true };
         link.host().is_some_and(|host| {
             fleet.answer_status(host) == AnswerStatus::NotAsked
@@ -307,11 +324,16 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// Whether the link's host was silent, or gave no usable answer. One that only refuses the
-    /// login, or gives an error, may be half way through its shutdown.
+    /// Whether the link's host was silent, or has reacted without an inventory.
     fn has_no_usable_answer(&self, link: &DrbdLink<'_>) -> bool {
-        self.is_silent(link)
-            || (self.no_answer(link).is_some() && !self.is_unasked_without_key(link))
+        match self.no_answer(link) {
+            // An unasked host only makes the dependency less certain, see `most_certain_need`.
+            Some(no_answer) if no_answer.kind == NoAnswerKind::NoKey => false,
+            // Even a host that refuses the login, or gives an error, may be half way through its
+            // shutdown.
+            Some(_) => true,
+            None => self.is_silent(link),
+        }
     }
 
     fn is_unasked_without_key(&self, link: &DrbdLink<'_>) -> bool {
@@ -397,9 +419,9 @@ impl RemoteUse<'_> {
 
     /// The dependency of a user whose own disk is not UpToDate, while the one here has data for it.
     fn need_of_data(&self) -> Option<Dependency> {
-        if let Some(user_replica) = self.user_replica {
-            // The user is not connected, so its own answer tells the state of its disk. The disk
-            // here counts even if its data is old, as long as a domU could start from it.
+        if let UserEvidence::OwnAnswer(user_replica) = self.user_evidence {
+            // The user is not connected, so the data here may be old. It counts all the same, as
+            // long as a domU could start from it.
             let has_data = !self
                 .replica
                 .volumes
@@ -435,9 +457,9 @@ impl RemoteUse<'_> {
         // The user's own vote is that of its disk, and counts only while that is UpToDate. A user
         // without a disk is no tiebreaker for itself.
         if !self.user_link.is_diskless {
-            let is_up_to_date = match self.user_replica {
-                Some(user_replica) => user_replica.is_up_to_date(),
-                None => self.user_link.is_up_to_date(),
+            let is_up_to_date = match self.user_evidence {
+                UserEvidence::OwnAnswer(user_replica) => user_replica.is_up_to_date(),
+                UserEvidence::Link => self.user_link.is_up_to_date(),
             };
             votes.add(self.user_link.is_diskless, is_up_to_date);
         }

@@ -187,6 +187,8 @@ impl<'a> Domu<'a> {
     /// when they were asked. If it has no disks here, that can be any host.
     pub(crate) fn missing_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
         let here = self.here();
+        // A host may run the domU if DRBD does not rule that out. It may keep something of it if
+        // the table or a state file names it, or if it has a replica.
         let mut named = self.possible_unseen_hosts();
         named.extend(here.table_hosts.into_iter().flatten().cloned());
         for entry in self.state_entries() {
@@ -202,8 +204,9 @@ impl<'a> Domu<'a> {
             .collect()
     }
 
-    /// Whether the host that the domU was visiting has answered, and does not have it any more.
-    /// Another host with its disks may be absent, so this does not permit a start.
+    /// Whether the host that the domU was visiting has answered without it, and DRBD here confirms
+    /// that by showing the host as Secondary. Another host with the domU's disks may be absent, so
+    /// this does not permit a start.
     pub(crate) fn has_ended_on_last_host(&self) -> bool {
         let here = self.here();
         let was_last = |on_host: &DomuOnHost<'_>| {
@@ -455,7 +458,8 @@ impl<'a> Domu<'a> {
         self.locate_without_domain()
     }
 
-    /// Where a domU is that has no domain under its own name on any host that has answered.
+    /// Where a domU is that has no domain under its own name on any host that has answered: the
+    /// cases from 2 on of the list at the top, in their order.
     fn locate_without_domain(&self) -> Location<'a> {
         let possible_links = self.links_to_possible_hosts();
         let recorded = self.recorded_host(&possible_links);
@@ -484,6 +488,8 @@ impl<'a> Domu<'a> {
         if !possible_links.is_empty() {
             return Location::Unknown(self.possible_unseen_hosts());
         }
+        // The links lead to all hosts that could have the domU, and each of those has answered or
+        // is ruled out.
         if self.disks().any(|disk| !disk.links.is_empty()) {
             return Location::Stopped;
         }
@@ -518,26 +524,27 @@ impl<'a> Domu<'a> {
             .filter(|entry| !matches!(entry.state, MigrationState::Visiting | MigrationState::Here))
             .map(|entry| &entry.host)
             .find(|host| self.reach(host) != AnswerStatus::Answered)?;
+        (!self.does_drbd_rule_out(host, possible_links)).then_some(host)
+    }
+
+    /// Whether DRBD shows that the domU is not on this unseen host.
+    fn does_drbd_rule_out(&self, host: &HostName, possible_links: &[&DrbdLink<'_>]) -> bool {
         if possible_links.is_empty() {
-            // DRBD shows no unseen host that may use its disks. So the entry is believed only
-            // for a domU without disks.
-            let has_disks = self.disks().next().is_some();
-            return if has_disks { None } else { Some(host) };
+            // No unseen host may be using its disks. That says nothing of a domU without any.
+            return self.disks().next().is_some();
         }
-        // Otherwise DRBD contradicts the entry only if it shows that host as Secondary, and no
-        // possible link may lead to it. A link that drbd.conf does not have may lead to any host. A
-        // missing link proves nothing: the domU may have been forwarded to a host that DRBD here
-        // does not know.
-        let is_possible = possible_links
+        // A possible link may lead to that host. If it stands for a replica to which DRBD has no
+        // connection at all, it counts for every host.
+        let may_use_disks = possible_links
             .iter()
             .any(|link| link.may_lead_to(host) || !link.is_configured);
-        let is_secondary = self
-            .disks()
-            .any(|disk| disk.link_to(host).is_some_and(DrbdLink::is_secondary));
-        if is_secondary && !is_possible {
-            return None;
+        if may_use_disks {
+            return false;
         }
-        Some(host)
+        // That no link leads to the host proves nothing: the domU may have been forwarded to a host
+        // that DRBD here does not know. The host must be seen as Secondary.
+        self.disks()
+            .any(|disk| disk.link_to(host).is_some_and(DrbdLink::is_secondary))
     }
 
     /// All unanswered hosts of the fleet, whatever disks they have.

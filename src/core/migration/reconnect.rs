@@ -40,7 +40,8 @@ pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
 fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> Vec<Reconnect> {
     let mut own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
     own.retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
-    // A resource that allows two Primaries can be in both lists. It then counts as the domU's own.
+    // A resource that allows two Primaries can be in `replicas` and in `shared_replicas`. It then
+    // counts as the domU's own.
     let shared = local.shared_replicas.iter().filter(|resource| {
         local.replica(&resource.replica.resource).is_none()
             && is_pair_disconnected(resource, one, other)
@@ -67,6 +68,7 @@ fn is_pair_disconnected(
     let mut sides = [one, other]
         .into_iter()
         .filter_map(|end| end.any_replica(name));
+    // `is_standalone` does not tell towards which host, so there must be only one peer.
     local_replica.configured.peers.len() == 1
         && sides.any(|resource| resource.replica.is_standalone())
 }
@@ -93,23 +95,27 @@ fn safe_reconnect(
     let (keeper_replica, taker_replica) = (keeper.any_replica(name)?, taker.any_replica(name)?);
     // It must be certain which connection of the keeper leads to the taker.
     keeper_replica.peer_towards(&taker.host)?;
-    // A third host that is Primary may write to the taker at any moment. That is accepted only
-    // if the keeper is connected to a Primary too, and so gets its writes as well.
-    let taker_has_third_primary =
-        taker_replica.replica.peer_is_primary() && !keeper_replica.replica.peer_is_primary();
-    // A taker with an older release does not tell its `after-sb` policies, so those of this host
-    // count too.
+    let is_keeper_sound = keeper.read_errors.is_empty() && can_be_sync_source(keeper_replica);
+    if !is_keeper_sound || !has_nothing_to_lose(taker, taker_replica, &keeper.host) {
+        return None;
+    }
+    // `may_connect` decides every discard. It needs the taker's `after-sb` policies, which an older
+    // release does not tell, so those of this host count too.
     let taker_end = LinkEnd::of(taker, name, &keeper.host).with_policies_of(local_replica);
     let keeper_end = LinkEnd::of(keeper, name, &taker.host);
-    let is_possible = keeper.read_errors.is_empty()
-        && can_be_sync_source(keeper_replica)
-        && has_nothing_to_lose(taker, taker_replica, &keeper.host)
-        && may_connect(&taker_end, &keeper_end, ConnectIntent::DiscardUnchanged).is_ok()
-        && !taker_has_third_primary
-        // DRBD does not connect while one of them has the options of a migration.
-        && !keeper_replica.is_temporarily_dual_primary()
-        && !taker_replica.is_temporarily_dual_primary();
-    is_possible.then(|| Reconnect {
+    if may_connect(&taker_end, &keeper_end, ConnectIntent::DiscardUnchanged).is_err() {
+        return None;
+    }
+    // A third host that is Primary may write to the taker at any moment. That is accepted only
+    // if the keeper is connected to a Primary too, and so gets its writes as well.
+    if taker_replica.replica.peer_is_primary() && !keeper_replica.replica.peer_is_primary() {
+        return None;
+    }
+    // DRBD does not connect while one of them has the options of a migration.
+    if keeper_replica.is_temporarily_dual_primary() || taker_replica.is_temporarily_dual_primary() {
+        return None;
+    }
+    Some(Reconnect {
         resource: name.clone(),
         keeper: keeper.host.clone(),
         taker: taker.host.clone(),

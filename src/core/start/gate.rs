@@ -188,26 +188,9 @@ pub fn decide(facts: &StartFacts<'_>) -> Decision {
 
 /// What the domains, the state file and DRBD of this host allow.
 fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
+    check_is_managed(facts)?;
+    check_has_no_domain(facts)?;
     let resources = resources_of(facts.disks);
-    // A domU without a usable DRBD disk is a fault, with one exception. An operator's `start` of a
-    // running guest takes back its `stop`. That must also work while an LVM snapshot of its volume
-    // makes the disk count as unusable.
-    let is_start_of_running_guest = facts.cause == StartCause::Operator
-        && !facts.domains.is_empty()
-        && facts.disks.iter().any(|disk| disk.stack.is_some());
-    if let Some(why) = storage::why_unmanaged(facts.disks)
-        && !is_start_of_running_guest
-    {
-        return Err(Decision::Fault(why));
-    }
-    if !facts.domains.is_empty() {
-        let mut domains = facts.domains.iter();
-        return Err(Decision::Exists(NoStartReason {
-            evidence: Message::join(domains.clone().map(|d| d.describe()), ", ").into(),
-            is_healthy: domains.all(|d| d.name == facts.domu.as_str() && d.state.is_executing()),
-            is_stopped_on_purpose: false,
-        }));
-    }
     // The roles of these resources tell where this domU is. Resources that other guests may use
     // too are left out, because their roles tell nothing.
     let own_replicas: Vec<(&ResourceName, Option<&Replica>)> = resources
@@ -221,6 +204,7 @@ fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     if let Some(reason) = primary_elsewhere(facts, &own_replicas) {
         return Err(Decision::Ignored(reason));
     }
+    // On a shared resource no role tells where the domU is, so it is looked for in another way.
     if facts.is_shared_only()
         && let Some(decision) = shared::found_elsewhere(facts)
     {
@@ -238,6 +222,33 @@ fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
         return Err(Decision::Wait(evidence));
     }
     prove_all(facts, &resources)
+}
+
+/// Refuses a domU without a usable DRBD disk, as a fault.
+fn check_is_managed(facts: &StartFacts<'_>) -> Result<(), Decision> {
+    // An operator's `start` of a running guest takes back its `stop`, and for that it needs
+    // `Decision::Exists` from the next check. That must also work while an LVM snapshot of the
+    // guest's volume makes the disk count as unusable.
+    let is_start_of_running_guest = facts.cause == StartCause::Operator
+        && !facts.domains.is_empty()
+        && facts.disks.iter().any(|disk| disk.stack.is_some());
+    match storage::why_unmanaged(facts.disks) {
+        Some(why) if !is_start_of_running_guest => Err(Decision::Fault(why)),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses if the domU has a domain here, whether that runs or not.
+fn check_has_no_domain(facts: &StartFacts<'_>) -> Result<(), Decision> {
+    if facts.domains.is_empty() {
+        return Ok(());
+    }
+    let mut domains = facts.domains.iter();
+    Err(Decision::Exists(NoStartReason {
+        evidence: Message::join(domains.clone().map(|d| d.describe()), ", ").into(),
+        is_healthy: domains.all(|d| d.name == facts.domu.as_str() && d.state.is_executing()),
+        is_stopped_on_purpose: false,
+    }))
 }
 
 /// Finds a proof for each resource. If any has none, the decision is to wait, with all reasons.
@@ -433,8 +444,8 @@ fn where_it_may_run(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Repli
     if let Some(primary) = all_links.iter().find(|link| link.is_primary()) {
         return msg!("on {}", primary.host().unwrap_or(host)).into();
     }
-    let is_any_down = replicas.iter().any(|(_, replica)| replica.is_none());
-    let is_cut_off = is_any_down
+    let is_any_resource_down = replicas.iter().any(|(_, replica)| replica.is_none());
+    let is_cut_off = is_any_resource_down
         || all_links
             .iter()
             .any(|link| !link.is_connected() && link.may_lead_to(host));
@@ -457,6 +468,7 @@ fn where_it_may_run(facts: &StartFacts<'_>, entry: &StateEntry, replicas: &Repli
         );
         return Note::new(what, [Advice::failover_if_dead(third.display_name(), domu)]);
     }
+    // DRBD has nothing to add to the state file.
     msg!("on {}", host).into()
 }
 
@@ -537,7 +549,8 @@ impl<'a> StartFacts<'a> {
         replicas.find(|r| r.resource == *name && r.is_up())
     }
 
-    /// Whether it is known why the resource is Primary here without the domU.
+    /// Whether it is known why the resource is Primary here without the domU. Then that role is no
+    /// sign that something else uses it, and does not prevent the start.
     pub(super) fn is_primary_role_explained(&self, name: &ResourceName) -> bool {
         let is_in_entry = self.state_entry.is_some_and(|entry| {
             entry.state.is_in_flight() && entry.resources_to_restore.contains(name)
@@ -576,6 +589,7 @@ impl<'a> StartFacts<'a> {
             return false;
         }
         if !replica.peer_is_primary() {
+            // A Primary role here is taken for another guest's, unless something else explains it.
             return replica.role == Role::Primary && !self.is_primary_role_explained(name);
         }
         // It is Primary on a peer. That will do if `block-drbd` can promote it beside that one.

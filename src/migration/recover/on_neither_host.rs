@@ -29,6 +29,7 @@ fn snapshots_if_on_neither_host(
 ) -> CommandResult<Option<[DomuSnapshot; 2]>> {
     let here = session.inspect_here()?;
     let Some(Ok(there)) = session.inspect_peer() else {
+        // There is no migration key, or the peer could not be inspected. It may have the domU.
         return Ok(None);
     };
     let here = thirds::snapshot_without_lost(&here, &there.host);
@@ -69,15 +70,17 @@ fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
 ///
 /// The exit code is `Undecided`, because the domU is still down and a person has to look.
 ///
-/// Returns `None` if the migration was not ended, and the caller has to report `outcome`: the domU
-/// may be on one of the hosts, or the wait was interrupted. If the domU may have turned up during
-/// the wait, `outcome` is settled anew.
+/// `settled` is the caller's result of settling. It is replaced by a new one if the domU may have
+/// turned up during the wait.
+///
+/// Returns `None` if the migration was not ended, because the domU may be on one of the hosts or
+/// the wait was interrupted. The caller then has to report `settled`.
 pub(crate) fn end_migration(
     session: &mut Session<'_>,
     migration: &Migration,
-    outcome: &mut SettlementAndError,
+    settled: &mut SettlementAndError,
 ) -> CommandResult<Option<Exit>> {
-    let (settlement, _) = &*outcome;
+    let (settlement, _) = &*settled;
     if !matches!(settlement.outcome, Outcome::RunsNowhere(_)) {
         return Ok(None);
     }
@@ -98,26 +101,36 @@ pub(crate) fn end_migration(
         let Some(after) = snapshots_if_on_neither_host(session)? else {
             // Only the command that ran `xl migrate` knows what that has reported.
             let success_reported = false;
-            *outcome = session.settle(migration, success_reported)?;
+            *settled = session.settle(migration, success_reported)?;
             return Ok(None);
         };
         snapshots = after;
     }
     let [here, there] = snapshots;
     update_state_files(session, migration, &here, &there)?;
-    // The peer that has asked may have lost its power while it had the domU, and be booting now. It
-    // starts no domU that seems to have been shut down here, so this host forgets that the domU ran
-    // here.
-    let was_interrupted = here.has_unfinished_migration() || there.has_unfinished_migration();
-    if was_interrupted
-        && context
-            .asked_by
-            .is_some_and(|asker| asker.same_host(&there.host))
-    {
-        autostart_files::forget_decision_if(context.system, &domu, BootState::has_run_here);
-    }
+    let_asking_peer_start(context, &domu, &here, &there);
     print_stopped(context, &domu, &here, &there);
     Ok(Some(Exit::Undecided))
+}
+
+/// Lets the peer start the domU at its boot, if it has asked for the recovery of an interrupted
+/// migration: the peer may have lost its power while it had the domU.
+///
+/// A booting host starts no domU that seems to have been shut down on another. So this host removes
+/// from its boot state that the domU ran here.
+fn let_asking_peer_start(
+    context: Context<'_>,
+    domu: &DomuName,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) {
+    let was_interrupted = here.has_unfinished_migration() || there.has_unfinished_migration();
+    let has_peer_asked = context
+        .asked_by
+        .is_some_and(|asker| asker.same_host(&there.host));
+    if was_interrupted && has_peer_asked {
+        autostart_files::forget_decision_if(context.system, domu, BootState::has_run_here);
+    }
 }
 
 /// Takes the migration out of the peer's state file, and then out of the one here. The source keeps
@@ -138,8 +151,12 @@ fn update_state_files(
     let home_and_asker = migration.home.as_ref().zip(context.asked_by);
     let is_left_to_home = home_and_asker.is_some_and(|(home, asker)| home.same_host(asker));
     let update_here = match migration.entry_when_stayed(&domu) {
-        Some(entry) if !is_target && !is_left_to_home => Action::WriteStateEntry(entry),
-        _ => Action::RemoveStateEntry,
+        // The domU was visiting the source, but it does not stay on this host.
+        Some(_) if is_target || is_left_to_home => Action::RemoveStateEntry,
+        // The domU goes on visiting this host.
+        Some(visiting) => Action::WriteStateEntry(visiting),
+        // The source is the domU's home, and a domU at home has no entry.
+        None => Action::RemoveStateEntry,
     };
     let is_of_this_migration =
         |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
