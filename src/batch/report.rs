@@ -4,6 +4,10 @@
 //! The plan has a *move* for each domU that will migrate. A domU that was selected but cannot
 //! migrate is *blocked*, by *objections* against each of its hosts. If `context.events` is set, a
 //! program reads the output: it gets the plan as an [`Event`], and no summary.
+//!
+//! [`Candidates`] has three more groups that stay, and hold up nobody: the selected domUs that need
+//! no migration (`nothing_to_do`), those that were moved by hand or that Pacemaker runs
+//! (`skipped`), and the domains here that were not selected (`unselected_domains`).
 
 use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
@@ -65,6 +69,7 @@ impl BatchRun<'_> {
             context.console.say(detail, &format!("{domu} {why}."));
         }
         self.warn_of_unreachable_hosts(candidates, plan);
+        // A target that `migrate ALL` has emptied may be about to be rebooted.
         let to_emptied = plan
             .moves
             .iter()
@@ -166,6 +171,7 @@ impl BatchRun<'_> {
             progress::format_duration(context.system.clock().saturating_sub(progress.started_at));
         context.out(match self.request {
             _ if total == 0 => msg!("Nothing to migrate."),
+            // A domU can arrive although its migration fails, as when the cleanup is pending.
             _ if migrated == 0 && result.may_have_moved_any(still_here) => {
                 msg!("No migration ended without an error.")
             }
@@ -272,6 +278,7 @@ impl BatchRun<'_> {
             text += msg!("\nTo migrate the others, add: --partial");
         }
         let mut exits = plan.blocked_domus.iter().map(exit_of_refusal);
+        // The exit codes "unreachable" and "refused" both promise that nothing was changed.
         let exit = if recovered {
             Exit::Failed
         } else if exits.all(|exit| exit == Exit::Unreachable) {

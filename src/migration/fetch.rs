@@ -71,28 +71,14 @@ pub(super) fn fetch_live(
     }
     let reply = ask_to_send(session, &found.peer, &options, request.timeout);
     recording.note_pause(reply.pause);
-    let (after, has_crashed) = match send_method {
-        // The peer has cleaned up here, and has watched for a crash.
-        SendMethod::WithKey => {
-            let after = session.inspect_domains()?;
-            let has_crashed = arrival::has_crashed(here, &after);
-            (after, has_crashed)
-        }
-        SendMethod::Keyless => {
-            finish_for_keyless_peer(session, &found.peer)?;
-            let after = session.inspect_here()?;
-            check_disks(&after)?;
-            let has_crashed = crash::watch(context, &found.there, here, &after, || {
-                session.inspect_here().ok()
-            });
-            (after, has_crashed)
-        }
-    };
+    let (after, has_crashed) = finish_and_inspect(session, send_method, here, found)?;
     if has_crashed {
         crash::announce(context, here);
-        // A peer that has seen the crash has reported it. One that exits with 0 has not seen it.
+        // A peer that has seen the crash has reported it. `handle_no_arrival` prints that.
+        // One that exits with 0 has not seen it.
         if matches!(reply.answer, Ok(0)) {
-            crash::report(context, here, here);
+            let target = here;
+            crash::report(context, target, here);
             return Err(failed(msg!("{}: {}", us, after.describe_domains())));
         }
     }
@@ -111,6 +97,34 @@ pub(super) fn fetch_live(
         return Ok(Exit::Done);
     }
     handle_no_arrival(session, &found.peer, here, &after, reply, recording)
+}
+
+/// Does what the peer has left to this host after its attempt. Returns the snapshot of this host
+/// afterwards, and whether the domU has crashed here. `before` is this host before the attempt.
+fn finish_and_inspect(
+    session: &mut Session<'_>,
+    send_method: SendMethod,
+    before: &DomuSnapshot,
+    found: &DomuSearchResult<'_>,
+) -> CommandResult<(DomuSnapshot, bool)> {
+    let context = session.context;
+    match send_method {
+        // The peer has cleaned up here, and has watched for a crash.
+        SendMethod::WithKey => {
+            let after = session.inspect_domains()?;
+            let has_crashed = arrival::has_crashed(before, &after);
+            Ok((after, has_crashed))
+        }
+        SendMethod::Keyless => {
+            finish_for_keyless_peer(session, &found.peer)?;
+            let after = session.inspect_here()?;
+            check_disks(&after)?;
+            let has_crashed = crash::watch(context, &found.there, before, &after, || {
+                session.inspect_here().ok()
+            });
+            Ok((after, has_crashed))
+        }
+    }
 }
 
 /// Ends a `reverse` whose domU is not known to have arrived: prints what the peer has said, and
@@ -182,29 +196,35 @@ fn undo_preparation(
     after: &DomuSnapshot,
     is_peer_unchanged: bool,
 ) -> CommandResult<()> {
+    // Something of the domU is here, or may still be arriving.
     if !after.domains.is_empty() || after.receive_lock_holder.is_some() {
         return Ok(());
     }
-    let Some(entry) = &after.state_entry else {
+    // Only the entry that `prepare` has written is taken back. The peer may have changed it since.
+    let is_returning = |entry: &&StateEntry| entry.state == MigrationState::Returning;
+    let Some(entry) = after.state_entry.as_ref().filter(is_returning) else {
         return Ok(());
     };
-    // `resources_to_restore` are those on which this host has enabled dual-primary mode for a
-    // keyless peer. They are restored only if the peer has changed nothing, and DRBD is still
-    // connected.
-    let can_be_undone = entry.state == MigrationState::Returning
-        && (entry.resources_to_restore.is_empty()
-            || (is_peer_unchanged && session.is_replicating()));
-    if can_be_undone && (is_peer_unchanged || has_stayed_on(peer, &before.domu)) {
-        let mut steps = Vec::new();
-        for name in &entry.resources_to_restore {
-            steps.push(Step::here(Action::RestoreOptions(name.clone())));
-        }
-        steps.push(Step::here(match &before.state_entry {
-            Some(former) => Action::WriteStateEntry(former.clone()),
-            None => Action::RemoveStateEntry,
-        }));
-        session.execute(&peer.host, &steps).map_err(failed)?;
+    // The options that were set for a keyless peer include fencing, which protects against a cut
+    // link. So they stay unless the peer has changed nothing, and DRBD is still connected.
+    let may_restore_options =
+        entry.resources_to_restore.is_empty() || (is_peer_unchanged && session.is_replicating());
+    if !may_restore_options {
+        return Ok(());
     }
+    // A peer that has changed nothing still has the domU. Any other has to be asked.
+    if !is_peer_unchanged && !has_stayed_on(peer, &before.domu) {
+        return Ok(());
+    }
+    let mut steps = Vec::new();
+    for name in &entry.resources_to_restore {
+        steps.push(Step::here(Action::RestoreOptions(name.clone())));
+    }
+    steps.push(Step::here(match &before.state_entry {
+        Some(former) => Action::WriteStateEntry(former.clone()),
+        None => Action::RemoveStateEntry,
+    }));
+    session.execute(&peer.host, &steps).map_err(failed)?;
     Ok(())
 }
 
@@ -278,6 +298,7 @@ fn finish_for_keyless_peer(
     {
         let migration = Migration::of_entry(entry, Moment::from(system.now()));
         session.connect_peer(&peer.host);
+        // The toolstack has run on the peer, so it has reported nothing here.
         let has_xl_reported_success = false;
         session.settle(&migration, has_xl_reported_success)?;
     }

@@ -297,6 +297,7 @@ impl<'a> RemoteHost<'a> {
         match self.ask_with_call(&self.call(kind, 90), work)? {
             Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
                 self.release.set(Some(snapshot.capabilities().release));
+                // Some kinds of request get a short answer, which leaves fields out.
                 Ok(snapshot.with_omitted_fields_marked())
             }
             other => Err(self.unexpected(&other)),
@@ -334,6 +335,7 @@ impl<'a> RemoteHost<'a> {
     }
 
     /// Tells the peer since when other hosts have been absent here, and returns its own view.
+    /// Unlike `ask`, this sends each request only once.
     pub(crate) fn exchange_absences(
         &self,
         absences_here: &[PeerAbsence],
@@ -348,6 +350,7 @@ impl<'a> RemoteHost<'a> {
         Ok(absences_there)
     }
 
+    /// Reads the output of one of [`RemoteHost::snapshot_calls`], which has asked for `domus`.
     pub fn parse_snapshots(
         &self,
         domus: &[DomuAndResources],
@@ -393,8 +396,8 @@ impl<'a> RemoteHost<'a> {
         }
     }
 
-    /// Ends the peer's declaration that a host is dead. Only a version that knows this request has
-    /// one.
+    /// Ends the peer's declaration that a host is dead. A version that does not know this request
+    /// keeps no such declarations either.
     pub(crate) fn end_dead_declaration(&self, host: &HostName) -> Result<(), PeerError> {
         match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
             Answer::Ended(0) => Ok(()),
@@ -429,6 +432,7 @@ impl<'a> RemoteHost<'a> {
                 Some(&snapshot.configured),
                 &self.us,
             )),
+            // The peer has not shown the resource that it was asked for.
             None => Err(self.invalid(&there.host.to_string())),
         }
     }

@@ -98,22 +98,30 @@ pub(crate) fn may_connect(
     if intent == ConnectIntent::DiscardUnchanged && this_end.may_have_changes() {
         return Err(this_end.refusal(other_end, Danger::Discard));
     }
-    // An end without a disk has nothing to lose or to impose. And trying to reach a host that is
-    // still absent only restores the state from before the migration.
-    let is_as_before = intent == ConnectIntent::ResumeConnecting && other_end.role == Role::Unknown;
-    if this_end.is_diskless || other_end.is_diskless || is_as_before {
+    // An end without a disk has nothing to lose or to impose.
+    if this_end.is_diskless || other_end.is_diskless {
         return Ok(ConnectPermit(()));
     }
-    if intent == ConnectIntent::GiveUpChanges {
+    // To call a host that is still absent only restores the state from before the migration.
+    let is_other_end_absent = other_end.role == Role::Unknown;
+    if intent == ConnectIntent::ResumeConnecting && is_other_end_absent {
+        return Ok(ConnectPermit(()));
+    }
+    match intent {
         // Only the other end has to be protected, and only from the policies: without its peers,
         // this end has no quorum that could win. It will be Secondary by then, because only a
         // Secondary can discard its data.
-        check_policies(other_end, &this_end.clone().demoted())?;
-    } else {
-        check_policies(this_end, other_end)?;
-        check_policies(other_end, this_end)?;
-        check_quorum(this_end, other_end)?;
-        check_quorum(other_end, this_end)?;
+        ConnectIntent::GiveUpChanges => check_policies(other_end, &this_end.clone().demoted())?,
+        // `DiscardUnchanged` needs these checks too, because DRBD goes by the quorum and the
+        // policies before it heeds a discard.
+        ConnectIntent::KeepBothSides
+        | ConnectIntent::ResumeConnecting
+        | ConnectIntent::DiscardUnchanged => {
+            check_policies(this_end, other_end)?;
+            check_policies(other_end, this_end)?;
+            check_quorum(this_end, other_end)?;
+            check_quorum(other_end, this_end)?;
+        }
     }
     Ok(ConnectPermit(()))
 }
@@ -161,9 +169,9 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
     };
     // DRBD does not overwrite a Primary.
     let can_lose = loser.role != Role::Primary && loser.may_have_changes();
-    // A side without a generation of its own has no part in a split brain.
-    let can_win = !winner.has_no_own_generation || winner.may_have_changes();
-    if is_outvoted && can_lose && can_win {
+    // There is no split brain if the winner has neither changes nor a data generation of its own.
+    let is_winner_unchanged = winner.has_no_own_generation && !winner.may_have_changes();
+    if is_outvoted && can_lose && !is_winner_unchanged {
         return Err(loser.refusal(winner, Danger::NoQuorum));
     }
     Ok(())

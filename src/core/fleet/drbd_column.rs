@@ -39,8 +39,9 @@ pub(crate) enum DrbdHealth {
 }
 
 impl<'a> Domu<'a> {
-    /// Each disk once, with the host whose view of it is shown. That is the host that has the domU,
-    /// or else the first host on which the disk is up.
+    /// Each disk once, with the host whose view of it is shown. That is the first host on which the
+    /// disk is up, beginning with the one that has the domU. If it is up nowhere, it is the first
+    /// host that has the disk.
     pub(crate) fn disks_to_display(&self) -> Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> {
         let its_host = match &self.location {
             Location::OnlyLeftoverDomain(host) => self.on(host),
@@ -78,6 +79,7 @@ impl<'a> Domu<'a> {
             if self.has_split_brain(disk) {
                 worst = worst.max(DrbdHealth::SplitBrain);
             }
+            // While a command migrates, recovers or starts the domU, the roles are still changing.
             if !self.is_busy() && on_host.runs_on_secondary(disk) {
                 worst = worst.max(DrbdHealth::Secondary);
             }
@@ -128,13 +130,11 @@ impl DomuOnHost<'_> {
     }
 }
 
-/// The state of one disk, as its host shows it.
+/// The state of one disk, as its host shows it. The first case that applies counts. Their order is
+/// not quite that of [`DrbdHealth`]: "degraded" is an exception to "not connected", for example.
 fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     let replica = disk.replica;
     let is_own_disk_fine = replica.is_up_to_date() || disk.is_diskless();
-    // A lost connection is only "degraded" if this host or a connected peer is Primary. Otherwise
-    // the domU may be writing on the host that is not connected.
-    let has_writer = disk.is_primary() || replica.peer_is_primary();
     // A `client` is a peer that has no disk on purpose.
     let peer_disks: Vec<&Disk> = replica
         .peers
@@ -153,7 +153,7 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
         DrbdHealth::Down
     } else if disk.has_failed() || peer_disks.iter().any(|disk| disk.is_lost()) {
         DrbdHealth::DiskFailed
-    } else if !replica.is_connected() && has_writer && disk.second_up_to_date_link().is_some() {
+    } else if !replica.is_connected() && do_two_hosts_get_every_write(disk) {
         DrbdHealth::Degraded
     } else if !replica.is_connected() {
         DrbdHealth::NotConnected
@@ -166,6 +166,13 @@ fn health_of_disk(disk: &DiskOnHost<'_>) -> DrbdHealth {
     } else {
         DrbdHealth::Ok
     }
+}
+
+/// Whether two hosts are up to date, and this host or a connected peer is Primary. Without such a
+/// Primary, the domU may be writing on a host that is not connected.
+fn do_two_hosts_get_every_write(disk: &DiskOnHost<'_>) -> bool {
+    let has_writer = disk.is_primary() || disk.replica.peer_is_primary();
+    has_writer && disk.second_up_to_date_link().is_some()
 }
 
 impl DrbdHealth {

@@ -45,6 +45,9 @@ impl Fleet {
 
     /// The domUs that `home` has in its table again, but no longer starts at boot. An earlier list,
     /// which another host still has, says that they started at boot, and `home_list` lacks them.
+    ///
+    /// Once `home_list` has a record of such a domU, the standby that receives it reports the loss
+    /// instead: see `ListedDomu::has_lost_start_at_boot`.
     fn no_longer_at_boot(&self, home: &Inventory, home_list: &DomuList) -> BTreeSet<&DomuName> {
         let mut domus = BTreeSet::new();
         for other in self.inventories() {
@@ -165,8 +168,8 @@ impl Inventory {
         domus
     }
 
-    /// The domUs whose home is this host according to the lists that other hosts have sent, unless
-    /// one of those lists has a table entry for the domU.
+    /// The domUs that other hosts keep for this one, according to the lists that they have sent. A
+    /// domU with a table entry in one of those lists is left out, since that host is its home now.
     fn hosted_elsewhere_by_lists(&self) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for (domu, list_item) in self

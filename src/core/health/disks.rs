@@ -34,16 +34,11 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Findi
         split_brain_policies(inventory, health, findings);
         linstor(inventory, health, findings);
         shared_with_unnamed_hosts(inventory, health, findings);
-        // A host without findings gets an "ok", but not while any options differ from drbd.conf.
-        // `options_in_force` has no finding for those that a migration may have changed.
-        let changed = |resource: &ResourceSnapshot| {
-            resource.replica.is_up() && resource.has_changed_options()
-        };
-        if findings[before..]
+        let has_only_ok_findings = findings[before..]
             .iter()
-            .all(|finding| finding.level() == Level::Ok)
-            && !health.resources.is_empty()
-            && !health.resources.iter().any(changed)
+            .all(|finding| finding.level() == Level::Ok);
+        // Options that a migration may have changed have no finding, but they are not "ok" either.
+        if has_only_ok_findings && !health.resources.is_empty() && !has_any_changed_options(health)
         {
             let names = health
                 .resources
@@ -55,6 +50,12 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Findi
     }
     differing_policies(facts, findings);
     out_of_sync_third_replicas(facts, findings);
+}
+
+/// Whether a resource that is up has options that differ from drbd.conf, or cannot be read.
+fn has_any_changed_options(health: &Health) -> bool {
+    let mut resources = health.resources.iter();
+    resources.any(|resource| resource.replica.is_up() && resource.has_changed_options())
 }
 
 /// Reports blocks that are out of sync with a third host. The hosts to which a domU migrates, its
@@ -129,6 +130,28 @@ fn is_up_and_idle(inventory: &Inventory, health: &Health, resource: &ResourceSna
     resource.replica.is_up() && !is_in_use_by_command && !is_in_state_file
 }
 
+/// What is wrong with the options in force of a resource.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OptionsProblem {
+    LeftDualPrimary,
+    Unreadable,
+    OtherwiseChanged,
+}
+
+impl OptionsProblem {
+    fn of(resource: &ResourceSnapshot) -> Option<OptionsProblem> {
+        if resource.is_temporarily_dual_primary() {
+            Some(OptionsProblem::LeftDualPrimary)
+        } else if resource.options.is_none() {
+            Some(OptionsProblem::Unreadable)
+        } else if resource.has_changed_options() {
+            Some(OptionsProblem::OtherwiseChanged)
+        } else {
+            None
+        }
+    }
+}
+
 /// Reports the options that differ from drbd.conf although no migration is running, those that
 /// cannot be read, and the resources that are down.
 fn options_in_force(
@@ -138,14 +161,11 @@ fn options_in_force(
     findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let is_idle = |resource: &&ResourceSnapshot| is_up_and_idle(inventory, health, resource);
-    let is_left_dual_primary =
-        |resource: &&ResourceSnapshot| is_idle(resource) && resource.is_temporarily_dual_primary();
-    let differs_otherwise = |resource: &&ResourceSnapshot| {
-        is_idle(resource)
-            && !is_left_dual_primary(resource)
-            && resource.options.is_some()
-            && resource.has_changed_options()
+    let names_with = |problem: OptionsProblem| {
+        names_where(&health.resources, |resource| {
+            is_up_and_idle(inventory, health, resource)
+                && OptionsProblem::of(resource) == Some(problem)
+        })
     };
     let adjust = |names: &str| {
         if_safe_to_connect(
@@ -153,7 +173,7 @@ fn options_in_force(
             facts.fix_on(host, format!("drbdadm adjust {names}")),
         )
     };
-    if let Some(names) = names_where(&health.resources, is_left_dual_primary) {
+    if let Some(names) = names_with(OptionsProblem::LeftDualPrimary) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
         findings.push(Finding::warning(
             host,
@@ -161,7 +181,7 @@ fn options_in_force(
             Note::new(what, [adjust(&names)]),
         ));
     }
-    if let Some(names) = names_where(&health.resources, differs_otherwise) {
+    if let Some(names) = names_with(OptionsProblem::OtherwiseChanged) {
         let what = msg!("the options of {} are not those of drbd.conf", names);
         findings.push(Finding::warning(
             host,
@@ -169,9 +189,7 @@ fn options_in_force(
             Note::new(what, [adjust(&names)]),
         ));
     }
-    if let Some(names) = names_where(&health.resources, |resource| {
-        is_idle(resource) && resource.options.is_none()
-    }) {
+    if let Some(names) = names_with(OptionsProblem::Unreadable) {
         let show = facts.see_on(host, format!("drbdsetup show {names}"));
         let what = msg!("cannot read the DRBD options of {}", names);
         findings.push(Finding::warning(host, "window", Note::new(what, [show])));
@@ -216,7 +234,8 @@ fn if_safe_to_connect(health: &Health, advice: Advice) -> Advice {
     let shared = shared_replicas(health);
     for resource in health.resources.iter().chain(shared) {
         // The end that is StandAlone may be on the other host, whose state is not known here. So
-        // the check is also made with `None`, which judges by drbd.conf alone.
+        // the check is also made as for a resource that is down (`None`), which has to connect to
+        // every peer in drbd.conf.
         if !resource.replica.is_connected()
             && let Err(refusal) = connect::may_adjust(&resource.configured, None).and(
                 connect::may_adjust(&resource.configured, Some(&resource.replica)),
@@ -474,6 +493,7 @@ fn can_split(file: &ResourceConfig) -> bool {
         let options = peer.options.as_ref().unwrap_or(&file.options);
         peer.diskless || options.fencing.prevents_lone_promotion()
     };
+    // With no connections to go by, the option of the whole resource decides.
     if file.peers.is_empty() {
         return !file.options.fencing.prevents_lone_promotion();
     }

@@ -168,6 +168,7 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
         Decision::Migrated(_) => msg!("it is {}", evidence),
         _ => evidence.to_message(),
     };
+    // For a start by `block-drbd`, a healthy refusal means that the domU seems to run already.
     let runs_somewhere = decision.is_healthy();
     if !runs_somewhere {
         return text;
@@ -178,6 +179,7 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     if !is_away {
         text += advice::indented_lines(&[OwnCommand::Where(domu).as_see()]);
     } else if facts.replica.is_connected() {
+        // A migration needs the connection, so without it `reverse` would be refused.
         text += advice::indented_lines(&[OwnCommand::Reverse(domu).as_fix()]);
     }
     text
@@ -189,7 +191,7 @@ pub(crate) fn has_primary_peer(replica: &Replica) -> bool {
     peers.any(|peer| peer.connection == Connection::Connected && peer.role == Role::Primary)
 }
 
-/// Whether DRBD is trying to reach a peer.
+/// Whether DRBD is trying to reach a peer, so that waiting may change the decision.
 pub(crate) fn is_connecting(replica: &Replica) -> bool {
     !replica.peers.is_empty() && !replica.is_connected() && !replica.is_standalone()
 }
@@ -202,7 +204,8 @@ pub(crate) fn no_primary_peer_message(replica: &Replica) -> Message {
     )
 }
 
-/// Whether xl may create a domain again that has ended for this reason.
+/// Whether xl may create a domain again that has ended for this reason. `None`: the domain has
+/// not shut down.
 pub(crate) fn may_restart(reason: Option<ShutdownReason>) -> bool {
     !matches!(
         reason,

@@ -70,7 +70,8 @@ impl HostState {
     }
 
     /// Like `disks_of_config`, but an absent disk counts as one outside DRBD. A disk whose use of
-    /// DRBD cannot be parsed is left out.
+    /// DRBD cannot be parsed is left out. One whose resource is not found in drbd.conf is treated
+    /// as if it named none.
     pub(crate) fn present_disks(
         &self,
         system: &dyn System,
@@ -99,7 +100,8 @@ impl HostState {
         }
     }
 
-    /// Whether the disk is not there, on a host that may have a shared resource.
+    /// Whether the disk is not there, and could turn out to be on a shared resource. That takes a
+    /// host that may have one, and a writable disk with a path, below which no resource was found.
     pub(super) fn is_absent_disk(&self, system: &dyn System, disk: &DiskSnapshot) -> bool {
         self.may_share_a_resource()
             && disk.is_writable_disk()
@@ -158,6 +160,7 @@ impl HostState {
             other_replicas: Vec::new(),
             bridges: config.bridges.clone(),
             needs: config.needs.clone(),
+            // One reason why the config cannot be started is enough.
             obstacle: obstacles.into_iter().next(),
         }
     }

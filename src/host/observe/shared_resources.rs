@@ -62,6 +62,7 @@ impl HostState {
                 [only] if configs.iter().any(writes) => {
                     !block_layers::may_contain_disk(system, &only.disk, path)
                 }
+                // No domU writes to it, or it has several volumes, of which any may hold `path`.
                 _ => false,
             };
             if file.options.two_primaries && !is_owned() {
@@ -72,7 +73,8 @@ impl HostState {
     }
 
     /// Whether this is a writable disk that only one host at a time can use, although a resource
-    /// below it allows two Primaries. The other Primary may then be the host that uses it.
+    /// below it allows two Primaries. Being Primary here is then no proof that the other host does
+    /// not use the disk.
     pub(super) fn is_tied_to_one_primary(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             return false;
@@ -171,8 +173,9 @@ impl HostState {
     }
 
     /// Whether the domU has just finished a reboot: it had no domain when the snapshot was taken,
-    /// but its `xl` monitor now waits for one. On a shared resource DRBD does not show that the
-    /// domU is in use, so nothing else would keep another host from starting it.
+    /// but its `xl` monitor now has a complete one, and waits for that to end. On a shared resource
+    /// DRBD does not show that the domU is in use, so nothing else would keep another host from
+    /// starting it.
     pub(super) fn has_just_rebooted(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
         snapshot.domains.is_empty()
             && self.may_share_a_resource()

@@ -67,6 +67,7 @@ pub(super) struct Reporter {
     pub holds_round_ends: bool,
     /// Whether the end of the whole stream waits for the follower.
     holds_stream_end: bool,
+    /// The round and its size so far, as last reported. The size grows with each batch of pages.
     round: CopyRound,
     /// Whether the end of this round has been reported.
     is_end_emitted: bool,
@@ -102,6 +103,7 @@ impl Reporter {
         sent: u64,
         mark: Option<StreamMark>,
     ) -> Flow {
+        // Another round, or another size of the same round, means that a batch of pages has begun.
         if stream.round() != self.round
             && let CopyRound::Pages { number, bytes } = stream.round()
         {
@@ -110,6 +112,7 @@ impl Reporter {
                 round: number,
                 bytes,
                 end: sent.saturating_add(stream.bytes_until_header()),
+                // The rest of a round is known only in its last batch.
                 is_last: stream.rest_of_round().is_some(),
             });
         }
@@ -118,8 +121,8 @@ impl Reporter {
         }
         if mark == Some(StreamMark::Complete) {
             self.emit(MemoryCopyEvent::Complete { sent });
-            if self.holds_stream_end && self.released.recv().is_err() {
-                return Flow::Stop;
+            if self.holds_stream_end {
+                return self.wait_for_release();
             }
         }
         Flow::Continue
@@ -142,11 +145,17 @@ impl Reporter {
         if self.holds_round_ends && is_ending && !self.is_end_emitted {
             self.is_end_emitted = true;
             self.emit(MemoryCopyEvent::RoundEnds { sent });
-            if self.released.recv().is_err() {
-                return Flow::Stop;
-            }
+            return self.wait_for_release();
         }
         Flow::Continue
+    }
+
+    /// Waits until the follower lets the stream go on. If the listener is gone, the stream stops.
+    fn wait_for_release(&self) -> Flow {
+        match self.released.recv() {
+            Ok(()) => Flow::Continue,
+            Err(_) => Flow::Stop,
+        }
     }
 
     fn emit(&mut self, event: MemoryCopyEvent) {
