@@ -2,7 +2,7 @@
 //! starts the domU, and updates the state files.
 //!
 //! It runs for `failover DOMU`, for each domU of a `failover ALL`, and for Pacemaker after fencing.
-//! The [`StartCause`] tells these apart: `Failover` is the first, and `FailoverOfHost` the second.
+//! The [`StartCause`] tells these apart: it is `Failover`, `FailoverOfHost` or `Fenced`.
 //!
 //! A resource is *forced* if it is promoted although a peer is not connected. It is *unrestored* if
 //! its DRBD options still differ from drbd.conf after the start, which leaves work for `recover`.
@@ -69,6 +69,21 @@ enum AttemptEnd {
     NeedsConfirmation(Vec<HostName>),
 }
 
+/// What the checks have seen and decided before the start.
+struct FactsBeforeStart<'a, 'f> {
+    us: &'a HostName,
+    cause: StartCause,
+    /// This host at the first inspection, without the domU's disks.
+    here: &'a DomuSnapshot,
+    /// This host at the checks, with the disks of the config that boots.
+    snapshot: &'a DomuSnapshot,
+    fleet: &'a Fleet,
+    in_fleet: &'a Domu<'f>,
+    planned: &'a PlannedStart,
+    plan: &'a FailoverPlan,
+    old_data: &'a [DiskDoubt],
+}
+
 /// What a successful start leaves to report and to clean up.
 struct StartedDomu {
     /// Empty if there is nothing to warn of.
@@ -132,11 +147,14 @@ fn attempt_failover(
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
     let host_state = session::host_state(context)?;
     if is_part_of_failover_all {
+        // `failover ALL` has had the configs parsed already, which need not be repeated.
         host_state
             .config_reader
             .import_cache(parsed_configs::read(system, ConfigCache::Failover));
     }
-    // Check this host, and then ask the others.
+
+    // Check this host, and then ask the others. The domU's disks are not known until its config is
+    // found, so `here` lacks them. `snapshot` below has them.
     let here = host_state.minimal_snapshot(system, domu, &[]);
     let domains =
         check_local_domains(&here).map_err(|refusal| refusal.failure(domu, &args.dead))?;
@@ -144,6 +162,7 @@ fn attempt_failover(
         print_already_running(context, &here);
         return Ok(AttemptEnd::AlreadyRunning);
     }
+    // Without a config file here, the one that came with a peer's list is used.
     standby::copies::make_if_missing(system, &host_state, domu);
     let planned = single::find_config(context, &host_state, domu)
         .map_err(|failure| failure_if_startable_elsewhere(context, domu).unwrap_or(failure))?;
@@ -197,34 +216,54 @@ fn attempt_failover(
         snapshot: &snapshot,
         plan: &plan,
     };
-    let StartedDomu {
-        warning,
-        entry,
-        unrestored,
-    } = start_with_history(context, &session, args, checked, &us, &here, queued)?;
-
-    // The domU runs. The rest records that, and cleans up.
-    reconnect_third_hosts(&session, &snapshot, &unrestored);
-    if old_data.iter().any(DiskDoubt::is_old_data) {
-        abandoned::accept_old_data_on_all_hosts(context, &in_fleet);
-    }
-    record_placement(context, &in_fleet, &planned, &plan);
-    // Later starts need not wait for the dead hosts. Pacemaker has its own rules for absent hosts.
-    if !cause.is_for_cluster() && has_unconnected_peer {
-        save_declaration(context, &us, &declaration_for(domu, &plan));
-    }
-    let reminder = match &entry {
-        Some(entry) => update_state_file_at_home(&mut session, &fleet, entry, &unrestored)?,
-        None => update_state_file_away_from_home(&session, &here, &plan)?,
+    let started = start_with_history(context, &session, args, checked, &us, &here, queued)?;
+    let before = FactsBeforeStart {
+        us: &us,
+        cause,
+        here: &here,
+        snapshot: &snapshot,
+        fleet: &fleet,
+        in_fleet: &in_fleet,
+        planned: &planned,
+        plan: &plan,
+        old_data: &old_data,
     };
-    print_success(context, &us, domu, &warning, reminder);
-    // This releases the domU's lock.
+    let reminder = record_and_clean_up(context, &mut session, domu, &before, &started)?;
+    print_success(context, &us, domu, &started.warning, reminder);
+    // This releases the domU's lock, which `finish_single_failover` takes anew to compare disks.
     drop(session);
-    if cause != StartCause::Failover {
-        return Ok(AttemptEnd::Done(Exit::Done));
-    }
-    let exit = finish_single_failover(context, &us, domu, &snapshot, &plan);
+    let exit = if cause == StartCause::Failover {
+        finish_single_failover(context, &us, domu, &snapshot, &plan)
+    } else {
+        Exit::Done
+    };
     Ok(AttemptEnd::Done(exit))
+}
+
+/// Records that the domU runs here, and cleans up after its start. Returns the reminder of what to
+/// run when a missing host is back, if anything.
+fn record_and_clean_up(
+    context: Context<'_>,
+    session: &mut Session<'_>,
+    domu: &DomuName,
+    before: &FactsBeforeStart<'_, '_>,
+    started: &StartedDomu,
+) -> CommandResult<Option<Message>> {
+    let (plan, unrestored) = (before.plan, &started.unrestored);
+    reconnect_third_hosts(session, before.snapshot, unrestored);
+    // The domU goes on from the old data, so the notes that call it old no longer hold.
+    if before.old_data.iter().any(DiskDoubt::is_old_data) {
+        abandoned::accept_old_data_on_all_hosts(context, before.in_fleet);
+    }
+    record_placement(context, before.in_fleet, before.planned, plan);
+    // Later starts need not wait for the dead hosts. Pacemaker has its own rules for absent hosts.
+    if !before.cause.is_for_cluster() && !plan.forced_resources.is_empty() {
+        save_declaration(context, before.us, &declaration_for(domu, plan));
+    }
+    match &started.entry {
+        Some(entry) => update_state_file_at_home(session, before.fleet, entry, unrestored),
+        None => update_state_file_away_from_home(session, before.here, plan),
+    }
 }
 
 /// Starts the domU, and records the attempt in the history. If the start fails, the state entry is

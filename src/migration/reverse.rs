@@ -26,7 +26,7 @@ use crate::core::names::{DomuName, HostName, unique};
 use crate::core::pause::MaxPause;
 use crate::core::placement::events::PlacementWrite;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::status_file::{MigrationState, Moment};
 use crate::core::{migrate_options, migrate_tab};
 use crate::fleet;
 use crate::host::context::Context;
@@ -139,6 +139,8 @@ fn fetch_cold(
     }
     checks::check(context, &source, Some(&target), &migration, ignored)?;
     let exit = cold::fetch(session, &found.peer, &source, &target, &migration, flags)?;
+    // A promotion or a resync can erase DRBD's proof that a dead third host has stayed away. After
+    // a live migration, the source renews it.
     replicas::renew_absence_proofs(context.system, &target);
     Ok(exit)
 }
@@ -191,7 +193,7 @@ fn finish_arrival(
     // has asked for the migration.
     shutdown_mark::clear_emptied(context.system);
     // The mark of a `start` on the peer is copied here, because a peer without a migration key
-    // could not send it.
+    // could not send it. The mark of a `stop` is not: the domU runs.
     if let Some(mark) = there.mark().filter(|mark| !mark.off)
         && let Err(why) =
             placement::save_here(context.system, domu, &PlacementWrite::Mark(mark.clone()))
@@ -296,12 +298,15 @@ fn inspect_while_asking<'a>(
         .and_then(|file| file.state_entry(&domu).cloned())
         .filter(|entry| entry.state == MigrationState::Away && has_key)
         .map(|entry| entry.host);
+    // `ask` calls the closure while it waits for the answer.
     let mut inspected = None;
     let early_answer = away_on.map(|host| {
         PeerInspection::ask(context, &us, &host, &domu, depth, &mut || {
             inspected = Some(inspect_here(session, depth));
         })
     });
+    // The closure has not run if no host was asked. The domU may then be here, or has to be
+    // searched for, so the snapshot is a full one.
     let inspected = inspected.unwrap_or_else(|| inspect_here(session, SnapshotDepth::Full));
     (inspected, early_answer)
 }
@@ -500,17 +505,18 @@ pub(crate) fn exit_if_already_here(
     Ok(Some(Exit::Done))
 }
 
-/// Whether the domU was migrated to that host, and has stopped or is paused there.
+/// Whether the domU was migrated to that host, and has stopped or is paused there. `migrate` and
+/// `recover` then have nothing to do, and only report [`not_running_failure`].
 pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    let is_away = |entry: &StateEntry| {
-        entry.state == MigrationState::Away
-            && entry.resources_to_restore.is_empty()
-            && entry.host.same_host(&there.host)
+    let Some(entry) = &here.state_entry else {
+        return false;
     };
-    here.state_entry.as_ref().is_some_and(is_away)
-        && here.domains.is_empty()
-        && there.running_domain().is_none()
-        && there.migrated_to().is_none()
+    let is_away_there = entry.state == MigrationState::Away && entry.host.same_host(&there.host);
+    // Otherwise `recover` has options to restore, or a domain to look after.
+    let has_left_nothing = entry.resources_to_restore.is_empty() && here.domains.is_empty();
+    // A domU that has migrated on from there may well run on a third host.
+    let has_moved_on = there.migrated_to().is_some();
+    is_away_there && has_left_nothing && there.running_domain().is_none() && !has_moved_on
 }
 
 /// The failure for a domU that is not here and does not run on the peer either: its state there,
@@ -537,6 +543,7 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
     }
     let text = msg!("{} is stopped on {} and {}.", domu, us, host);
     Failure::new(Exit::Undecided, text).with_advice(match here.migrated_to() {
+        // It has ended while it was away. `start` takes it out of the state files first.
         Some(_) if here.is_at_home() => OwnCommand::Start(domu).as_fix(),
         // This host has only forwarded the domU, and is not its home.
         Some(_) => OwnCommand::Failover {
@@ -545,6 +552,7 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
             reason: Some("'stopped on both hosts'"),
         }
         .as_fix(),
+        // The state file does not have it on another host, so the usual advice holds.
         None => here.how_to_start().as_seen_from(us),
     })
 }

@@ -78,7 +78,8 @@ impl<'a> Domu<'a> {
         if disk.configured.is_none() || !disk.has_failed() {
             return None;
         }
-        // No disk is local to a domU that is down, so this is the problem that names the host.
+        // `LocalDiskFailed` means the disk on the host that runs the domU, and there is no such
+        // host. `PeerDiskFailed` reads "its disk on HOST failed", which fits any host.
         let failed_on_host = Problem::PeerDiskFailed {
             resource: disk.name().clone(),
             peer: PeerName {
@@ -87,6 +88,8 @@ impl<'a> Domu<'a> {
             },
             is_replicated: disk.second_up_to_date_link().is_some(),
         };
+        // It is worse if the only other disks are on hosts that are not connected: the failed one
+        // may have writes that they lack, and must not be replaced yet.
         Some(only_disk_away_problem(disk).unwrap_or(failed_on_host))
     }
 
@@ -162,11 +165,13 @@ impl<'a> Domu<'a> {
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
     ) -> Option<Problem> {
-        // No problem: this is the leftover config of a domU that runs under a new name.
+        // Another domU runs here on the disk, and no host is the home of this one. That is no
+        // problem: it is the leftover config of a domU that runs under a new name.
         if disk.used_by.is_some() && self.home().is_none() {
             return None;
         }
         let name = disk.name().clone();
+        // The snapshot names a user of any of the domU's disks, and the inventory one of this disk.
         if let Some(user) = other_domu_using_disks(on).or(disk.used_by) {
             // If the domU runs elsewhere all the same, it is the config here that is wrong.
             return Some(if self.current_host().is_some() {
@@ -214,6 +219,7 @@ impl<'a> Domu<'a> {
         disk: &DiskOnHost<'a>,
         link: &DrbdLink<'a>,
     ) -> Option<Problem> {
+        // The domU is not at its home, and neither a migration in flight nor a `stop` explains it.
         let is_missing_from_home = on.is_home()
             && on.domains.is_empty()
             && !on.has_migration_in_flight()
@@ -240,7 +246,7 @@ impl<'a> Domu<'a> {
                 None => LinkEffect::NotReplicated(link.connection()?.clone()),
             }
         } else if is_missing_from_home && on.sent_to().is_none() {
-            // No migration explains why the domU is not here.
+            // Nor does the state file have the domU on another host.
             LinkEffect::NotAtHome
         } else {
             LinkEffect::Other

@@ -100,7 +100,8 @@ pub(crate) struct PauseController {
     needs_cap: bool,
     /// False once it has turned out that the guest cannot be given a cap.
     can_be_capped: bool,
-    /// The shortest time that a change of the cap has taken; zero before the first.
+    /// The shortest time that a change of the cap has taken; zero before the first. It serves as
+    /// the estimate of how long lifting the cap will take, during which the guest works on.
     cap_change_time: Duration,
     /// The warning of a long pause has been given.
     has_warned: bool,
@@ -160,6 +161,7 @@ impl PauseController {
             MemoryCopyEvent::RoundEnds { sent } if self.phase == CopyPhase::Live => {
                 self.phase = CopyPhase::Held { sent };
             }
+            // Only a live round is held back: holding the last copy would lengthen the pause.
             MemoryCopyEvent::RoundEnds { .. } => {}
             MemoryCopyEvent::Confirmed(position) => self.rounds.confirm(now, position),
             MemoryCopyEvent::Complete { sent } => self.on_complete(sent),
@@ -309,10 +311,12 @@ impl PauseController {
             self.notes.push(TransportNote::LastCopy(millis(time)));
         }
         self.phase = match self.phase {
+            // The limit holds until the target has received it too, which `on_tick` watches.
             CopyPhase::LastCopy { began, .. } => CopyPhase::LastCopy {
                 began,
                 end: Some(sent),
             },
+            // The last copy was not recognised when it began, so there is no start to time it from.
             _ => CopyPhase::Over,
         };
     }
@@ -332,7 +336,10 @@ impl PauseController {
             {
                 self.cancel(TransportNote::TooLong);
             }
-            _ => {}
+            // Nothing is due yet.
+            CopyPhase::Live | CopyPhase::Held { .. } | CopyPhase::LastCopy { .. } => {}
+            // These phases do not depend on the time.
+            CopyPhase::Suspending | CopyPhase::Over | CopyPhase::Cancelled => {}
         }
     }
 
@@ -384,7 +391,8 @@ impl PauseController {
         if self.percent.is_some()
             && forecast.is_some_and(|forecast| forecast.first_batch_shows_size())
         {
-            // The next batch comes at once, and tells more.
+            // The guest keeps the cap that it has until the next batch. That comes at once and
+            // shows the size of its round, so `adjust_cap` can choose better than a guess here.
             return;
         }
         let wanted = self.wanted_for_next_round(0);
@@ -463,6 +471,7 @@ impl PauseController {
     /// The seconds that the last copy will take, as soon as the rounds show it.
     fn foreseen_last_copy(&self, is_new_round: bool) -> Option<f64> {
         let rounds = &self.rounds.all[..];
+        // The first round is all of the memory, so only the later ones show what the guest changes.
         let [_, .., last, current] = rounds else {
             return None;
         };
