@@ -120,6 +120,8 @@ impl Standby<'_> {
         // Store the result. The list is saved last, so that the next sync repeats whatever a crash
         // has left out.
         for (domu, config) in configs {
+            // The peer may not know the config that is stored here, as after a restore from a
+            // backup. Then that one stays, until an operator confirms the peer's.
             if !receipt.domus_with_newer_config.contains(&domu) {
                 self.install(&domu, config)?;
             }
@@ -192,7 +194,8 @@ impl Standby<'_> {
     fn process_removals(&self, list: &mut DomuList) -> Result<(), Message> {
         for (domu, _) in self.previous_list.current_records() {
             if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
-                // The record of a domU that has moved here still tells whether it starts at boot.
+                // A domU that is here when the peer gives it up was handed over to this host.
+                // `core::placement` then still reads in its record whether it starts at boot.
                 removed.is_handed_over = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;
             }
@@ -245,6 +248,7 @@ impl Standby<'_> {
                     && resource.links().iter().any(is_peer_primary)
             })
         };
+        // Only the home lists a domU with a table entry.
         let is_peer_home = listed.entry.is_some();
         if !is_peer_home || !placement::has_takeover(system, domu) {
             return;
@@ -330,6 +334,7 @@ impl Standby<'_> {
         if config.name != domu.as_str() {
             return Err(msg!("the config is that of another domU"));
         }
+        // A disk that is absent here is not checked: its resources could only be guessed.
         let disks = self.host_state.present_disks(self.system, &config.disks);
         self.check_shared_with_peer(all_resources_of(&disks).into_iter())
     }

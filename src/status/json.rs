@@ -140,16 +140,7 @@ fn local_domu<'a>(
     faulty_lines: &HashSet<u32>,
 ) -> LocalDomuJson<'a> {
     let here = domu.here();
-    let (state, host) = match (&domu.location, here.state_entry) {
-        (Location::On(host, domain), _) => (domain.state.describe().to_string(), Some(*host)),
-        (_, Some(entry)) if entry.state.is_in_flight() => (entry.state.to_string(), None),
-        _ if here.sent_to().is_some() && domu.state() == DomuState::Away => {
-            ("away".to_string(), domu.location.host())
-        }
-        _ if !here.domains.is_empty() => ("left over".to_string(), None),
-        _ if status.knows(domu) => ("absent".to_string(), None),
-        _ => ("unknown".to_string(), None),
-    };
+    let (state, host) = local_state_and_host(status, domu);
     let mut notes = notes(domu);
     for fact in local_facts(status, domu, faulty_lines) {
         notes.push(Note::new(fact, None));
@@ -171,6 +162,29 @@ fn local_domu<'a>(
         standby: domu
             .primary_host_if_standby()
             .map(|host| msg!("running on {}", host)),
+    }
+}
+
+/// The keys `state` and `host` of a domU in `status --json`.
+fn local_state_and_host<'a>(
+    status: &LocalStatus,
+    domu: &'a Domu<'a>,
+) -> (String, Option<&'a HostName>) {
+    let here = domu.here();
+    match (&domu.location, here.state_entry) {
+        (Location::On(host, domain), _) => (domain.state.describe().to_string(), Some(*host)),
+        // No domain shows where it is, and it is on its way: the word is that of the state file.
+        (_, Some(entry)) if entry.state.is_in_flight() => (entry.state.to_string(), None),
+        // It has migrated from here to a host that was not asked.
+        _ if here.sent_to().is_some() && domu.state() == DomuState::Away => {
+            ("away".to_string(), domu.location.host())
+        }
+        // A domain is here all the same, such as a `web--incoming` that a migration has left.
+        _ if !here.domains.is_empty() => ("left over".to_string(), None),
+        // It has no domain here, but something else, such as an entry in the table.
+        _ if status.knows(domu) => ("absent".to_string(), None),
+        // This host has nothing under that name, which may be a typing error.
+        _ => ("unknown".to_string(), None),
     }
 }
 
@@ -367,10 +381,12 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         Location::On(host, domain) => (domain.state.describe(), Some(*host)),
         Location::RunningTwice(_) => ("twice", None),
         Location::OnlyLeftoverDomain(host) => ("left over", Some(*host)),
+        // "unseen": there is a sign of where it is, but no answer from that host.
         Location::PrimaryOn(_) | Location::ByStateFile(_) => ("unseen", location.host()),
         Location::Unknown(_) if domu.state() == DomuState::ReachedOnlyByOthers => {
             ("unseen", location.likely_host())
         }
+        // It is on no host that has answered, and may or may not be on another.
         Location::Unknown(_) => ("unknown", None),
         Location::Stopped | Location::NotFound => ("absent", None),
     };

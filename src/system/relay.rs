@@ -108,16 +108,10 @@ fn relay(
             .timeouts
             .sender_silence
             .saturating_sub(now() - last_heard);
-        let fds = [
-            memory.as_ref().map(MemoryStream::poll_target),
-            answers
-                .from
-                .as_ref()
-                .map(|from| (from.as_fd(), PollFlags::IN)),
-            exit_fd.as_ref().map(|fd| (fd.as_fd(), PollFlags::IN)),
-        ];
+        let limit = is_senders_turn.then_some(silence_left);
+        let xl_exit = exit_fd.as_ref().map(|fd| fd.as_fd());
         let [has_memory, has_answer, has_ended] =
-            wait_for(fds, is_senders_turn.then_some(silence_left));
+            wait_for_work(memory.as_ref(), &answers, xl_exit, limit);
         if has_answer && answers.copy(gate) == Flow::Stop {
             memory = None;
         }
@@ -134,12 +128,7 @@ fn relay(
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
         }
-        // SIGINT and SIGTERM cancel the migration only while the memory is being copied and xl has
-        // not said that it is ready. Until then, the source keeps the domU if the stream ends.
-        let is_copying = memory
-            .as_ref()
-            .is_some_and(|stream| stream.progress == StreamProgress::Copying);
-        if real.is_stop_requested() && is_copying && answers.next != ReceiverAnswer::Report {
+        if real.is_stop_requested() && may_cancel(memory.as_ref(), &answers) {
             answers.next = ReceiverAnswer::Discarded;
             memory = None;
             is_cancelled = true;
@@ -147,6 +136,7 @@ fn relay(
         if let Some(memory) = &memory {
             answers.send_due_receipts(memory.bytes_to_xl);
         }
+        // Without a pidfd, only asking tells whether xl has ended.
         if (has_ended || exit_fd.is_none())
             && let Some(status) = process::exit_status(call, &mut child)?
         {
@@ -159,6 +149,14 @@ fn relay(
         output.stderr = STOPPED_AS_ASKED.to_string();
     }
     Ok(output)
+}
+
+/// Whether SIGINT or SIGTERM may still cancel the migration: the memory is being copied, and the
+/// source was not told that xl is ready. Until then, the source keeps the domU if the stream ends.
+fn may_cancel(memory: Option<&MemoryStream>, answers: &Answers) -> bool {
+    let is_copying = memory.is_some_and(|stream| stream.progress == StreamProgress::Copying);
+    let has_announced_ready = answers.next == ReceiverAnswer::Report;
+    is_copying && !has_announced_ready
 }
 
 /// Copies the answers that are still in the pipe when xl has ended. The monitor process that xl
@@ -174,22 +172,38 @@ fn copy_last_answers(real: &RealSystem, answers: &mut Answers) {
     }
 }
 
+/// Waits until there is something to do, at most for `limit`. Returns whether the memory stream can
+/// go on, whether xl has answered, and whether xl has ended. `xl_exit` is xl's pidfd.
+fn wait_for_work(
+    memory: Option<&MemoryStream>,
+    answers: &Answers,
+    xl_exit: Option<BorrowedFd<'_>>,
+    limit: Option<Duration>,
+) -> [bool; 3] {
+    // Without a pidfd nothing tells that xl has ended, so the caller has to look often.
+    let timeout = match xl_exit {
+        Some(_) => limit,
+        None => Some(process::POLL_INTERVAL),
+    };
+    let from_xl = answers.from.as_ref();
+    let fds = [
+        memory.map(MemoryStream::poll_target),
+        from_xl.map(|from| (from.as_fd(), PollFlags::IN)),
+        xl_exit.map(|fd| (fd, PollFlags::IN)),
+    ];
+    wait_for(fds, timeout)
+}
+
 /// Waits until one of these descriptors is ready or closed, and tells for each whether it is. An
 /// entry that is `None` is never ready.
 fn wait_for<const N: usize>(
     fds: [Option<(BorrowedFd<'_>, PollFlags)>; N],
-    limit: Option<Duration>,
+    timeout: Option<Duration>,
 ) -> [bool; N] {
     let polled = fds.iter().flatten();
     let mut polled: Vec<PollFd<'_>> = polled
         .map(|(fd, flags)| PollFd::from_borrowed_fd(*fd, *flags))
         .collect();
-    // The last entry is xl's pidfd. Without one nothing tells that xl has ended, so the caller has
-    // to poll.
-    let timeout = match fds.last() {
-        Some(None) => Some(process::POLL_INTERVAL),
-        _ => limit,
-    };
     let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
     let is_done = poll(&mut polled, timeout.as_ref()).is_ok();
     let mut polled = polled.iter();
@@ -367,7 +381,7 @@ enum ReceiverAnswer {
 
 /// xl's answers to the source. All of them are read, even if they are discarded.
 struct Answers {
-    /// The standard output of xl. `None` once it is closed.
+    /// The standard output of xl, which [`relay`] sets when it starts xl. `None` again once closed.
     from: Option<ChildStdout>,
     to: File,
     next: ReceiverAnswer,

@@ -56,12 +56,12 @@ fn may_use_old_data(permit: &Permit) -> bool {
 /// Turns the gate's decision against a start into the refusal of the failover.
 fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
     match decision {
-        // The domU has a domain here, which does not run under its own name.
+        // `Exists`: the domU has a domain here. It is healthy if it runs under its own name.
         Decision::Exists(found) if !found.is_healthy => {
             FailoverRefusal::DomainHere(found.evidence.to_message())
         }
-        // A disk is Primary on another host, and not here. That shows where the domU is, unless it
-        // is only on shared resources.
+        // `Ignored`: a disk is Primary on another host. It is healthy if it is not Primary here
+        // too. That shows where the domU is, except on shared resources, which are always Primary.
         Decision::Ignored(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
@@ -69,6 +69,7 @@ fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
                 peer: primary.map_or("the peer".to_string(), DrbdLink::display_name),
             }
         }
+        // In all other cases, the refusal only repeats the gate's reason.
         decision => FailoverRefusal::NotPermitted(decision.evidence()),
     }
 }
@@ -122,8 +123,10 @@ fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
 /// Warnings about the data that is lost if the domU is still running elsewhere.
 pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
+    // `local.disks` lacks the shared resources, which need the same warnings.
     let own = local.disks.iter().filter_map(|name| here.disk(name));
-    let disks = own.chain(here.disks.iter().filter(|disk| disk.is_shared()));
+    let shared = here.disks.iter().filter(|disk| disk.is_shared());
+    let disks = own.chain(shared);
     for disk in disks.clone() {
         warnings.extend(data_loss_warning(disk, local));
         warnings.extend(async_protocol_warning(disk));
@@ -201,9 +204,9 @@ pub(crate) fn async_protocol_warning(disk: &DiskOnHost<'_>) -> Option<Message> {
 fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
     let (replica, name) = (disk.replica, disk.name());
     if is_connected_to_all(disk) {
-        // Nothing is lost, unless a connected peer's disk could not be compared with the one here.
-        // A Primary without a disk writes to the disk here, but DRBD does not tell whether it wrote
-        // to a disk of its own while it was disconnected.
+        // DRBD compares the disks when it connects, so usually nothing is lost. But it skips a
+        // peer's disk that is not attached, and so cannot tell whether the peer wrote to that disk
+        // while they were disconnected.
         let (peer, volume) = replica.uncompared_peer_volume()?;
         return Some(msg!(
             "{} is {} on {}. Only what was written there while DRBD was\ndisconnected will be lost.",

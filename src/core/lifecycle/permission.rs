@@ -28,12 +28,6 @@ pub(crate) fn permit(
     here: &DomuSnapshot,
     peer: &HostName,
 ) -> Result<(), Message> {
-    let entry_with_peer = here
-        .state_entry
-        .as_ref()
-        .filter(|entry| entry.host.same_host(peer));
-    let state_with_peer = entry_with_peer.map(|entry| entry.state);
-    let is_leaving = state_with_peer == Some(MigrationState::Leaving);
     let is_permitted = match request {
         // Any host with the disks may note a `start` of a domU that is not stopped, because that
         // changes nothing.
@@ -48,24 +42,25 @@ pub(crate) fn permit(
         LifecycleRequest::Stop(_) => belongs_to(here, peer) && here.is_kept_off(),
         LifecycleRequest::HaltForColdMove(..) => belongs_to(here, peer),
         LifecycleRequest::Forget | LifecycleRequest::HideConfig => {
+            // Nobody may remove a domU that has a domain here, so the error names that domain.
             if !here.domains.is_empty() {
                 return Err(here.describe_domains());
             }
-            // Any peer may remove a domU whose DRBD resources are gone. Nothing shows whose it was,
-            // and it cannot run any more.
-            let is_gone = here.all_replicas().next().is_none()
-                && here.state_entry.is_none()
-                && !here.is_at_home();
-            (is_gone && here.read_errors.is_empty()) || belongs_to(here, peer)
+            // Any peer may remove a domU that is gone. Nothing shows whose it was, and it cannot
+            // run any more.
+            is_gone(here) || belongs_to(here, peer)
         }
-        // The source of a failed move may be asked to start the domU again. On the target, an entry
-        // that announces the move is not enough, because any peer can have such an entry written.
-        LifecycleRequest::BootForColdMove(_) => {
-            let is_announced = state_with_peer.is_some_and(MigrationState::is_incoming);
-            is_leaving || (is_announced && may_come_from(here, peer))
-        }
+        LifecycleRequest::BootForColdMove(_) => match state_with_peer(here, peer) {
+            // This host is the source of a failed move, and is to start the domU again.
+            Some(MigrationState::Leaving) => true,
+            // This host is the target. That the state file announces the move is not enough,
+            // because any peer can have such an entry written.
+            Some(state) => state.is_incoming() && may_come_from(here, peer),
+            None => false,
+        },
         // The domU must have gone from here, and DRBD must show that the peer has its disks in use.
         LifecycleRequest::ConfirmColdMove => {
+            let is_leaving = state_with_peer(here, peer) == Some(MigrationState::Leaving);
             is_leaving && here.domains.is_empty() && is_used_by(here, peer)
         }
         // Both say that the domU was started elsewhere. So it must have no domain here, and the
@@ -73,7 +68,8 @@ pub(crate) fn permit(
         LifecycleRequest::EndTakeOver | LifecycleRequest::AcceptOldData => {
             here.domains.is_empty() && peer_has_all_resources(here, peer)
         }
-        // Only a host that has the domU, and is not its home, can keep it in place of the home.
+        // This host is to keep the domU in place of its home. So it must have the domU, and must
+        // not be the home itself. If it has a takeover already, the table is not asked about that.
         LifecycleRequest::TakeOver(_) => {
             let is_away_from_home =
                 here.takeover().is_some() || !DomuOnHost::of(here).is_home_by_table();
@@ -85,6 +81,21 @@ pub(crate) fn permit(
     } else {
         Err(denied(here, peer))
     }
+}
+
+/// The state of the domU's migration from or to this peer, by the state file here.
+fn state_with_peer(here: &DomuSnapshot, peer: &HostName) -> Option<MigrationState> {
+    let entry = here.state_entry.as_ref()?;
+    entry.host.same_host(peer).then_some(entry.state)
+}
+
+/// Whether this host has no DRBD resource of the domU, no migration of it, and is not its home.
+/// After a read error, one of these may only seem to be missing.
+fn is_gone(here: &DomuSnapshot) -> bool {
+    here.all_replicas().next().is_none()
+        && here.state_entry.is_none()
+        && !here.is_at_home()
+        && here.read_errors.is_empty()
 }
 
 /// Checks that the peer may send a config, which any host with the domU's disks may. The first
@@ -121,17 +132,17 @@ fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
 }
 
 /// Whether the domU may come from the peer in a cold move. It must not be off, and the peer must
-/// have all of its resources. If the table here has the domU as its own, that entry must also list
+/// have all of its resources. If the table here has the domU as its own, the table must also list
 /// the peer, with two exceptions: the domU was asked back, or it comes as a visitor. For a visitor,
-/// an entry only says where to forward it.
+/// the table only says where to forward it.
 fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let entry = here.state_entry.as_ref();
-    let returns = entry.map(|entry| entry.state) == Some(MigrationState::Returning);
-    let home = entry.and_then(|entry| entry.home.as_ref());
+    let state_entry = here.state_entry.as_ref();
+    let was_asked_back = state_entry.map(|entry| entry.state) == Some(MigrationState::Returning);
+    let home = state_entry.and_then(|entry| entry.home.as_ref());
     let is_visitor = home.is_some_and(|home| !home.same_host(&here.host));
     !here.is_kept_off()
         && peer_has_all_resources(here, peer)
-        && (returns || is_visitor || !own_entry_excludes(here, peer))
+        && (was_asked_back || is_visitor || !own_entry_excludes(here, peer))
 }
 
 /// Why `target` would refuse to start the domU in a cold move from `source`.

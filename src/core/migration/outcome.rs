@@ -17,19 +17,21 @@
 //! [`settle`] is the entry point. It finds the [`Outcome`] with `BothHosts::decide`, or with
 //! `decide_without_peer` if the target cannot be inspected. `cleanup` then adds its steps.
 
+mod without_peer;
+
+use self::without_peer::{decide_without_peer, xend_has_handed_over};
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
 use crate::core::drbd::Role;
 use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
-use crate::core::failover;
 use crate::core::fleet::third_primary;
 use crate::core::message::Message;
 use crate::core::migration::Transfer;
 use crate::core::migration::by_hand::{
     advice_to_choose_disk, advice_to_choose_domain, advice_to_pause_all,
     advice_to_resume_or_restart, advice_to_start_again, domain_id_or_placeholder,
-    recover_afterwards, resume_command,
+    recover_afterwards,
 };
 use crate::core::migration::{Migration, arrival, cleanup, is_promoted_early, split_brain};
 use crate::core::names::{ResourceName, join};
@@ -56,7 +58,8 @@ pub(crate) enum Outcome {
     Undecided(Message),
 }
 
-/// One decision: where the domU is, and what to do next.
+/// One decision: where the domU is, and what to do next. This module finds the outcome, with its
+/// advice and at most one step. `cleanup::clean_up` adds the other steps, and what is pending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Settlement {
     pub outcome: Outcome,
@@ -235,7 +238,6 @@ impl BothHosts<'_> {
     /// Decides where the domU is, from the domains on both hosts.
     fn decide(&self) -> Settlement {
         let (here, there) = (self.here, self.there);
-        let (on_source, on_target) = (&self.on_source, &self.on_target);
         let domu = &here.domu;
         let executes = |end: &&DomuSnapshot| {
             end.domains
@@ -256,8 +258,18 @@ impl BothHosts<'_> {
         if self.has_foreign_domains() {
             return self.unclear_outcome();
         }
-        let (is_expected, leave_paused) =
-            (self.is_expected_on_target(), self.migration.leave_paused);
+        self.decide_by_domain_states()
+    }
+
+    /// The table of outcomes, for domains that belong to this migration and that no process is
+    /// working on.
+    fn decide_by_domain_states(&self) -> Settlement {
+        let (here, there, domu) = (self.here, self.there, &self.here.domu);
+        let (on_source, on_target) = (&self.on_source, &self.on_target);
+        // A domain on the target is touched only if the target still expects the domU. Otherwise
+        // the domU may have run elsewhere since.
+        let is_expected = self.is_expected_on_target();
+        let leave_paused = self.migration.leave_paused;
         // The columns: the source's domain under its plain name, and renamed as sent; the target's
         // domain under its plain name, and as incoming. The first arm that fits decides.
         match (
@@ -266,7 +278,7 @@ impl BothHosts<'_> {
             on_target.plain,
             on_target.incoming,
         ) {
-            // One domain executes.
+            // One domain executes under the plain name, and the other host has none of that name.
             (None, _, Some((_, Liveness::Executing)), _) => self.arrived(),
             (Some((domain, Liveness::Executing)), None, None, _) => {
                 // It has stayed here, unless a third host may run it as well.
@@ -277,9 +289,11 @@ impl BothHosts<'_> {
                 }
                 stayed(here, domain, Liveness::Executing)
             }
+            // One executes, but there is a second domain, and only a person can choose.
             (Some((_, Liveness::Executing)), ..) | (_, _, Some((_, Liveness::Executing)), _) => {
                 self.unclear_outcome()
             }
+            // xend renames the domain when it begins to send, so the guest runs under that name.
             (_, Some((domain, Liveness::Executing)), ..) if here.toolstack == Toolstack::Xm => {
                 still_sending(here, domain)
             }
@@ -306,6 +320,7 @@ impl BothHosts<'_> {
                     }),
                 )
             }
+            // The operator has asked for it to stay paused, with `-p`.
             (None, _, Some((_, Liveness::Paused)), None) if leave_paused => self.arrived(),
             // It has its final name, so it was given permission to run, but it was not unpaused.
             (
@@ -354,10 +369,12 @@ impl BothHosts<'_> {
                 let advice = vec![advice_to_destroy(there, domain), recover_afterwards(domu)];
                 Settlement::new(Outcome::RunsNowhere(what), advice)
             }
+            // Neither host has a domain, so the domU is on a third host or is down.
             (None, None, None, None) => self.on_third_host(None).unwrap_or_else(|| {
                 let what = msg!("{} is stopped on {} and {}", domu, here.host, there.host);
                 Settlement::new(Outcome::RunsNowhere(what), advice_to_start_again(here))
             }),
+            // No step is known to be safe for any other combination.
             _ => self.unclear_outcome(),
         }
     }
@@ -446,7 +463,8 @@ impl BothHosts<'_> {
         }
         if there.receive_lock_holder.is_some() {
             // `xl migrate` has ended here, or the lock would be held. So the receiver will never be
-            // given permission to run the domU.
+            // given permission to run the domU. It gets some time to end by itself, and is then
+            // stopped.
             return Some(if self.migration.has_waited_for_receiver {
                 single_step(here, Step::there(Action::StopReceiver))
             } else {
@@ -502,28 +520,35 @@ impl BothHosts<'_> {
         self.there.state_entry.as_ref().is_some_and(expects)
     }
 
-    /// The outcome when the source has a suspended domain. That may be resumed only if the domU has
-    /// not run anywhere since: else its memory is older than the disk.
+    /// Whether the source's suspended domain may be resumed. The domU must not have run anywhere
+    /// since, or the domain's memory is older than the disk.
+    fn may_resume(&self, domain: &DomainSnapshot) -> bool {
+        let (here, there) = (self.here, self.there);
+        // Only with `xl` do the names of the domains tell whether the target could run the domU.
+        if here.toolstack != Toolstack::Xl {
+            return false;
+        }
+        // The migration was settled without this host, or a third host has a disk in use.
+        if !self.is_expected_on_target() || third_primary(here, there).is_some() {
+            return false;
+        }
+        // `xl` has not renamed it, so it has not given the target permission to run the domU.
+        if domain.name_kind == DomainNameKind::Plain {
+            return true;
+        }
+        // The domU may have run on the target, unless migrate2 there has seen that it did not.
+        let entry = there.state_entry.as_ref();
+        entry.is_some_and(|entry| entry.never_ran_here)
+    }
+
+    /// The outcome when the source has a suspended domain: it is resumed if that is safe.
+    /// `incoming` is the target's domain.
     fn suspended_here(
         &self,
         domain: &DomainSnapshot,
         incoming: Option<(&DomainSnapshot, Liveness)>,
     ) -> Settlement {
-        let (here, there) = (self.here, self.there);
-        let may_resume = here.toolstack == Toolstack::Xl
-            && self.is_expected_on_target()
-            && third_primary(here, there).is_none()
-            && match domain.name_kind {
-                // `xl` has not renamed it, so it has not given the target permission to run the
-                // domU.
-                DomainNameKind::Plain => true,
-                // The domU may have run on the target, unless migrate2 there has seen that it did
-                // not.
-                _ => there
-                    .state_entry
-                    .as_ref()
-                    .is_some_and(|entry| entry.never_ran_here),
-            };
+        let (here, may_resume) = (self.here, self.may_resume(domain));
         let (name_kind, id) = (domain.name_kind, domain.domain.id);
         match incoming {
             // The target's domain goes first, so that there is only one when this one is resumed.
@@ -670,12 +695,13 @@ fn resources_that_may_lack_writes<'a>(
     there: &DomuSnapshot,
     migration: &Migration,
 ) -> Vec<&'a ResourceName> {
-    // A replica that is StandAlone may only have different options, so `cleanup` connects it once.
-    // If both hosts have changes, DRBD refuses.
+    // A resource is not suspected yet if `cleanup` is still going to connect it. It may be
+    // StandAlone only because its options differ, and if both hosts have changes, DRBD refuses.
     let will_be_connected = |name: &ResourceName| {
         let mut entries = here.state_entry.iter().chain(&there.state_entry);
         let source = LinkEnd::of(here, name, &there.host).demoted();
         let target = LinkEnd::of(there, name, &here.host);
+        // `cleanup` tries it once, if it is safe, and if the migration has changed the options.
         !migration.reconnected_resources.contains(name)
             && may_connect(&source, &target, ConnectIntent::KeepBothSides).is_ok()
             && entries.any(|entry| entry.resources_to_restore.contains(name))
@@ -688,103 +714,6 @@ fn resources_that_may_lack_writes<'a>(
         .filter(|name| arrival::may_use_resource(there, name))
         .filter(|name| is_promoted_early(here, there, name) && !will_be_connected(name))
         .collect()
-}
-
-/// Whether DRBD shows that `xm migrate` has succeeded, which it does not report itself. The target
-/// has then taken over every disk, and would have given it up again if its domain had failed. A
-/// config may name further disks, which the guest does not use.
-fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
-    let is_handed_over = |resource: &ResourceSnapshot| {
-        let mut links = resource.links().into_iter();
-        resource.replica.role == Role::Secondary
-            && links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
-    };
-    let is_unused = |resource: &ResourceSnapshot| {
-        !migration
-            .affected_resources
-            .contains(&resource.replica.resource)
-            && resource.replica.role != Role::Primary
-            && !resource.replica.peer_is_primary()
-    };
-    let mut replicas = here.replicas.iter();
-    here.toolstack == Toolstack::Xm
-        && here.replicas.iter().any(is_handed_over)
-        && replicas.all(|resource| is_handed_over(resource) || is_unused(resource))
-}
-
-/// Decides where the domU is when only this host could be inspected. `has_arrived`: `xl` or DRBD
-/// has shown that the target took the domU.
-fn decide_without_peer(
-    here: &DomuSnapshot,
-    why: &Message,
-    migration: &Migration,
-    has_arrived: bool,
-) -> Settlement {
-    let (domu, to, on_source) = (&here.domu, &migration.to, DomainsByName::of(here));
-    if let Some(holder) = &here.locked_by {
-        return still_in_progress(msg!("{} is locked by {}", domu, holder));
-    }
-    match (on_source.plain, on_source.sent) {
-        (Some((_, Liveness::Executing)), None) if may_be_elsewhere(here) => {
-            let what = msg!(
-                "{} is running here; it is unknown whether it is running on {}, too",
-                domu,
-                to
-            );
-            let list = Advice::See(format!("{} list", here.toolstack)).on(to);
-            return Settlement::new(
-                Outcome::Undecided(what),
-                vec![list, recover_afterwards(domu)],
-            );
-        }
-        (Some((domain, liveness)), None) if liveness != Liveness::Suspended => {
-            return stayed(here, domain, liveness);
-        }
-        (None, None) if has_arrived => return Settlement::new(Outcome::Arrived(None), vec![]),
-        (_, Some((domain, Liveness::Executing))) if here.toolstack == Toolstack::Xm => {
-            return still_sending(here, domain);
-        }
-        // The domain here is suspended or renamed, or it is gone and no arrival is known. The
-        // target may have been given permission to run the domU.
-        _ => {}
-    }
-    let mut what = msg!("{} may be running on {}.\n  {}", domu, to, why);
-    let mut advice = vec![];
-    if !here.domains.is_empty() {
-        what += msg!("\n  Here: {}", here.describe_domains());
-        advice.push(Advice::Do(msg!(
-            "Do not resume it here until you know that it is not running there."
-        )));
-    }
-    let look_there = msg!(
-        "If you can log in to {} another way, look there: xl list",
-        to
-    );
-    advice.push(Advice::Do(look_there));
-    // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
-    // the name `--incoming` it has never run there.
-    if let Some((domain, Liveness::Suspended)) = on_source.sent
-        && here.toolstack == Toolstack::Xl
-    {
-        let incoming = domu.incoming_name();
-        let only = msg!(
-            "only a paused {} is there, and you have destroyed it",
-            incoming
-        );
-        advice.push(Advice::If(only, resume_command(here, domain)).on(&here.host));
-    }
-    advice.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
-    // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.
-    // `failover` starts the domU from its disk, and not from a suspended domain: if the domU ran on
-    // the peer, the domain's memory is older than the disk.
-    if !here
-        .all_replicas()
-        .any(|r| split_brain::is_connected(r, to))
-    {
-        let failover = failover::advice_if_dead(here, to);
-        advice.push(failover.on(&here.host));
-    }
-    Settlement::new(Outcome::Undecided(what), advice)
 }
 
 #[cfg(test)]

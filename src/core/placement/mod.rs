@@ -145,6 +145,7 @@ impl Placement {
             mark: mark.cloned(),
             whereabouts,
             at_boot: at_boot(here, whereabouts, listed),
+            // The disks are accepted only for as long as the takeover lasts.
             has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
             ignores_disks: here.ignores_disks,
             is_known_elsewhere: !here.in_received_lists.iter().all(is_past_visit),
@@ -262,18 +263,25 @@ fn at_boot(
     whereabouts: Whereabouts,
     listed: Option<&ListedDomu>,
 ) -> AtBoot {
+    // This host's own files come first. A domU that it has taken over is started in place of the
+    // home, wherever its config is.
     if here.takeover.is_some() || here.has_config_in_boot_folder() {
-        AtBoot::Yes
-    } else if !listed.is_some_and(|listed| listed.starts_at_boot) {
-        AtBoot::No
-    } else if whereabouts == Whereabouts::Visitor {
+        return AtBoot::Yes;
+    }
+    // Otherwise the domU starts here only if that list says that it starts at boot.
+    if !listed.is_some_and(|listed| listed.starts_at_boot) {
+        return AtBoot::No;
+    }
+    if whereabouts == Whereabouts::Visitor {
         AtBoot::IfStillVisiting
     } else {
+        // The list is that of the former home, and this host is the new one.
         AtBoot::Yes
     }
 }
 
-/// The domU in the list that its home has sent.
+/// The domU in the list that its home has sent. A list shows its sender to be the home by having a
+/// table entry for the domU.
 fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let mut listed = here.in_received_lists.iter().copied();
     listed.find(|listed| !listed.is_removed && listed.entry.is_some())
@@ -322,5 +330,6 @@ fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
     let most_cautious = in_lists
         .filter(is_former_home)
         .min_by_key(|listed| listed.starts_at_boot);
+    // If the domU does not start at boot, no list is followed, not even for the config's file name.
     most_cautious.filter(|listed| listed.starts_at_boot)
 }

@@ -40,6 +40,7 @@ pub(crate) fn standalone_replica_problem(
     host: &HostName,
 ) -> Option<ResourceProblem> {
     let peers = &resource.replica.peers;
+    // With a single peer, the resource has no third host.
     if peers.len() <= 1 {
         return None;
     }
@@ -81,7 +82,8 @@ fn disconnected_from<'a>(
         }
     }
     // On a third host, `adjust` connects to every other one, and none of them was inspected. So the
-    // advice has to be safe towards any host.
+    // advice has to be safe from any host, and not only from this one. In the text of a refusal,
+    // that unknown host bears the name of the first peer.
     let any_host = LinkEnd::unknown(name, &names[0]).with_policies_of(resource);
     let refusal = peers.iter().find_map(|peer| {
         let local_end = LinkEnd::from_snapshot(host, resource, Some(peer));
@@ -125,8 +127,8 @@ fn if_standalone_again(
     let is_alone = !resource.links().iter().any(DrbdLink::is_connected);
     let is_secondary = resource.replica.role == Role::Secondary;
     let mut commands = Vec::new();
-    // The operator is sent to `recover` on the third host, unless this replica is itself the one
-    // that was left out. The others send the operator here, so the advice would go in a circle.
+    // The operator is sent to `recover` on the third hosts, unless this replica is itself the one
+    // that was left out. Then `recover` there would point back to this host, in a circle.
     let is_left_out = is_alone && is_secondary;
     if !is_left_out {
         let recover = Advice::If(
