@@ -11,7 +11,7 @@
 
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DrbdLink, Fleet, Orphans};
-use crate::core::inventory::{ConfigSummary, Inventory};
+use crate::core::inventory::ConfigSummary;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
 
@@ -279,7 +279,7 @@ fn lacks_declaration(
     domu: &DomuName,
     dead: &HostName,
 ) -> bool {
-    let inventory = inventory_of(fleet, survivor.host);
+    let inventory = fleet.inventory_of(survivor.host);
     let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
     let declaration = declarations.find(|declaration| declaration.host.same_host(dead));
     declaration
@@ -294,14 +294,7 @@ fn is_declared_dead(domu: &Domu<'_>, host: &HostName) -> bool {
 }
 
 fn config_on<'a>(fleet: &'a Fleet, host: &HostName, domu: &DomuName) -> Option<&'a ConfigSummary> {
-    inventory_of(fleet, host)?.config(domu)
-}
-
-fn inventory_of<'a>(fleet: &'a Fleet, host: &HostName) -> Option<&'a Inventory> {
-    fleet
-        .inventories()
-        .into_iter()
-        .find(|inventory| inventory.host == *host)
+    fleet.inventory_of(host)?.config(domu)
 }
 
 /// Whether this host could start the domU, and nothing hints at newer data elsewhere. Only then may

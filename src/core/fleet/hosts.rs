@@ -136,6 +136,12 @@ impl Fleet {
         inventories
     }
 
+    /// The inventory of the host that gives this as its own name. `None` if it has not answered.
+    pub(crate) fn inventory_of(&self, host: &HostName) -> Option<&Inventory> {
+        let mut inventories = self.inventories().into_iter();
+        inventories.find(|inventory| inventory.host == *host)
+    }
+
     /// The hosts that were asked and have not answered, under this name or another.
     pub fn unanswered_hosts(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
         self.others

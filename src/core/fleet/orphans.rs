@@ -312,8 +312,7 @@ impl Domu<'_> {
     /// A host's inventory, with its lists and the refusals of its gate. `None` if it has not
     /// answered, or if this [`Domu`] was made from snapshots alone.
     fn inventory_for_failover(&self, host: &HostName) -> Option<&Inventory> {
-        let mut inventories = self.fleet?.inventories().into_iter();
-        inventories.find(|inventory| inventory.host == *host)
+        self.fleet?.inventory_of(host)
     }
 
     /// The hosts that have not answered, among those with which `on_host` mirrors the domU's disks.
