@@ -72,21 +72,21 @@ pub(super) fn fetch_live(
     let reply = ask_to_send(session, &found.peer, &options, request.timeout);
     recording.note_pause(reply.pause);
     let (after, has_crashed) = finish_and_inspect(session, send_method, here, found)?;
-    if has_crashed {
-        crash::announce(context, here);
-        // A peer that has seen the crash has reported it. `handle_no_arrival` prints that.
-        // One that exits with 0 has not seen it.
-        if matches!(reply.answer, Ok(0)) {
-            let target = here;
-            crash::report(context, target, here);
-            return Err(failed(msg!("{}: {}", us, after.describe_domains())));
-        }
-    }
     // If the connection was lost, what this host shows decides.
     let may_have_succeeded = match &reply.answer {
         Ok(code) => *code == 0,
         Err(error) => error.fault == PeerFault::Lost,
     };
+    if has_crashed {
+        crash::announce(context, here);
+        // A peer that answers with a failure has reported the crash, and `handle_no_arrival`
+        // prints that.
+        if may_have_succeeded {
+            let target = here;
+            crash::report(context, target, here);
+            return Err(failed(msg!("{}: {}", us, after.describe_domains())));
+        }
+    }
     if may_have_succeeded && after.running_domain().is_some() && !after.has_unfinished_migration() {
         // This host had forwarded the domU. Now it is a visitor here again.
         if let Some(entry) = entry_before.filter(|entry| entry.state == MigrationState::Passed) {
