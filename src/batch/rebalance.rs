@@ -316,6 +316,7 @@ fn repair_and_migrate(
     }
     for (domu, host) in &repairs {
         if context.should_stop() {
+            exits.push(Exit::Failed);
             break;
         }
         exits.push(recover_on(context, us, domu, host));
