@@ -267,18 +267,28 @@ fn warn_of_unnamed_volumes(context: Context<'_>, here: &Inventory, dead: &[HostN
 }
 
 /// Names the configs that cannot be read, or whose volume cannot be used, and returns whether there
-/// is one. Their domUs may be those of the dead host.
+/// is one, or may be. Their domUs may be those of the dead host.
 pub(super) fn report_broken_configs(
     context: Context<'_>,
     args: &FailoverArgs,
     this_host: HostStateCache,
 ) -> bool {
-    // The starts are over by now. A failure of this extra inspection does not change their result.
-    let Ok(here) = this_host.inspect(context.system) else {
-        return false;
+    let inspected = this_host
+        .inspect(context.system)
+        .map_err(|error| error.message_after_changes())
+        .and_then(|here| Ok((autostart_files::configs(context.system, &here)?, here)));
+    let (configs, here) = match inspected {
+        Ok(inspected) => inspected,
+        Err(why) => {
+            context.err(msg!(
+                "Other domUs may be down: the configs here cannot be checked.\n  {}",
+                why
+            ));
+            return true;
+        }
     };
     let mut may_be_down = false;
-    for (file, planned) in autostart_files::configs(context.system, &here).unwrap_or_default() {
+    for (file, planned) in configs {
         if let Err(why) = planned {
             context.err(msg!(
                 "The domU of {} may be down, and cannot be started:\n  {}",
