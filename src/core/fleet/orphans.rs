@@ -502,7 +502,7 @@ impl DiskOnHost<'_> {
     ///
     /// * It is shared. [`DomuOnHost::can_start`] rules that out altogether while it is StandAlone.
     /// * It is Primary, so this host is the one that has gone on.
-    /// * An unfinished migration has disconnected it, and only from third hosts.
+    /// * A migration in flight has disconnected it, and only from third hosts.
     pub(crate) fn may_have_stale_data(&self) -> bool {
         !self.is_shared()
             && !self.is_primary()
