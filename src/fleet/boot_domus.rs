@@ -82,8 +82,8 @@ pub(super) fn unusable_configs(
         // Only a config about which `xen-drbd-auto` has decided since the boot is reported.
         let was_tried = boot_state.last_entry(&file).is_some();
         // A config with an error is not among `all_configs`, so only its file name tells its domU.
-        let is_accounted_for = accounted_for.iter().any(|domu| is_named_after(&path, domu));
-        if was_tried && !harmless_paths.contains(&path) && !is_accounted_for {
+        let is_accounted_for = || accounted_for.iter().any(|domu| is_named_after(&path, domu));
+        if was_tried && !harmless_paths.contains(&path) && !is_accounted_for() {
             problems.push(HostProblem {
                 resource: None,
                 what: msg!(
