@@ -419,8 +419,8 @@ fn failover_advice_if(args: &FailoverArgs, domu: &DomuName, condition: Message) 
 
 /// The failover of one domU, with the options that were typed.
 fn failover_command(args: &FailoverArgs, domu: &DomuName) -> String {
-    // Without `--dead`, the failover of one domU finds the dead host by itself. With it, it guesses
-    // no further host, so the one of `--host` has to be named too.
+    // Without `--dead`, the failover of one domU finds the dead host by itself. With it, at most
+    // the domU's last host is implied, so the one of `--host` has to be named too.
     let dead = match &args.host {
         Some(host) if !args.dead.is_empty() => named_dead_hosts(args, host),
         _ => Vec::new(),

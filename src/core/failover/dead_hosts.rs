@@ -47,7 +47,7 @@ impl<'a> DeadHosts<'a> {
         let mut hosts = facts.named_dead.to_vec();
         match (facts.last_host(), &silent_hosts[..]) {
             (Some(last), _) if was_contacted_in_vain(fleet, last) => add_host(&mut hosts, last),
-            // An operator who uses `--dead` has said who is dead, so no other host is guessed.
+            // With `--dead` the operator has said who is dead, so silence alone implies no host.
             (_, [only]) if hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
                 hosts.push(only.clone())
             }
