@@ -577,7 +577,8 @@ fn update_state_file_away_from_home(
             }
             // The entry is right, or its other host is not dead and can take part in `recover`.
             MigrationState::Here | MigrationState::Visiting => {}
-            // Only a home has these.
+            // These are a home's states. A host that asks back a domU which it had passed on has
+            // `Returning` too, and that entry stays as it is.
             MigrationState::Away | MigrationState::Returning => {}
         }
     }

@@ -121,8 +121,8 @@ pub(crate) fn check_promoted(
     Ok(())
 }
 
-/// Sets the options of [`option_changes`]: fencing is turned on, but lifted towards the missing
-/// peers if the proof lets the promotion go ahead without them.
+/// Sets the options of [`option_changes`]: fencing is turned on, unless the proof is a quorum. It
+/// is lifted towards the missing peers if the proof lets the promotion go ahead without them.
 ///
 /// This host alone is changed. DRBD negotiates `allow-two-primaries` with a connected peer, and the
 /// promotion needs `fencing` only here.

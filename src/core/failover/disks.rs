@@ -60,8 +60,9 @@ fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
         Decision::Exists(found) if !found.is_healthy => {
             FailoverRefusal::DomainHere(found.evidence.to_message())
         }
-        // `Ignored`: a disk is Primary on another host. It is healthy if it is not Primary here
-        // too. That shows where the domU is, except on shared resources, which are always Primary.
+        // A healthy `Ignored`: a disk is Primary on another host, and this host has no unexplained
+        // Primary role for it. For a domU that is only on shared resources it means something else:
+        // another host has said that it runs the domU.
         Decision::Ignored(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
@@ -206,7 +207,8 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
     if is_connected_to_all(disk) {
         // DRBD compares the disks when it connects, so usually nothing is lost. But it skips a
         // peer's disk that is not attached, and so cannot tell whether the peer wrote to that disk
-        // while they were disconnected.
+        // while they were disconnected. While connected, a Primary without a disk writes to the
+        // disk here.
         let (peer, volume) = replica.uncompared_peer_volume()?;
         return Some(msg!(
             "{} is {} on {}. Only what was written there while DRBD was\ndisconnected will be lost.",
