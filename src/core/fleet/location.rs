@@ -204,9 +204,9 @@ impl<'a> Domu<'a> {
             .collect()
     }
 
-    /// Whether the host that the domU was visiting has answered without it, and DRBD here confirms
-    /// that by showing the host as Secondary. Another host with the domU's disks may be absent, so
-    /// this does not permit a start.
+    /// Whether the host that the domU was visiting has answered without it, and DRBD here shows
+    /// that host as Secondary for each exclusive disk, if there is any. Another host with the
+    /// domU's disks may be absent, so this does not permit a start.
     pub(crate) fn has_ended_on_last_host(&self) -> bool {
         let here = self.here();
         let was_last = |on_host: &DomuOnHost<'_>| {

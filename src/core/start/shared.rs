@@ -550,8 +550,8 @@ pub(super) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     unknown_disks_after_takeover(facts, there).or_else(|| disk_replaced_on(facts, there))
 }
 
-/// The objection if a host has taken the domU over, and shows its disks neither by a domain nor by
-/// a readable config. It cannot be ruled out then that it has replaced a shared disk.
+/// The objection if a host has taken the domU over, has no domain of it, and has a config that it
+/// cannot read. Nothing shows its disks then, so it may have replaced a shared one.
 fn unknown_disks_after_takeover(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note> {
     if there.domains.is_empty()
         && there.takeover().is_some()

@@ -253,7 +253,7 @@ fn recover_with_replicas(
     }
     let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
     let exit = recover_in_session(session, here, scope)?;
-    // A full repair may resync most of a disk, so it is not done on behalf of another command.
+    // A full repair may resync most of a disk, so it is not done just to end a migration.
     let repair_scope = match scope {
         RecoveryScope::Migration => RepairScope::Generations,
         RecoveryScope::Everything => RepairScope::Everything,
