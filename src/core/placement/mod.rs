@@ -218,7 +218,8 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
             MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
                 keeper = Keeper::VisitedHost(entry.host.clone());
             }
-            // The domU is on the host with this entry, or is just leaving it or arriving there.
+            // The domU counts as on the host with this entry, also while it leaves or arrives.
+            // With `Here` that is not certain: a host without the domU can have such an entry.
             MigrationState::Leaving
             | MigrationState::Arriving
             | MigrationState::Visiting
