@@ -37,7 +37,8 @@ impl<'a> Checks<'a> {
         let are_resources_ready = self.objections.len() == objections_before;
         for disk in here.disks.iter().filter(|disk| !disk.cdrom) {
             match (disk.kind(), &disk.stack) {
-                // A disk that names a DRBD device has a stack only if that resource is shared.
+                // An own resource has a stack only if the config does not name it, and the kernel
+                // has shown that the disk's path leads to it.
                 (DiskKind::OwnResource(_) | DiskKind::Shared(_), Some(stack))
                     if are_resources_ready =>
                 {
