@@ -620,7 +620,7 @@ fn minimal_snapshot_suffices(
 fn resources_of_action(action: &Action) -> Vec<ResourceName> {
     match action {
         Action::ExpectIncoming {
-            dual_primary_resources,
+            resources_to_restore: dual_primary_resources,
             ..
         } => dual_primary_resources.clone(),
         Action::AllowTwoPrimaries(r)

@@ -583,7 +583,7 @@ mod tests {
             xml += &format!("<volume vnr='{n}'><device minor='{n}'/></volume>");
         }
         xml += "</host></resource>";
-        let files = drbd::dump_xml::configuration(&xml, "a").unwrap();
+        let files = drbd::dump_xml::parse_dump(&xml, "a").unwrap();
         let minors = drbd::proc_drbd::minors(proc_drbd).unwrap();
         let watched = names(&["r0"]);
         let observed = watched_replicas(

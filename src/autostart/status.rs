@@ -238,7 +238,7 @@ impl CurrentStatus {
     /// here.
     fn of(name: &str, result: &StartOutcome) -> CurrentStatus {
         let mut diagnostic = result.diagnostic(name);
-        if result.runs_here() {
+        if result.runs_here_unforced() {
             diagnostic.note = Note::default();
         }
         CurrentStatus {

@@ -84,7 +84,7 @@ pub(crate) fn run(
     } else {
         run.migrate(&plan, &mut progress)
     };
-    progress.result.add_to_setbacks(history);
+    progress.result.add_to_retry_history(history);
     migrated?;
     // With the failures of this run, further domUs may have used up their attempts.
     run.given_up_domus = history.given_up_domus();

@@ -124,7 +124,12 @@ impl<'a> BatchProgress<'a> {
     }
 
     /// Takes note that the process of a migration has ended, and reports how.
-    pub(super) fn ended(&mut self, planned: &PlannedMigration, exit: Exit, was_killed: bool) {
+    pub(super) fn on_migration_ended(
+        &mut self,
+        planned: &PlannedMigration,
+        exit: Exit,
+        was_killed: bool,
+    ) {
         self.ended_count += 1;
         let domu = &planned.domu;
         if let Some(events) = self.context.events {

@@ -495,7 +495,7 @@ fn away_from_home<'a>(domu: &'a Domu<'_>) -> Option<(&'a HostName, &'a HostName)
     };
     let home = domu.home()?;
     let is_away = domain.state.is_executing() && !home.same_host(host);
-    (is_away && domu.reach(home) == AnswerStatus::Answered).then_some((host, home))
+    (is_away && domu.answer_status(home) == AnswerStatus::Answered).then_some((host, home))
 }
 
 /// Returns the domU as a visitor if it is away from its home, and prints where it will migrate. For

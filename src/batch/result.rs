@@ -105,7 +105,7 @@ impl BatchResult {
     }
 
     /// Adds the exit codes of this run to what `--wait` remembers for its next attempt.
-    pub(super) fn add_to_setbacks(&self, history: &mut RetryHistory) {
+    pub(super) fn add_to_retry_history(&self, history: &mut RetryHistory) {
         for (domu, exit) in &self.exits {
             history.record_exit(domu, *exit);
             // Each failed migration may have slowed and suspended the guest, so their number is

@@ -90,5 +90,7 @@ fn is_in_order(fleet: &Fleet, domu: &Domu<'_>) -> bool {
         .iter()
         .any(|there| there.may_go_down && domu.location.host() == Some(&there.host));
     let stays_up = is_on_a_host && !is_on_peer_that_may_go_down;
-    (stays_up || domu.is_kept_off()) && !domu.has_silent_host() && domu.problems().is_empty()
+    (stays_up || domu.is_kept_off())
+        && !domu.has_unanswered_disk_host()
+        && domu.problems().is_empty()
 }

@@ -207,7 +207,7 @@ impl Dispatcher<'_, '_, '_> {
         // entry stays in the state file for `recover`.
         let exit = code.map_or(Exit::Undecided, Exit::from_code);
         let was_killed = code.is_none();
-        self.progress.ended(planned, exit, was_killed);
+        self.progress.on_migration_ended(planned, exit, was_killed);
         // When `reverse` fetches a domU, the unreachable host is its source. The other domUs in
         // the queue may come from other hosts.
         if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {

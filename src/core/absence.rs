@@ -62,7 +62,7 @@ pub(crate) struct AbsentPeer {
 impl AbsentPeer {
     /// The generation since which the peer has been away. If a resync has rewritten the bitmap
     /// UUIDs here, these are the original ones from the note.
-    pub(crate) fn away_since(&self) -> Option<BitmapUuids> {
+    pub(crate) fn bitmap_uuids_if_ahead(&self) -> Option<BitmapUuids> {
         self.original_bitmap_uuids()
             .cloned()
             .or_else(|| BitmapUuids::if_ahead_of_peer(&self.volumes))
@@ -71,7 +71,7 @@ impl AbsentPeer {
     /// What this host knows of the absent peer, for another survivor. `declared` has the UUIDs with
     /// which the peer was declared dead here.
     pub(crate) fn to_peer_absence(&self, declared: Option<&BitmapUuids>) -> PeerAbsence {
-        let away_since = self.away_since();
+        let away_since = self.bitmap_uuids_if_ahead();
         let is_declared_here = declared.is_some() && away_since.as_ref() == declared;
         PeerAbsence {
             resource: self.resource.clone(),
@@ -215,7 +215,10 @@ mod tests {
         let noted = peer(30, 20, None).note_from_survivor(&source, None);
         let former_target = peer(41, 20, noted).to_peer_absence(None);
         let noted = peer(40, 30, None).note_from_survivor(&former_target, Some(&declared()));
-        assert_eq!(peer(40, 30, noted).away_since(), Some(declared()));
+        assert_eq!(
+            peer(40, 30, noted).bitmap_uuids_if_ahead(),
+            Some(declared())
+        );
     }
 
     #[test]
@@ -224,11 +227,14 @@ mod tests {
         for rewritten in [20, 30] {
             let noted = peer(30, rewritten, None).note_from_survivor(&source, None);
             assert_eq!(
-                peer(30, rewritten, noted.clone()).away_since(),
+                peer(30, rewritten, noted.clone()).bitmap_uuids_if_ahead(),
                 Some(declared())
             );
-            assert_eq!(peer(30, 0, noted.clone()).away_since(), None);
-            assert_ne!(peer(40, 30, noted).away_since(), Some(declared()));
+            assert_eq!(peer(30, 0, noted.clone()).bitmap_uuids_if_ahead(), None);
+            assert_ne!(
+                peer(40, 30, noted).bitmap_uuids_if_ahead(),
+                Some(declared())
+            );
         }
     }
 

@@ -38,10 +38,10 @@ pub enum Action {
     WriteStateEntry(StateEntry),
     /// Remove the domU's entry from the state file here.
     RemoveStateEntry,
-    /// On the target: save that the domU is coming. `dual_primary_resources` has the resources
+    /// On the target: save that the domU is coming. `resources_to_restore` has the resources
     /// whose DRBD options will be changed for it.
     ExpectIncoming {
-        dual_primary_resources: Vec<ResourceName>,
+        resources_to_restore: Vec<ResourceName>,
         /// The domU's home, if it is not the source.
         home: Option<HostName>,
     },
@@ -118,7 +118,7 @@ impl Action {
     pub fn to_request_word(&self) -> Option<String> {
         Some(match self {
             Action::ExpectIncoming {
-                dual_primary_resources,
+                resources_to_restore: dual_primary_resources,
                 home,
             } => {
                 let home = home.as_ref().map(|h| format!("@{h}")).unwrap_or_default();
@@ -168,7 +168,7 @@ impl Action {
                     }
                 }
                 Action::ExpectIncoming {
-                    dual_primary_resources,
+                    resources_to_restore: dual_primary_resources,
                     home,
                 }
             }
@@ -266,11 +266,11 @@ mod tests {
         let r: ResourceName = "r0".parse().unwrap();
         for action in [
             Action::ExpectIncoming {
-                dual_primary_resources: vec![r.clone(), "r1".parse().unwrap()],
+                resources_to_restore: vec![r.clone(), "r1".parse().unwrap()],
                 home: Some("alpha".parse().unwrap()),
             },
             Action::ExpectIncoming {
-                dual_primary_resources: vec![],
+                resources_to_restore: vec![],
                 home: None,
             },
             Action::AllowTwoPrimaries(r.clone()),

@@ -530,7 +530,7 @@ impl ResourceConfig {
             .peers
             .iter()
             .filter(|peer| peer.has_connection && !peer.diskless);
-        !self.is_diskless() && others.count() > 1
+        !self.has_diskless_volume() && others.count() > 1
     }
 
     /// Whether the file has addresses, and no host names.
@@ -564,7 +564,7 @@ impl ResourceConfig {
     }
 
     /// Whether this host has `disk none` for at least one volume.
-    pub fn is_diskless(&self) -> bool {
+    pub fn has_diskless_volume(&self) -> bool {
         self.volumes.iter().any(|volume| volume.disk == NO_DISK)
     }
 
@@ -589,7 +589,7 @@ impl ResourceConfig {
 
     /// `RESOURCE:HOST`, by which drbdadm finds a connection of DRBD 9. It crashes if it is given
     /// the name of the connection, and that is not the name of a host (`ctx_by_name`).
-    pub(crate) fn connection_operand(&self, connection: &str) -> String {
+    pub(crate) fn resource_and_host_operand(&self, connection: &str) -> String {
         let mut peers = self.peers.iter();
         let peer = peers.find(|peer| peer.name.as_deref() == Some(connection));
         let host = peer.and_then(|peer| peer.hosts.first());
@@ -605,7 +605,7 @@ impl ResourceConfig {
     /// `floating`, there is no name to give.
     pub(crate) fn connect_operand(&self, peer: &Peer) -> String {
         if peer.is_named() && !self.is_floating() {
-            self.connection_operand(&peer.name)
+            self.resource_and_host_operand(&peer.name)
         } else {
             self.resource.to_string()
         }

@@ -25,7 +25,7 @@ pub(crate) struct CheckedOptions {
     /// `xl -p`: the domU is left paused at the target.
     pub leave_paused: bool,
     /// `xl -s`: the entry has its own transport, which must not be replaced.
-    pub own_transport: bool,
+    pub has_custom_transport: bool,
     /// `xl -C`: the file that is sent as the domU's config, and the index of the word with its
     /// name.
     pub config: Option<(String, usize)>,
@@ -166,7 +166,7 @@ fn read(
         ignored_checks: Vec::new(),
         max_pause: None,
         leave_paused: false,
-        own_transport: false,
+        has_custom_transport: false,
         config: None,
         live: toolstack == Toolstack::Xl,
     };
@@ -217,7 +217,7 @@ fn read(
             let value = take_value(option, inline_value, place, &mut rest).map_err(bad_option)?;
             match (toolstack, name.as_str()) {
                 (Toolstack::Xl, "-p") => checked.leave_paused = true,
-                (Toolstack::Xl, "-s") => checked.own_transport = true,
+                (Toolstack::Xl, "-s") => checked.has_custom_transport = true,
                 (Toolstack::Xl, "-C") => checked.config = value,
                 (_, "-l" | "--live") => checked.live = true,
                 _ => {}
@@ -375,7 +375,7 @@ mod tests {
         ] {
             let checked = check(Xl, &words(text)).unwrap_or_else(|bad| panic!("{text}: {bad}"));
             assert!(
-                checked.live && !checked.leave_paused && !checked.own_transport,
+                checked.live && !checked.leave_paused && !checked.has_custom_transport,
                 "{text}"
             );
             assert_eq!(checked.words, words(text));
@@ -387,7 +387,10 @@ mod tests {
             "-s/usr/local/bin/tunnel --live",
             "-es tunnel",
         ] {
-            assert!(check(Xl, &words(text)).unwrap().own_transport, "{text}");
+            assert!(
+                check(Xl, &words(text)).unwrap().has_custom_transport,
+                "{text}"
+            );
         }
     }
 
@@ -460,7 +463,7 @@ mod tests {
         ] {
             let checked = check(Xm, &words(text)).unwrap_or_else(|bad| panic!("{text}: {bad}"));
             assert!(
-                !checked.live && !checked.leave_paused && !checked.own_transport,
+                !checked.live && !checked.leave_paused && !checked.has_custom_transport,
                 "{text}"
             );
         }

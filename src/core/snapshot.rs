@@ -401,7 +401,7 @@ impl DomuSnapshot {
     }
 
     /// Whether the state file has the domU on its way to or from this host.
-    pub(crate) fn has_unfinished_migration(&self) -> bool {
+    pub(crate) fn has_migration_in_flight(&self) -> bool {
         self.state_entry
             .as_ref()
             .is_some_and(|entry| entry.state.is_in_flight())

@@ -24,7 +24,7 @@
 //! 8.3 has `device` and `disk` directly in `host`, and an option that is on has no value. 8.x has
 //! no `connection`.
 //!
-//! [`configuration`] reads the whole dump, and `LocalResource` one resource of this host. A *place*
+//! [`parse_dump`] reads the whole dump, and `LocalResource` one resource of this host. A *place*
 //! is an element that can have options: `common`, a resource, a host, a volume or a connection. A
 //! *host's section* is its `host` element, which is `on HOST { … }` or `floating ADDRESS { … }` in
 //! drbd.conf.
@@ -75,7 +75,7 @@ pub struct ParsedDrbdConf {
 /// Reads a dump; `host` is this host's `uname -n`. `Err` says why it is not a dump.
 ///
 /// `ResourceConfig::auto_promote` only has a meaning on DRBD 9.
-pub(crate) fn configuration(text: &str, host: &str) -> Result<ParsedDrbdConf, String> {
+pub(crate) fn parse_dump(text: &str, host: &str) -> Result<ParsedDrbdConf, String> {
     let text = without_template_tags(text);
     let document = Document::parse(&text).map_err(|e| e.to_string())?;
     let root = document.root_element();

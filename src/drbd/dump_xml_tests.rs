@@ -2,7 +2,7 @@ use super::*;
 use crate::drbd::testing::recorded;
 
 fn on(name: &str, host: &str) -> ParsedDrbdConf {
-    configuration(&recorded(name), host).unwrap()
+    parse_dump(&recorded(name), host).unwrap()
 }
 
 fn summary(configuration: &ParsedDrbdConf) -> Vec<String> {
@@ -81,7 +81,7 @@ fn a_quorum_counts_only_if_it_is_more_than_half_of_the_disks() {
                    <device minor="1">/dev/drbd1</device><disk>{disk}</disk></volume></host>"#
             );
         }
-        let found = configuration(&(text + "</resource>"), "h0").unwrap();
+        let found = parse_dump(&(text + "</resource>"), "h0").unwrap();
         assert_eq!(found.resources[0].quorum, counts, "{quorum} of {disks:?}");
     }
 }
@@ -230,7 +230,7 @@ fn a_host_without_a_connection_is_told_and_a_connection_may_have_a_name() {
         };
         let hosts: String = ["a", "b", "c d"].map(section).concat();
         let text = format!("<config><resource name=\"r\">{hosts}{connections}</resource></config>");
-        peers(&configuration(&text, host).unwrap())
+        peers(&parse_dump(&text, host).unwrap())
     };
     let line = "<connection><host name=\"a\"/><host name=\"b\"/></connection>\
                     <connection name=\"bc\"><path><host name=\"b\"/><host name=\"c\"/></path></connection>";
@@ -249,7 +249,7 @@ fn a_host_without_a_connection_is_told_and_a_connection_may_have_a_name() {
 fn a_plain_dump_of_9_has_no_inherited_options_and_a_device_without_a_name() {
     let plain = recorded("drbdadm-9.22-dump-xml-plain.txt");
     assert!(plain.contains("<device minor=\"10\"></device>"));
-    let found = configuration(&plain, "alpha").unwrap();
+    let found = parse_dump(&plain, "alpha").unwrap();
     assert_eq!(
         summary(&found),
         summary(&on("drbdadm-9.22-dump-xml-dry-run.txt", "alpha"))
@@ -327,13 +327,10 @@ fn a_short_name_is_enough_unless_two_sections_have_it() {
     let text = recorded(one)
         .replace("dom0-a", "dom0.one.org")
         .replace("dom0-b", "dom0.two.org");
-    let found = configuration(&text, "dom0").unwrap();
+    let found = parse_dump(&text, "dom0").unwrap();
     assert!(found.resources.is_empty() && left_out(&found)[0].contains("several of its sections"));
     assert_eq!(
-        configuration(&text, "dom0.two.org")
-            .unwrap()
-            .resources
-            .len(),
+        parse_dump(&text, "dom0.two.org").unwrap().resources.len(),
         1
     );
 }
@@ -343,10 +340,7 @@ fn this_host_is_ours_and_a_section_for_two_hosts_is_too() {
     let text = recorded("drbdadm-9.22-dump-xml-one-resource.txt");
     let anonymous = text.replace("alpha", "_this_host");
     assert_eq!(
-        configuration(&anonymous, "anything")
-            .unwrap()
-            .resources
-            .len(),
+        parse_dump(&anonymous, "anything").unwrap().resources.len(),
         1
     );
     // With one more connection, between two other hosts, that allows two Primaries.
@@ -360,13 +354,13 @@ fn this_host_is_ours_and_a_section_for_two_hosts_is_too() {
             );
     for host in ["alpha", "delta"] {
         assert_eq!(
-            summary(&configuration(&two, host).unwrap()),
+            summary(&parse_dump(&two, host).unwrap()),
             ["db 10,11 two=false dont-care auto=true"],
             "{host}"
         );
     }
     assert_eq!(
-        summary(&configuration(&two, "beta").unwrap()),
+        summary(&parse_dump(&two, "beta").unwrap()),
         ["db 10,11 two=true dont-care auto=true"]
     );
 }
@@ -378,7 +372,7 @@ fn a_word_that_is_neither_yes_nor_no_is_read_the_careful_way() {
             "<section name=\"options\"><option name=\"auto-promote\" value=\"perhaps\"/></section></resource>",
         );
     assert_eq!(
-        summary(&configuration(&text, "dom0-a").unwrap()),
+        summary(&parse_dump(&text, "dom0-a").unwrap()),
         ["r0 0 two=true dont-care auto=true"]
     );
 }
@@ -389,7 +383,7 @@ fn a_template_is_opened_and_never_closed() {
     let (first, rest) = text.split_once('\n').unwrap();
     let text = format!("{first}\n    <template file=\"/etc/drbd.d/t.inc\">\n{rest}");
     assert!(Document::parse(&text).is_err());
-    assert_eq!(configuration(&text, "alpha").unwrap().resources.len(), 1);
+    assert_eq!(parse_dump(&text, "alpha").unwrap().resources.len(), 1);
 }
 
 #[test]
@@ -399,7 +393,7 @@ fn fencing_in_the_disk_section_counts_for_a_9_resource_too() {
             "<section name=\"disk\"><option name=\"fencing\" value=\"resource-only\"/></section></resource>",
         );
     assert_eq!(
-        configuration(&text, "alpha").unwrap().resources[0]
+        parse_dump(&text, "alpha").unwrap().resources[0]
             .options
             .fencing,
         Fencing::ResourceOnly
@@ -413,7 +407,7 @@ fn a_resource_not_understood_does_not_hide_the_others() {
             <resource name=\"y\"><host name=\"a\"><volume vnr=\"z\"/></host></resource>\
             <resource name=\"z\"><host name=\"a\"/></resource>\
             <resource name=\"good\"><host name=\"a\"><device minor=\"2\"/></host></resource></config>";
-    let found = configuration(text, "a").unwrap();
+    let found = parse_dump(text, "a").unwrap();
     assert_eq!(summary(&found), ["good 2 two=false dont-care auto=true"]);
     assert_eq!(found.unusable_resources.len(), 4);
 }
@@ -424,7 +418,7 @@ fn a_volume_group_that_is_called_like_drbd_is_none() {
         let text = format!(
             "<config><resource name=\"web\"><host name=\"a\"><device minor=\"1\"/><disk>{disk}</disk></host></resource></config>"
         );
-        configuration(&text, "a").unwrap().resources.len()
+        parse_dump(&text, "a").unwrap().resources.len()
     };
     for disk in ["/dev/drbdpool/web", "/dev/drbd/web", "/dev/drbd_vg/web"] {
         assert_eq!(on(disk), 1, "{disk}");
@@ -437,7 +431,7 @@ fn a_volume_group_that_is_called_like_drbd_is_none() {
 #[test]
 fn what_is_not_a_dump_is_refused() {
     for text in ["", "no resources", "<config>", "<html/>"] {
-        assert!(configuration(text, "a").is_err(), "{text:?}");
+        assert!(parse_dump(text, "a").is_err(), "{text:?}");
     }
 }
 
@@ -468,7 +462,7 @@ fn each_connection_has_its_own_options_and_protocol() {
 fn in_83_the_protocol_is_an_attribute() {
     let text = recorded("drbdadm-8.3-dump-xml-dry-run.txt");
     let protocol = |text: &str| {
-        let found = configuration(text, "alpha").unwrap();
+        let found = parse_dump(text, "alpha").unwrap();
         found.resources[0].peers[0].protocol.clone()
     };
     assert_eq!(protocol(&text), None);
@@ -483,7 +477,7 @@ fn become_primary_on_counts_for_the_hosts_that_it_names() {
             r#"<section name="startup"><option name="become-primary-on" value="{hosts}"/></section></common>"#
         );
         let text = recorded("drbdadm-8.4-dump-xml-plain.txt").replace("</common>", &startup);
-        let found = configuration(&text, "alpha").unwrap();
+        let found = parse_dump(&text, "alpha").unwrap();
         assert_eq!(!found.promoted_at_boot.is_empty(), is_promoted, "{hosts}");
     }
 }

@@ -18,7 +18,7 @@ fn read_by_all(text: &str) {
     Events2State::parse(text).replicas();
     let _ = proc_drbd::major_version(text);
     let _ = proc_drbd::version_of_tool(text);
-    let _ = dump_xml::configuration(text, "alpha");
+    let _ = dump_xml::parse_dump(text, "alpha");
     if let Ok(minors) = proc_drbd::minors(text) {
         proc_drbd::replicas(&minors, &[]);
     }
@@ -58,7 +58,7 @@ fn every_recording_cut_off_at_every_byte() {
             if name.contains(".stderr.") {
                 read_as_a_command(&cut);
             } else if name.contains("dump-xml") {
-                let answer = dump_xml::configuration(&cut, "alpha");
+                let answer = dump_xml::parse_dump(&cut, "alpha");
                 assert!(is_whole || answer.is_err(), "{name} cut off at {end}");
             } else if name.contains("events2") {
                 let has_end_mark = cut.lines().any(|line| line.ends_with("exists -"));

@@ -53,7 +53,7 @@ pub(crate) fn uuids_of_each(
 /// The call for one peer. The peer is named only if the resource has several.
 fn get_gi_call(config: &ResourceConfig, peer: &Peer) -> Call {
     let target = if config.peers.len() > 1 {
-        config.connection_operand(&peer.name)
+        config.resource_and_host_operand(&peer.name)
     } else {
         config.resource.to_string()
     };
@@ -178,8 +178,8 @@ mod tests {
         let mut config = configured("r0", &["beta", "gamma"]);
         config.peers[1].name = Some("gamma_delta".into());
         config.peers[1].hosts.push("delta".into());
-        assert_eq!(config.connection_operand("beta"), "r0:beta");
-        assert_eq!(config.connection_operand("gamma_delta"), "r0:gamma");
+        assert_eq!(config.resource_and_host_operand("beta"), "r0:beta");
+        assert_eq!(config.resource_and_host_operand("gamma_delta"), "r0:gamma");
     }
 
     #[test]

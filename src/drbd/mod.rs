@@ -140,7 +140,7 @@ pub fn configuration(
         // 8.3 prints this when drbd.conf has no resource; later versions dump an empty <config>.
         return Ok(ParsedDrbdConf::default());
     }
-    dump_xml::configuration(&stdout_if_ok(&call, output)?, host)
+    dump_xml::parse_dump(&stdout_if_ok(&call, output)?, host)
         .map_err(|what| not_understood(&call.to_string(), &what))
 }
 
@@ -321,7 +321,7 @@ pub(crate) fn change_options(
     for change in changes {
         match &change.connection {
             Some(name) => {
-                let target = configured.connection_operand(name);
+                let target = configured.resource_and_host_operand(name);
                 run(system, &argv::net_options(&target, &change.wanted))?;
             }
             None => set_options(system, version, resource, &change.wanted, &change.current)?,
@@ -356,7 +356,7 @@ impl PeerConnection<'_> {
         // With `floating` sections, `target` can be the whole resource. A disconnect must not end
         // the other connections, so it names this one whenever that has a name.
         let target = if self.peer.is_named() {
-            self.file.connection_operand(&self.peer.name)
+            self.file.resource_and_host_operand(&self.peer.name)
         } else {
             self.target()
         };
@@ -365,7 +365,7 @@ impl PeerConnection<'_> {
 
     /// Copies the marked blocks to the peer, which then takes this host's data generation (DRBD 9).
     pub(crate) fn resync(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        let target = self.file.connection_operand(&self.peer.name);
+        let target = self.file.resource_and_host_operand(&self.peer.name);
         run_drbdadm(
             system,
             &["invalidate-remote", "--reset-bitmap=no", &target],

@@ -38,7 +38,7 @@ fn in_conf(name: &str, minor: u32) -> ResourceConfig {
         "<config><resource name=\"{name}\"><host name=\"a\"><volume vnr=\"0\">\
          <device minor=\"{minor}\"/></volume></host></resource></config>"
     );
-    dump_xml::configuration(&dump, "a")
+    dump_xml::parse_dump(&dump, "a")
         .unwrap()
         .resources
         .remove(0)

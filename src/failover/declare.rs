@@ -38,7 +38,7 @@ pub(super) fn save_declaration(
     declaration: &Declaration,
 ) -> Exit {
     let system = context.system;
-    for domu in &declaration.stopped_domus {
+    for domu in &declaration.domus_left_down {
         if let Err(failure) = begin_data_generations(context, us, domu, &declaration.hosts) {
             context.warn(msg!("Warning: {}: {}", domu, failure.text()));
         }

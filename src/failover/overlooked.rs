@@ -224,7 +224,7 @@ fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostNam
     let is_in_use = |replica: &Replica| replica.role == Role::Primary || replica.peer_is_primary();
     let is_diskless = |name: &ResourceName| {
         let mut files = here.configured.iter();
-        files.any(|file| file.resource == *name && file.is_diskless())
+        files.any(|file| file.resource == *name && file.has_diskless_volume())
     };
     let mut unused = resources_mirrored_with(here, dead);
     // A host without the disk, such as a tiebreaker, is not expected to have the config.

@@ -187,7 +187,7 @@ pub(super) fn print_remaining_orphans(
             continue;
         };
         // `disk` is set if the data on the host that could start the domU may be old.
-        if let Some(disk) = &orphan.disk
+        if let Some(disk) = &orphan.stale_disk_state
             && !reported.contains(domu)
         {
             let advice = failover_advice_if(args, domu, msg!("its last writes may be lost"));

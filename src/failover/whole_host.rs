@@ -217,7 +217,7 @@ fn start_selected(
         match declare_after_starts(context, args, us, &selection.declaration, exit) {
             // All starts have succeeded, but more domUs that may have been running were down than
             // were chosen.
-            Exit::Done if chosen.len() < orphans.missed_domu_count() => Exit::PartlyFailed,
+            Exit::Done if chosen.len() < orphans.down_domu_count() => Exit::PartlyFailed,
             exit => exit,
         }
     };
@@ -287,7 +287,7 @@ fn start_chosen_domus(
     } else {
         SharedProbes::begin(context.system, fleet, selection.all_dead)
     };
-    let down_count = selection.orphans.missed_domu_count();
+    let down_count = selection.orphans.down_domu_count();
     let exit = run_failovers(context, args, dead, &fleet.here.host, chosen, down_count);
     if let Some(probes) = probes {
         probes.end();

@@ -31,7 +31,7 @@ pub(super) fn expected_to_run(
         // resource, a domU that has run here may have been started elsewhere since.
         let should_run = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
         // Nothing has shown yet that it runs elsewhere, or that it may start here.
-        let is_waiting = boot_state.waits_for_proof(domu);
+        let is_waiting = boot_state.is_waiting_to_start(domu);
         if (should_run || is_waiting) && !host_state.has_moved_elsewhere(system, domu) {
             domus.push(domu.clone());
         }

@@ -197,7 +197,7 @@ fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
 
 /// Refuses if a host has not answered and is not named with `--dead`. It may be running the domU.
 fn check_missing_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
-    for (host, no_answer) in domu.missing_hosts() {
+    for (host, no_answer) in domu.relevant_unanswered_hosts() {
         if !has_host(&args.dead, host) {
             let command = command_with_dead_host(args, host);
             let advice = Advice::If(msg!("{} is gone", host), command);
@@ -211,7 +211,7 @@ fn check_missing_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<()
 /// Refuses if the domU may be running although no host has shown a domain of it.
 fn check_not_in_use_unseen(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     let name = &domu.name;
-    let why = if domu.is_used_elsewhere() || domu.has_primary_on_unanswered_host() {
+    let why = if domu.is_used_elsewhere() || domu.has_primary_on_unseen_host() {
         msg!("its disks are in use on another host")
     } else if matches!(domu.location, Location::Unknown(_)) && args.dead.is_empty() {
         // DRBD has a peer that no file names, so it was not asked. With `--dead` an unknown

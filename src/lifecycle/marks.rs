@@ -40,7 +40,7 @@ pub(super) fn warn_of_unnotified(
     };
     let retry_later = |host: &HostName| same_command.as_fix_if(msg!("{} is reachable again", host));
     let mut warnings = Vec::new();
-    for (host, no_answer) in domu.missing_hosts() {
+    for (host, no_answer) in domu.relevant_unanswered_hosts() {
         warnings.push(not_notified(
             host,
             verb,

@@ -97,7 +97,7 @@ fn save_stop_mark(
     remote_runner: Option<&HostName>,
 ) -> Result<(), Failure> {
     let order = placement::stop_or_start_order(context, domu.here().host);
-    let change = changes(domu, PlacementEvent::Stopped(&order));
+    let change = changes(domu, PlacementEvent::Stopping(&order));
     let unsaved = match placement::save(context.system, &change) {
         Ok(failed_optional_writes) => failed_optional_writes,
         // A peer stops a domU on request only if it has the mark.
@@ -159,7 +159,7 @@ fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
     }
     match (domu.current_host(), &domu.location) {
         // The domU may run a second time, on the host that is Primary.
-        (Some(_), _) if domu.has_primary_on_unanswered_host() => Err(host_unreachable(domu)),
+        (Some(_), _) if domu.has_primary_on_unseen_host() => Err(host_unreachable(domu)),
         (Some(runner), _) => check_runner(domu, runner),
         (None, Location::Stopped | Location::NotFound) => check_stopped(domu),
         // No host that has answered has the domU, but another one may.
@@ -224,7 +224,7 @@ fn check_stopped(domu: &Domu<'_>) -> Result<(), Failure> {
 
 /// The failure for a domU that may be running on a host that has not answered.
 fn host_unreachable(domu: &Domu<'_>) -> Failure {
-    let missing = domu.missing_hosts();
+    let missing = domu.relevant_unanswered_hosts();
     let inspect = OwnCommand::Where(&domu.name).as_see();
     if missing.is_empty() {
         return refused(domu, msg!("it is not known where it is"), inspect);

@@ -241,7 +241,7 @@ fn announce(
     ));
     session.execute(to, &[leaving]).map_err(failed)?;
     let expect = Action::ExpectIncoming {
-        dual_primary_resources: with_absent_thirds.to_vec(),
+        resources_to_restore: with_absent_thirds.to_vec(),
         home: Some(migration.home.as_ref().unwrap_or(&source.host).clone()),
     };
     match RemoteHost::new(context.system, &session.us, to).act(domu, &[expect]) {
@@ -371,7 +371,7 @@ fn is_unanswered(error: &PeerError) -> bool {
 /// Whether the domU of `source` runs on `peer`, whose state file has no unfinished migration of it.
 fn runs_on(peer: &RemoteHost<'_>, source: &DomuSnapshot) -> bool {
     let there = peer.inspect(&source.domu, &[]);
-    there.is_ok_and(|there| there.running_domain().is_some() && !there.has_unfinished_migration())
+    there.is_ok_and(|there| there.running_domain().is_some() && !there.has_migration_in_flight())
 }
 
 fn arrival_message(

@@ -87,7 +87,7 @@ pub(super) fn fetch_live(
             return Err(failed(msg!("{}: {}", us, after.describe_domains())));
         }
     }
-    if may_have_succeeded && after.running_domain().is_some() && !after.has_unfinished_migration() {
+    if may_have_succeeded && after.running_domain().is_some() && !after.has_migration_in_flight() {
         // This host had forwarded the domU. Now it is a visitor here again.
         if let Some(entry) = entry_before.filter(|entry| entry.state == MigrationState::Passed) {
             let step = Step::here(Action::WriteStateEntry(entry.as_visiting_again()));
@@ -291,7 +291,7 @@ fn finish_for_keyless_peer(
     }
     let there = peer.inspect(&here.domu, &[]);
     let has_finished = there.is_ok_and(|there| {
-        !there.has_unfinished_migration() && there.active_lock_holder().is_none()
+        !there.has_migration_in_flight() && there.active_lock_holder().is_none()
     });
     if let Some(entry) = &here.state_entry
         && has_finished

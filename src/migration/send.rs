@@ -142,8 +142,8 @@ pub(super) fn send_inspected(
         .map_err(|error| target_unreachable(&session, &here, to, error))?;
     // The domU may have left already, and run on the target or have ended there.
     if let Some(there) = &there {
-        let is_there = there.running_domain().is_some() && !there.has_unfinished_migration();
-        if is_there && here.domains.is_empty() && !here.has_unfinished_migration() {
+        let is_there = there.running_domain().is_some() && !there.has_migration_in_flight();
+        if is_there && here.domains.is_empty() && !here.has_migration_in_flight() {
             context.out(msg!("{} is already running on {}.", domu, to));
             return Ok(Exit::Done);
         }

@@ -96,7 +96,7 @@ pub(crate) fn run<'a>(
     let wire_options = context.wire.or(settings.wire);
     let pause_limit = pause_limit(context, here, transfer, settings.max_pause);
     let has_migration_key = session.peer.is_some();
-    let transport = if has_migration_key && is_xl && !options.own_transport {
+    let transport = if has_migration_key && is_xl && !options.has_custom_transport {
         let transport = XlTransport {
             from: &here.host,
             to,

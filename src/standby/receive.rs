@@ -335,7 +335,9 @@ impl Standby<'_> {
             return Err(msg!("the config is that of another domU"));
         }
         // A disk that is absent here is not checked: its resources could only be guessed.
-        let disks = self.host_state.present_disks(self.system, &config.disks);
+        let disks = self
+            .host_state
+            .disks_without_guesses(self.system, &config.disks);
         self.check_shared_with_peer(all_resources_of(&disks).into_iter())
     }
 

@@ -396,7 +396,8 @@ fn are_harmless(options: &[String]) -> bool {
     let table = migrate_tab::parse(&line);
     let is_one_entry = matches!(&table.entries[..], [entry] if entry.options == options);
     let checked = migrate_options::check(Toolstack::Xl, options);
-    is_one_entry && checked.is_ok_and(|parsed| !parsed.own_transport && parsed.config.is_none())
+    is_one_entry
+        && checked.is_ok_and(|parsed| !parsed.has_custom_transport && parsed.config.is_none())
 }
 
 impl RestoredConfig {

@@ -136,7 +136,7 @@ impl StartInquiry {
             snapshots,
             // Only `ask_under_lock` asks twice.
             first_snapshots: Vec::new(),
-            silent_hosts,
+            unanswered_hosts: silent_hosts,
             declared_dead,
             disconnected_for_move: self.disconnected_for_move.clone(),
         }

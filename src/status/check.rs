@@ -475,7 +475,7 @@ fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) ->
         domu,
         partners,
         route: route.map(|route| route.hosts).unwrap_or_default(),
-        own_transport: options.is_some_and(|o| o.own_transport),
+        has_custom_transport: options.is_some_and(|o| o.has_custom_transport),
         table_line: entry.map(|entry| entry.line).or(faulty),
     }
 }

@@ -445,7 +445,7 @@ fn missing_host_note(domu: &Domu<'_>) -> Option<Note> {
     if domu.is_shown_by_drbd() {
         return Some(Note::new(msg!("running on {}, as DRBD shows", host), None));
     }
-    Some(match domu.reach(host) {
+    Some(match domu.answer_status(host) {
         AnswerStatus::ReachedBy(other) => {
             Note::new(msg!("on {}, which {} can reach", host, other), None)
         }

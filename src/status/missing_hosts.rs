@@ -221,7 +221,9 @@ impl<'a> MissingHosts<'a> {
             return Vec::new();
         }
         // An orphan has the state of a disk only if its last writes may be missing.
-        let may_all_have_old_data = startable.iter().all(|(orphan, _)| orphan.disk.is_some());
+        let may_all_have_old_data = startable
+            .iter()
+            .all(|(orphan, _)| orphan.stale_disk_state.is_some());
         if may_all_have_old_data {
             return commands_for_old_data(dead, orphans, &startable);
         }

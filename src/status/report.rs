@@ -96,7 +96,7 @@ impl ProblemReport {
                 name: domu.name.clone(),
                 state: domu.state(),
                 drbd: domu.drbd_health(),
-                has_silent_host: domu.has_silent_host(),
+                has_silent_host: domu.has_unanswered_disk_host(),
             });
         }
     }

@@ -230,7 +230,7 @@ impl StartOutcome {
 
     /// Whether the domU runs on this host in the ordinary way, so that `status` needs to show no
     /// reason. `Forced` is left out: the reason for a failover is shown.
-    pub(crate) fn runs_here(&self) -> bool {
+    pub(crate) fn runs_here_unforced(&self) -> bool {
         let exists =
             matches!(self, StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy);
         exists || matches!(self, StartOutcome::Started(_))
@@ -431,8 +431,9 @@ impl BootState {
 
     /// Whether the last decision found the domU running on this host, or started it.
     pub(crate) fn has_run_here(&self, domu: &DomuName) -> bool {
-        self.last_entries_of(domu)
-            .any(|last| last.outcome.runs_here() || matches!(last.outcome, StartOutcome::Forced(_)))
+        self.last_entries_of(domu).any(|last| {
+            last.outcome.runs_here_unforced() || matches!(last.outcome, StartOutcome::Forced(_))
+        })
     }
 
     /// Whether this host was meant to run the domU: the last decision found it running here or
@@ -450,7 +451,7 @@ impl BootState {
 
     /// Whether the last decision about a domU was to wait: nothing has shown that it runs on
     /// another host, or may start here.
-    pub(crate) fn waits_for_proof(&self, domu: &DomuName) -> bool {
+    pub(crate) fn is_waiting_to_start(&self, domu: &DomuName) -> bool {
         self.last_entries_of(domu)
             .any(|last| matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_))))
     }

@@ -187,7 +187,7 @@ pub(crate) fn may_adjust(
     let down = Replica::unknown(&config.resource);
     let replica = replica.unwrap_or(&down);
     for link in links(replica, Some(config)) {
-        let is_only_in_drbd_conf = link.peer.is_none() && link.is_configured;
+        let is_only_in_drbd_conf = link.peer.is_none() && link.has_connection;
         if link.is_standalone() || is_only_in_drbd_conf {
             let this_end = LinkEnd::from_replica(msg!("this host"), config, replica, link.peer);
             may_connect(

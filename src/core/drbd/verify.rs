@@ -58,7 +58,7 @@ pub(crate) fn report_differing_blocks(
 
 /// The command of DRBD 9 that copies the marked blocks to the other end of a connection.
 pub(crate) fn resync_command(file: &ResourceConfig, connection: &str) -> String {
-    let operand = file.connection_operand(connection);
+    let operand = file.resource_and_host_operand(connection);
     format!("drbdadm invalidate-remote --reset-bitmap=no {operand}")
 }
 

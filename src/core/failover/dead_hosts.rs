@@ -24,7 +24,7 @@ pub(super) struct DeadHosts<'a> {
     /// The hosts that may run the domU, and have not answered.
     silent_hosts: Vec<HostName>,
     /// The hosts that the operator declares dead.
-    pub hosts: Vec<HostName>,
+    pub declared_hosts: Vec<HostName>,
 }
 
 impl<'a> DeadHosts<'a> {
@@ -58,7 +58,7 @@ impl<'a> DeadHosts<'a> {
             facts,
             forced_disks,
             silent_hosts,
-            hosts,
+            declared_hosts: hosts,
         }
     }
 
@@ -76,14 +76,14 @@ impl<'a> DeadHosts<'a> {
         self.check_none_is_only_cut_off()?;
         self.check_none_responds()?;
         // A forced start also relies on the death of a host that was only implied.
-        for host in &self.hosts {
+        for host in &self.declared_hosts {
             check_no_answer_or_connection(fleet, host)?;
         }
         // Every silent host may be running the domU, so each must be declared dead.
         if let Some(host) = self
             .silent_hosts
             .iter()
-            .find(|host| !has_host(&self.hosts, host))
+            .find(|host| !has_host(&self.declared_hosts, host))
         {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
@@ -145,7 +145,7 @@ impl<'a> DeadHosts<'a> {
             );
             has_address || has_host(&known, host)
         };
-        let names_an_existing_host = self.hosts.iter().any(exists);
+        let names_an_existing_host = self.declared_hosts.iter().any(exists);
         for disk in &self.forced_disks {
             // A link without `peer` is only in drbd.conf, and not a connection of the kernel.
             let lost: Vec<_> = disk
@@ -173,7 +173,7 @@ impl<'a> DeadHosts<'a> {
         !self.forced_disks.is_empty()
             && !fleet.witnesses().is_empty()
             && self
-                .hosts
+                .declared_hosts
                 .iter()
                 .any(|host| fleet.probe_results_for(host).next().is_none())
     }
@@ -186,18 +186,18 @@ impl<'a> DeadHosts<'a> {
         if self.forced_disks.is_empty() {
             return Ok(Vec::new());
         }
-        for host in &self.hosts {
+        for host in &self.declared_hosts {
             check_no_witness_reaches(self.facts.fleet, host)?;
         }
         let is_named = |host: &HostName| has_host(self.facts.named_dead, host);
-        let are_all_named = self.hosts.iter().all(is_named);
+        let are_all_named = self.declared_hosts.iter().all(is_named);
         let mut warnings = Vec::new();
-        for (witness, doubt) in witness_doubts(self.facts.fleet, &self.hosts) {
+        for (witness, doubt) in witness_doubts(self.facts.fleet, &self.declared_hosts) {
             if !are_all_named {
                 return Err(FailoverRefusal::WitnessUnsure {
                     witness: witness.clone(),
                     doubt,
-                    dead: self.hosts.clone(),
+                    dead: self.declared_hosts.clone(),
                 });
             }
             if !warnings.contains(&doubt) {
@@ -290,7 +290,7 @@ fn cut_off_refusal(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> FailoverRef
 /// peer (`floating`), any host that has the resource up may be that peer.
 fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
     match disk.link_to(there.host) {
-        Some(link) => link.is_configured && !link.is_connected(),
+        Some(link) => link.has_connection && !link.is_connected(),
         None => {
             let has_disk = there
                 .disk(disk.name())

@@ -39,7 +39,7 @@ pub(crate) struct Declaration {
     pub interrupted_migrations: Vec<(DomuName, HostName)>,
     /// The domUs that are left down, with their newest data here. Their disks must begin a data
     /// generation before the declaration can count for them.
-    pub stopped_domus: Vec<DomuName>,
+    pub domus_left_down: Vec<DomuName>,
     /// A part of the previous list: the domUs for which one of `hosts` did not count as dead
     /// before. They may have run on that host while DRBD was disconnected.
     pub possibly_stale_domus: Vec<DomuName>,
@@ -177,7 +177,7 @@ impl Declaration {
         if has_other_home {
             return;
         }
-        self.stopped_domus.push(domu.name.clone());
+        self.domus_left_down.push(domu.name.clone());
         let absent = here.absent_hosts_not_declared_dead();
         if absent.iter().any(|host| has_host(&self.hosts, host)) {
             self.possibly_stale_domus.push(domu.name.clone());

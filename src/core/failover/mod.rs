@@ -113,10 +113,10 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let dead = DeadHosts::new(facts, &forced_resources);
     dead.check()?;
     if dead.lacks_probe_results() {
-        return Ok(FailoverDecision::AskWitnesses(dead.hosts));
+        return Ok(FailoverDecision::AskWitnesses(dead.declared_hosts));
     }
     let mut warnings = dead.check_witnesses()?;
-    let dead_hosts = dead.hosts;
+    let dead_hosts = dead.declared_hosts;
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
         warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
     }

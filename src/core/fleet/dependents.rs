@@ -450,7 +450,7 @@ impl RemoteUse<'_> {
         };
         let mut votes = QuorumVotes::default();
         let this_host_stays = false;
-        votes.add(file.is_diskless(), this_host_stays);
+        votes.add(file.has_diskless_volume(), this_host_stays);
         for third in &self.third_links {
             votes.add(third.is_diskless, staying.contains(third));
         }

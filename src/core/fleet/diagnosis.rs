@@ -341,7 +341,7 @@ impl<'a> Domu<'a> {
     ) -> Option<&'d DrbdLink<'a>> {
         disk.links
             .iter()
-            .find(|link| link.is_primary() && self.leads_to_unanswered_host(disk, link))
+            .find(|link| link.is_primary() && self.leads_to_unseen_host(disk, link))
     }
 
     /// The problem of an unfinished migration in the state file, or of a pending cleanup.
@@ -360,7 +360,7 @@ impl<'a> Domu<'a> {
         }
         if !entry.resources_to_restore.is_empty() {
             // A host that has not answered is up all the same if DRBD is connected.
-            let is_up = self.reach(&host) == AnswerStatus::Answered
+            let is_up = self.answer_status(&host) == AnswerStatus::Answered
                 || on.disks.iter().all(|disk| disk.replica.is_connected());
             return Some(Problem::CleanupPending {
                 dual_primary_resources: entry.resources_to_restore.clone(),
@@ -382,7 +382,7 @@ impl<'a> Domu<'a> {
             }
             MigrationState::Away if self.is_stopped_away(on) => {
                 // DRBD looks the same while the domU reboots there. Only that host could tell.
-                if self.reach(&host) == AnswerStatus::NotAsked {
+                if self.answer_status(&host) == AnswerStatus::NotAsked {
                     Some(Problem::StoppedOrRebootingAway(host))
                 } else {
                     Some(Problem::StoppedAway(host))
@@ -392,7 +392,7 @@ impl<'a> Domu<'a> {
             // any more. This entry is the last trace of the migration.
             MigrationState::Passed
                 if on.has_forwarded_for_retired_home()
-                    && self.reach(&host) == AnswerStatus::Answered
+                    && self.answer_status(&host) == AnswerStatus::Answered
                     && self.state_entries().count() == 1 =>
             {
                 Some(Problem::OutdatedEntry(entry.clone()))

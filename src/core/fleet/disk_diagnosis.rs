@@ -6,7 +6,9 @@
 //! problem, so several rules only decide which host reports it.
 
 use super::diagnosis::other_domu_using_disks;
-use super::disk_in_use::{only_disk_away_problem, replication_problems, unpromoted_target_problem};
+use super::disk_in_use::{
+    only_disk_disconnected_problem, replication_problems, unpromoted_target_problem,
+};
 use super::hosts::AnswerStatus;
 use super::links::DrbdLink;
 use super::location::{Domu, Location};
@@ -34,7 +36,7 @@ impl<'a> Domu<'a> {
         }
         problems.extend(self.failed_disk_while_down(on, disk));
         for link in &disk.links {
-            let is_only_in_drbd_conf = link.peer.is_none() && link.is_configured;
+            let is_only_in_drbd_conf = link.peer.is_none() && link.has_connection;
             if link.is_trying_to_connect() {
                 problems.extend(self.lost_link_problem(on, disk, link));
             } else if is_only_in_drbd_conf {
@@ -90,7 +92,7 @@ impl<'a> Domu<'a> {
         };
         // It is worse if the only other disks are on hosts that are not connected: the failed one
         // may have writes that they lack, and must not be replaced yet.
-        Some(only_disk_away_problem(disk).unwrap_or(failed_on_host))
+        Some(only_disk_disconnected_problem(disk).unwrap_or(failed_on_host))
     }
 
     /// The problem of a disk that is StandAlone.
@@ -207,7 +209,7 @@ impl<'a> Domu<'a> {
         let link = disk
             .links
             .iter()
-            .find(|link| link.is_standalone() && self.leads_to_unanswered_host(disk, link))?;
+            .find(|link| link.is_standalone() && self.leads_to_unseen_host(disk, link))?;
         Some(Problem::MayRunTwice(PeerName::of(link)))
     }
 
@@ -224,7 +226,7 @@ impl<'a> Domu<'a> {
             && on.domains.is_empty()
             && !on.has_migration_in_flight()
             && !self.is_kept_off();
-        let fix = match link.host().map(|host| (host, self.reach(host))) {
+        let fix = match link.host().map(|host| (host, self.answer_status(host))) {
             // That host is the problem, and is reported once for all domUs.
             Some((_, AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_))) => return None,
             Some((host, AnswerStatus::Answered)) => self.link_fix_towards(on, disk, host)?,

@@ -19,7 +19,7 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     // Only drbd.conf tells a failed disk from one that is missing on purpose.
     if disk.configured.is_some() && disk.has_failed() {
         // If no connected host can stand in for the failed disk, nothing else is reported.
-        if let Some(problem) = only_disk_away_problem(disk) {
+        if let Some(problem) = only_disk_disconnected_problem(disk) {
             return vec![problem];
         }
         let Some(link) = link_to_good_disk(disk) else {
@@ -78,7 +78,7 @@ fn connected_peer_problem(disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> Option<
 /// The problem of a failed `disk` if no connected host has the data, and a host with a disk is not
 /// connected. The failed disk must not be replaced yet, because what was written since the
 /// disconnect is only on it. That also holds for a domU that is down.
-pub(super) fn only_disk_away_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
+pub(super) fn only_disk_disconnected_problem(disk: &DiskOnHost<'_>) -> Option<Problem> {
     let mut links = disk.links.iter();
     let disconnected = links.find(|link| !link.is_connected() && !link.is_diskless)?;
     if link_to_good_disk(disk).is_some() {
@@ -170,7 +170,7 @@ fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<H
 
 /// Whether anything that is known shows that the host is up.
 fn shows_sign_of_life(domu: &Domu<'_>, host: &HostName) -> bool {
-    match (domu.reach(host), domu.fleet) {
+    match (domu.answer_status(host), domu.fleet) {
         (AnswerStatus::Answered | AnswerStatus::ReachedBy(_), _) => true,
         // A host without an answer may still have responded, or be connected by DRBD.
         (AnswerStatus::Unanswered, Some(fleet)) => !fleet.may_be_dead(host),

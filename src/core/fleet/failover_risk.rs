@@ -58,7 +58,7 @@ pub(crate) enum FailoverObstacle {
     },
     /// `failover ALL` would leave the domU down, because the survivors think that it is off, or
     /// may be.
-    MarkedAsStopped,
+    MarkedAsOff,
     /// The domU has left its home without a migration, so the home would take it for stopped.
     /// The host is that home.
     UnknownAtHome(HostName),
@@ -108,7 +108,7 @@ impl FailoverObstacle {
                 | FailoverObstacle::NoAnswer(_)
                 | FailoverObstacle::NotReplicated(_)
                 | FailoverObstacle::NotPromoted(..)
-                | FailoverObstacle::MarkedAsStopped
+                | FailoverObstacle::MarkedAsOff
                 | FailoverObstacle::UnknownAtHome(_)
         )
     }
@@ -149,7 +149,7 @@ impl FailoverObstacle {
                 )
             }
             FailoverObstacle::NoQemu(host) => msg!("{} has no qemu, which an HVM domU needs", host),
-            FailoverObstacle::MarkedAsStopped => msg!("a standby takes it for stopped on purpose"),
+            FailoverObstacle::MarkedAsOff => msg!("a standby takes it for stopped on purpose"),
             FailoverObstacle::UnknownAtHome(host) => {
                 msg!("its home {} would take it for stopped", host)
             }
@@ -200,7 +200,7 @@ impl FailoverRisk {
             FailoverObstacle::NoStandby
             | FailoverObstacle::NoAnswer(_)
             | FailoverObstacle::NotPromoted(..)
-            | FailoverObstacle::MarkedAsStopped => return None,
+            | FailoverObstacle::MarkedAsOff => return None,
             FailoverObstacle::NotReplicated(_) => {
                 Advice::Do(msg!("That ends when DRBD has connected and resynced."))
             }

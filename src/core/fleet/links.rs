@@ -22,7 +22,7 @@ pub struct DrbdLink<'a> {
     pub peer: Option<&'a Peer>,
     /// The kernel or drbd.conf has a connection between the two hosts. DRBD 9 allows replicas
     /// without one.
-    pub is_configured: bool,
+    pub has_connection: bool,
     /// The peer has no disk on purpose. Such a tiebreaker need not be a Dom0.
     pub is_diskless: bool,
 }
@@ -42,7 +42,7 @@ pub fn links<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) -> V
         links.push(DrbdLink {
             hosts: hosts_of_section(section),
             peer: None,
-            is_configured: section.has_connection,
+            has_connection: section.has_connection,
             is_diskless: section.diskless,
         });
     }
@@ -165,7 +165,7 @@ impl<'a> DrbdLink<'a> {
         DrbdLink {
             hosts,
             peer: Some(peer),
-            is_configured: true,
+            has_connection: true,
             is_diskless: peer.is_client() || section.is_some_and(|section| section.diskless),
         }
     }

@@ -390,7 +390,7 @@ impl<'a> InventoryIndex<'a> {
                 None => disk.links.push(DrbdLink {
                     hosts,
                     peer: None,
-                    is_configured: false,
+                    has_connection: false,
                     is_diskless: false,
                 }),
             }

@@ -149,7 +149,7 @@ impl<'a> Domu<'a> {
 
     /// Whether `xen-migrate stop` has stopped the domU, and no `start` has followed.
     pub(crate) fn is_kept_off(&self) -> bool {
-        self.placement.is_stopped()
+        self.placement.is_kept_off()
     }
 
     pub(crate) fn is_taken_over(&self) -> bool {
@@ -161,7 +161,7 @@ impl<'a> Domu<'a> {
         let is_kept_off = self.is_kept_off();
         self.hosts.iter().filter(move |on_host| {
             let mut configured = on_host.disks.iter().filter_map(|disk| disk.configured);
-            let is_tiebreaker = configured.any(|resource| resource.is_diskless());
+            let is_tiebreaker = configured.any(|resource| resource.has_diskless_volume());
             let could_start = on_host.has_config && !is_tiebreaker;
             // An older release has no marks, and an unreadable mark may well be the latest.
             let shows_its_mark =
@@ -185,7 +185,7 @@ impl<'a> Domu<'a> {
 
     /// The unanswered hosts that may run the domU or keep something of it, and what happened
     /// when they were asked. If it has no disks here, that can be any host.
-    pub(crate) fn missing_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
+    pub(crate) fn relevant_unanswered_hosts(&self) -> Vec<(&'a HostName, &'a NoAnswer)> {
         let here = self.here();
         // A host may run the domU if DRBD does not rule that out. It may keep something of it if
         // the table or a state file names it, or if it has a replica.
@@ -227,7 +227,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Whether DRBD shows the domU's disks Primary on an unseen host.
-    pub(crate) fn has_primary_on_unanswered_host(&self) -> bool {
+    pub(crate) fn has_primary_on_unseen_host(&self) -> bool {
         self.link_to_unseen_primary().is_some()
     }
 
@@ -248,7 +248,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Whether the given host was asked, and has answered.
-    pub fn reach(&self, host: &HostName) -> AnswerStatus<'a> {
+    pub fn answer_status(&self, host: &HostName) -> AnswerStatus<'a> {
         match self.fleet {
             Some(fleet) => fleet.answer_status(host),
             None if self.on(host).is_some() => AnswerStatus::Answered,
@@ -257,14 +257,14 @@ impl<'a> Domu<'a> {
     }
 
     /// Whether a host with the domU's disks is unanswered, even if another host reaches it.
-    pub(crate) fn has_silent_host(&self) -> bool {
+    pub(crate) fn has_unanswered_disk_host(&self) -> bool {
         let links = self.hosts.iter().flat_map(DomuOnHost::links);
         let mut hosts = links
             .filter(|link| !link.is_diskless)
             .filter_map(DrbdLink::host);
         hosts.any(|host| {
             matches!(
-                self.reach(host),
+                self.answer_status(host),
                 AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_)
             )
         })
@@ -337,11 +337,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Whether the link leads to an unseen host: one that has not answered, or was not asked.
-    pub(crate) fn leads_to_unanswered_host(
-        &self,
-        disk: &DiskOnHost<'_>,
-        link: &DrbdLink<'_>,
-    ) -> bool {
+    pub(crate) fn leads_to_unseen_host(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
         if link.hosts.is_empty() {
             // drbd.conf does not name this peer, so count instead. A disk with N links has N + 1
             // replicas. If no more than N hosts have answered with it, one is unseen.
@@ -353,7 +349,7 @@ impl<'a> Domu<'a> {
         }
         link.hosts
             .iter()
-            .all(|host| self.reach(host) != AnswerStatus::Answered)
+            .all(|host| self.answer_status(host) != AnswerStatus::Answered)
     }
 
     /// The links to unseen hosts that may be using a disk of the domU. A host is ruled out if
@@ -366,7 +362,7 @@ impl<'a> Domu<'a> {
             |disk: &&DiskOnHost<'_>| disk.is_exclusive() || (is_shared_only && disk.is_shared());
         for disk in self.disks().filter(tells_location) {
             for link in &disk.links {
-                if self.leads_to_unanswered_host(disk, link)
+                if self.leads_to_unseen_host(disk, link)
                     && !self.is_seen_secondary(disk, link)
                     && !self.leads_to_dead_host(disk, link)
                 {
@@ -523,7 +519,7 @@ impl<'a> Domu<'a> {
             .state_entries()
             .filter(|entry| !matches!(entry.state, MigrationState::Visiting | MigrationState::Here))
             .map(|entry| &entry.host)
-            .find(|host| self.reach(host) != AnswerStatus::Answered)?;
+            .find(|host| self.answer_status(host) != AnswerStatus::Answered)?;
         (!self.does_drbd_rule_out(host, possible_links)).then_some(host)
     }
 
@@ -537,7 +533,7 @@ impl<'a> Domu<'a> {
         // connection at all, it counts for every host.
         let may_use_disks = possible_links
             .iter()
-            .any(|link| link.may_lead_to(host) || !link.is_configured);
+            .any(|link| link.may_lead_to(host) || !link.has_connection);
         if may_use_disks {
             return false;
         }

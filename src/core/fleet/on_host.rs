@@ -517,7 +517,8 @@ impl<'a> DiskOnHost<'a> {
 
     /// Whether this host has no disk on purpose, by `disk none` in drbd.conf (DRBD 9).
     pub(crate) fn is_diskless(&self) -> bool {
-        self.configured.is_some_and(ResourceConfig::is_diskless)
+        self.configured
+            .is_some_and(ResourceConfig::has_diskless_volume)
     }
 
     /// Whether a volume that should have a disk here has lost it.

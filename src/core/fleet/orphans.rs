@@ -62,7 +62,7 @@ pub struct Orphan {
     /// The state of a disk on that host whose last writes may be missing, if there is such a host
     /// and such a disk. Even that can be UpToDate: see [`DiskOnHost::may_have_stale_data`].
     #[serde(rename = "disk", skip_serializing_if = "Option::is_none")]
-    pub disk: Option<Disk>,
+    pub stale_disk_state: Option<Disk>,
 }
 
 /// Where an orphan that is not off was last, and who wants it to run.
@@ -100,7 +100,7 @@ impl Orphans {
             }
             match &domu.placement.desired_state {
                 DesiredState::Running => {}
-                DesiredState::Stopped(mark) => {
+                DesiredState::Off(mark) => {
                     orphans.kept_off.push((domu.name.clone(), mark.clone()));
                     continue;
                 }
@@ -172,7 +172,7 @@ impl Orphans {
     }
 
     /// How many domUs are down that may have been running.
-    pub(crate) fn missed_domu_count(&self) -> usize {
+    pub(crate) fn down_domu_count(&self) -> usize {
         let skipped = self
             .skipped
             .iter()
@@ -202,7 +202,7 @@ impl Orphans {
 
     /// Whether no domU is down that may be wanted.
     pub(crate) fn is_empty(&self) -> bool {
-        self.missed_domu_count() == 0
+        self.down_domu_count() == 0
             && self.stopped_at_home.is_empty()
             && self.maybe_running_elsewhere.is_empty()
     }
@@ -235,7 +235,7 @@ impl Fleet {
 impl Orphan {
     /// Whether `failover ALL` on this host starts the domU.
     pub(crate) fn is_ready_on(&self, host: &HostName) -> bool {
-        self.start_on.as_ref() == Some(host) && self.disk.is_none()
+        self.start_on.as_ref() == Some(host) && self.stale_disk_state.is_none()
     }
 
     /// Whether the domU can start on this host, and DRBD cannot tell whether its data there is the
@@ -243,12 +243,15 @@ impl Orphan {
     /// after a split brain. An Outdated disk is not uncertain: it is known to be old.
     pub(crate) fn is_uncertain_on(&self, host: &HostName) -> bool {
         self.start_on.as_ref() == Some(host)
-            && matches!(self.disk, Some(Disk::Consistent | Disk::UpToDate))
+            && matches!(
+                self.stale_disk_state,
+                Some(Disk::Consistent | Disk::UpToDate)
+            )
     }
 
     /// Whether the domU can start on this host, but its data there may be old.
     pub(crate) fn may_be_old_on(&self, host: &HostName) -> bool {
-        self.start_on.as_ref() == Some(host) && self.disk.is_some()
+        self.start_on.as_ref() == Some(host) && self.stale_disk_state.is_some()
     }
 }
 
@@ -330,7 +333,7 @@ impl Domu<'_> {
                 candidates.extend(inventory.received_lists.keys());
             }
             for host in candidates {
-                if self.reach(host) != AnswerStatus::Answered {
+                if self.answer_status(host) != AnswerStatus::Answered {
                     add_host(&mut absent, host);
                 }
             }
@@ -386,7 +389,7 @@ impl Domu<'_> {
             let should_run = list
                 .current_record(&self.name)
                 .is_some_and(|listed| listed.should_run);
-            should_run && list.is_kept_current && self.reach(host) != AnswerStatus::Answered
+            should_run && list.is_kept_current && self.answer_status(host) != AnswerStatus::Answered
         })
     }
 
@@ -473,7 +476,7 @@ impl Domu<'_> {
         Orphan {
             domu: self.name.clone(),
             start_on: best.as_ref().map(|(on_host, _)| on_host.host.clone()),
-            disk: best.and_then(|(_, stale_state)| stale_state),
+            stale_disk_state: best.and_then(|(_, stale_state)| stale_state),
         }
     }
 }

@@ -43,7 +43,7 @@ impl DiskOnHost<'_> {
         }
         let mut votes = QuorumVotes::default();
         // This host itself stays.
-        votes.add(file.is_diskless(), true);
+        votes.add(file.has_diskless_volume(), true);
         // Absent disks lose their votes if all of them are Outdated. So the quorum is only at risk
         // if one of them is not.
         let mut has_absent_voter = false;

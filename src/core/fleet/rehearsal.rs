@@ -466,7 +466,7 @@ impl RehearsedGuest<'_, '_> {
             }
         }
         if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
-            return Some(FailoverObstacle::MarkedAsStopped);
+            return Some(FailoverObstacle::MarkedAsOff);
         }
         // Its home survives and does not wait to start it, so it looks as if stopped on purpose.
         let mut stopped_at_home = plan.stopped_at_home.iter();
@@ -483,7 +483,7 @@ impl RehearsedGuest<'_, '_> {
         let mut unseen_with_old_data = None;
         for link in links.filter(|link| !link.is_diskless) {
             let Some(host) = link.host() else { continue };
-            match (self.domu.reach(host), link.is_up_to_date()) {
+            match (self.domu.answer_status(host), link.is_up_to_date()) {
                 (AnswerStatus::Answered, _) => {}
                 (AnswerStatus::NotAsked, true) => return None,
                 (AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_), true) => {

@@ -113,7 +113,7 @@ impl Domu<'_> {
         }
         // Without a problem, the stop may be hidden by a missing host or replica. If none is
         // missing, the stop was passed over on purpose, as for a domU that may be retired.
-        self.has_silent_host()
+        self.has_unanswered_disk_host()
             || matches!(
                 self.drbd_health(),
                 DrbdHealth::NotConnected | DrbdHealth::Degraded

@@ -48,7 +48,7 @@ impl Domu<'_> {
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
             Location::PrimaryOn(host) => self.state_on_primary(host.as_ref()),
             // Only a state file says where the domU is, so it depends on why that host is unseen.
-            Location::ByStateFile(host) => match self.reach(host) {
+            Location::ByStateFile(host) => match self.answer_status(host) {
                 AnswerStatus::NotAsked => DomuState::Away,
                 AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
                 // `Answered` does not occur: this location never names a host that has answered.
@@ -91,7 +91,7 @@ impl Domu<'_> {
     /// The state of a domU whose disks are Primary on an unseen host. `host` is `None` if nothing
     /// names that host, which then cannot have been asked.
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
-        let was_asked = host.is_some_and(|host| self.reach(host) != AnswerStatus::NotAsked);
+        let was_asked = host.is_some_and(|host| self.answer_status(host) != AnswerStatus::NotAsked);
         if was_asked {
             // The host has not answered, but counts as running the domU while DRBD is connected.
             return if self.is_shown_by_drbd() {
@@ -113,7 +113,8 @@ impl Domu<'_> {
 
     /// The state of a domU that may be on any of these hosts, none of which has answered.
     fn state_on_one_of(&self, hosts: &[HostName]) -> DomuState {
-        let reaches: Vec<AnswerStatus<'_>> = hosts.iter().map(|host| self.reach(host)).collect();
+        let reaches: Vec<AnswerStatus<'_>> =
+            hosts.iter().map(|host| self.answer_status(host)).collect();
         if reaches.contains(&AnswerStatus::Unanswered) {
             DomuState::Unreachable
         } else if reaches
@@ -156,7 +157,8 @@ impl Domu<'_> {
                 .map(|on_host| on_host.host)
                 .collect(),
             // A host that was not asked is no more than a guess.
-            Location::ByStateFile(host) if self.is_in_migration() => match self.reach(host) {
+            Location::ByStateFile(host) if self.is_in_migration() => match self.answer_status(host)
+            {
                 AnswerStatus::NotAsked => Vec::new(),
                 _ => vec![host],
             },

@@ -371,7 +371,7 @@ impl<'a> PartnerCheck<'a> {
     ) -> PartnerCheck<'a> {
         let there = facts.snapshot_on(host, checked);
         let migration = Migration {
-            own_transport: checked.own_transport,
+            has_custom_transport: checked.has_custom_transport,
             ..Migration::to(host, facts.here.now)
         };
         let mut objections = objections(here, there, &migration);

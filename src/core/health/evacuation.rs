@@ -64,7 +64,7 @@ impl HostFacts<'_> {
                 if let Some(there) = self.snapshot_on(host, domu) {
                     let migration = Migration {
                         empties_source,
-                        own_transport: domu.own_transport,
+                        has_custom_transport: domu.has_custom_transport,
                         ..Migration::planned(here, host, is_reverse, Transfer::Live, self.here.now)
                     };
                     targets.push(planner.check_target(here, there, &migration));

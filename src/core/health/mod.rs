@@ -96,7 +96,7 @@ pub(crate) struct CheckedDomu {
     /// The hosts among which `migrate` would choose, also for a domU without an entry.
     pub route: Vec<HostName>,
     /// The domU's entry has its own transport (`xl -s`).
-    pub own_transport: bool,
+    pub has_custom_transport: bool,
     /// The line number of its entry in the table, even if that entry has an error.
     pub table_line: Option<u32>,
 }

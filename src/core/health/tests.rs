@@ -145,7 +145,7 @@ impl Fixture {
                 domu: "web".parse().unwrap(),
                 partners: vec!["dom0-b".parse().unwrap()],
                 route: vec!["dom0-b".parse().unwrap()],
-                own_transport: false,
+                has_custom_transport: false,
                 table_line: Some(1),
             }],
         })
@@ -569,7 +569,7 @@ fn with_two(
         domu: domu.parse().unwrap(),
         partners: hosts.clone(),
         route: hosts.clone(),
-        own_transport: false,
+        has_custom_transport: false,
         table_line: Some(1),
     };
     findings(&HostFacts {

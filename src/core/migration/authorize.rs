@@ -28,7 +28,7 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
     let is_permitted = match action {
         Action::ExpectIncoming {
-            dual_primary_resources,
+            resources_to_restore: dual_primary_resources,
             ..
         } => may_begin_migration(here, dual_primary_resources, peer),
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
@@ -484,7 +484,7 @@ mod tests {
     #[test]
     fn a_domu_may_come_only_if_no_copy_of_it_is_here() {
         let expect = || Action::ExpectIncoming {
-            dual_primary_resources: vec![],
+            resources_to_restore: vec![],
             home: None,
         };
         let mut end = arriving();
@@ -512,7 +512,7 @@ mod tests {
         end.state_entry = None;
         let name = end.replicas[0].replica.resource.clone();
         let expect = || Action::ExpectIncoming {
-            dual_primary_resources: vec![name.clone()],
+            resources_to_restore: vec![name.clone()],
             home: None,
         };
         end.replicas[0].replica.role = Role::Secondary;
@@ -530,7 +530,7 @@ mod tests {
     #[test]
     fn a_domu_that_is_on_another_host_by_the_state_file_comes_only_from_a_primary() {
         let expect = || Action::ExpectIncoming {
-            dual_primary_resources: vec![],
+            resources_to_restore: vec![],
             home: None,
         };
         let (_, mut end) = three_replicas();

@@ -191,7 +191,7 @@ impl Cleanup<'_> {
         let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
         let has_stale_visit =
             there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);
-        there.has_unfinished_migration() || (was_started && has_stale_visit)
+        there.has_migration_in_flight() || (was_started && has_stale_visit)
     }
 
     /// Reports a target that is still Primary. Without a migration key, that role is the only sign
@@ -563,7 +563,7 @@ impl Cleanup<'_> {
         let waits_needlessly = lists_resources
             && !self.settlement.needs_later_recover
             && resources_with_changed_options(there).is_empty();
-        if there.has_unfinished_migration() || waits_needlessly {
+        if there.has_migration_in_flight() || waits_needlessly {
             self.add_steps([Step::there(Action::RecordArrival)]);
         }
     }

@@ -65,7 +65,7 @@ pub struct Migration {
     /// Option `-p` of the domU's entry leaves it paused on the target.
     pub leave_paused: bool,
     /// Option `-s` of the domU's entry replaces ssh and migrate2.
-    pub own_transport: bool,
+    pub has_custom_transport: bool,
     /// The domU's home, if that is not the source.
     pub home: Option<HostName>,
     /// The host that the domU came from, if it is a visitor on the source.
@@ -99,7 +99,7 @@ impl Migration {
             is_reverse: false,
             empties_source: false,
             leave_paused: false,
-            own_transport: false,
+            has_custom_transport: false,
             home: None,
             came_from: None,
             now,

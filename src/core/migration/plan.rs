@@ -34,7 +34,7 @@ pub(crate) fn plan(
         ..migration.state_entry(&here.domu, MigrationState::Leaving, &migration.to)
     };
     let mut steps = vec![Step::here(Action::WriteStateEntry(leaving))];
-    let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.own_transport;
+    let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.has_custom_transport;
     // The resources that a step promotes before the transfer: none if migrate2 does it later.
     // Otherwise those that neither `block-drbd` nor DRBD itself promotes when the disk is attached.
     let promoted_now = if uses_migrate2 {
@@ -92,7 +92,7 @@ fn steps_to_prepare_target(
         needs_dual_primary(resource) || (promoted_now.contains(name) && !configured.contains(&name))
     });
     let mut steps = vec![Step::there(Action::ExpectIncoming {
-        dual_primary_resources: in_state_entry,
+        resources_to_restore: in_state_entry,
         // The migration names a home only if that is not the source.
         home: migration.home.clone().or_else(|| Some(here.host.clone())),
     })];

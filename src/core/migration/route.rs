@@ -138,7 +138,7 @@ impl Migration {
     pub(crate) fn with_options(mut self, options: &CheckedOptions) -> Migration {
         if self.transfer == Transfer::Live {
             self.leave_paused = options.leave_paused;
-            self.own_transport = options.own_transport;
+            self.has_custom_transport = options.has_custom_transport;
         }
         self
     }

@@ -547,7 +547,7 @@ fn discard_on_thirds(
             }
             let third = link.display_name();
             let condition = msg!("{} has the discarded changes, too", third);
-            let discard = discard_command_on_standby(resource, keeper.as_str());
+            let discard = discard_command_on_secondary(resource, keeper.as_str());
             commands.push(advice_on(&third, Advice::If(condition, discard)));
             // The keeper has gone StandAlone when it met the third, so it has to connect again.
             let connect = Advice::Then(connect_command(resource, &third));
@@ -749,7 +749,7 @@ fn has_third_disk(resource: &ResourceSnapshot) -> bool {
 
 /// The command that discards the changes of one of three replicas. It is for a host that is
 /// Secondary already, so unlike [`discard_commands`] it does not demote.
-fn discard_command_on_standby(resource: &ResourceSnapshot, keeper: &str) -> String {
+fn discard_command_on_secondary(resource: &ResourceSnapshot, keeper: &str) -> String {
     let (name, keeper) = (
         &resource.replica.resource,
         drbdadm_operand(resource, keeper),

@@ -57,7 +57,7 @@ impl ResourceSnapshot {
 
     /// Changes this snapshot to what it will be once the third hosts that it has lost are
     /// disconnected.
-    pub(crate) fn disconnect_absent_thirds(&mut self, partner: &HostName) {
+    pub(crate) fn disconnect_lost_thirds(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
         let lost: Vec<String> = lost.map(|peer| peer.name.clone()).collect();
         for peer in &mut self.replica.peers {

@@ -18,7 +18,7 @@ use crate::core::status_file::{MigrationState, Moment, StateEntry};
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PlacementEvent<'a> {
     /// An operator stops the domU. It still runs.
-    Stopped(&'a OperatorCommand),
+    Stopping(&'a OperatorCommand),
     /// The domain of a domU that is off has ended.
     Ended,
     /// An operator is about to start the domU here.
@@ -87,7 +87,7 @@ pub(crate) struct PlacementChange {
 pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementChange {
     let here = domu.here();
     let writes = match event {
-        PlacementEvent::Stopped(command) => writes_for_stop(domu, command),
+        PlacementEvent::Stopping(command) => writes_for_stop(domu, command),
         PlacementEvent::Ended => writes_after_end(domu),
         PlacementEvent::Starting => writes_before_start(domu),
         PlacementEvent::Started(command) => writes_after_start(domu, command),
@@ -113,7 +113,7 @@ pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementCh
 fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
     // A second `stop` keeps the mark of the first, unless it gives a reason.
     let mark = match &domu.placement.desired_state {
-        DesiredState::Stopped(mark) if command.reason.is_none() => mark.clone(),
+        DesiredState::Off(mark) if command.reason.is_none() => mark.clone(),
         _ => new_stop_mark(domu, command),
     };
     let mut writes = mark_everywhere(domu, &mark);
@@ -130,7 +130,7 @@ fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite>
 /// The writes when a domU that is off has ended. If it was away, it is at home from now on. Another
 /// host ends the visit when it gets the mark again, and sees that the domU runs nowhere.
 fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let DesiredState::Stopped(mark) = &domu.placement.desired_state else {
+    let DesiredState::Off(mark) = &domu.placement.desired_state else {
         return Vec::new();
     };
     let mut writes = Vec::from_iter(end_of_visit_here(domu));
@@ -215,7 +215,7 @@ fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWri
     // A peer that is not connected and has no name in drbd.conf cannot have been asked.
     let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
     let is_certain = domu.placement.desired_state == DesiredState::Running
-        && domu.missing_hosts().is_empty()
+        && domu.relevant_unanswered_hosts().is_empty()
         && !misses_unnamed_host;
     if !is_certain {
         return mark_everywhere(domu, &new_start_mark(domu, command));

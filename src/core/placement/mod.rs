@@ -68,7 +68,7 @@ pub enum Keeper {
 pub enum DesiredState {
     Running,
     /// `xen-migrate stop` has stopped it, and no `start` has followed.
-    Stopped(StopMark),
+    Off(StopMark),
     /// A host cannot read its mark, which may be that of a `stop`.
     Unreadable {
         host: HostName,
@@ -96,7 +96,7 @@ pub enum Whereabouts {
     /// The domU has come here from its home.
     Visitor,
     /// The domU's home is elsewhere, and it is arriving, leaving, or was forwarded.
-    PassedOn,
+    PassingThrough,
 }
 
 impl Placement {
@@ -157,8 +157,8 @@ impl Placement {
         matches!(self.keeper, Keeper::TakeoverHost(_))
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
-        matches!(self.desired_state, DesiredState::Stopped(_))
+    pub(crate) fn is_kept_off(&self) -> bool {
+        matches!(self.desired_state, DesiredState::Off(_))
     }
 
     /// Whether this host is the domU's home, or the domU has migrated here.
@@ -235,7 +235,7 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
 
 fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> DesiredState {
     if let Some(mark) = newest.filter(|mark| mark.off) {
-        return DesiredState::Stopped(mark.clone());
+        return DesiredState::Off(mark.clone());
     }
     for records in hosts {
         if let Some(why) = records.notes_read_error {
@@ -253,7 +253,7 @@ fn whereabouts_of(here: &HostRecords<'_>) -> Whereabouts {
         None => Whereabouts::Unmoved,
         Some(entry) if entry.state == MigrationState::Visiting => Whereabouts::Visitor,
         Some(_) if here.is_home() => Whereabouts::Away,
-        Some(_) => Whereabouts::PassedOn,
+        Some(_) => Whereabouts::PassingThrough,
     }
 }
 

@@ -91,7 +91,7 @@ fn only_host_without_answer(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Option<Host
     for link in on.links().filter(|link| !link.is_diskless) {
         for host in &link.hosts {
             let has_all_disks = on.disks.iter().all(|disk| disk.may_be_on(host));
-            if has_all_disks && domu.reach(host) != AnswerStatus::Answered {
+            if has_all_disks && domu.answer_status(host) != AnswerStatus::Answered {
                 add_host(&mut hosts, host);
             }
         }

@@ -98,7 +98,7 @@ fn a_stop_that_can_be_read_counts_before_a_mark_that_cannot() {
             .asked("alpha", &[])
             .domu(&web())
             .placement
-            .is_stopped()
+            .is_kept_off()
     );
 }
 
@@ -106,7 +106,7 @@ fn a_stop_that_can_be_read_counts_before_a_mark_that_cannot() {
 fn a_stop_reaches_the_host_that_runs_the_domu_first() {
     let fleet = trio().away_on("gamma").asked("alpha", &[]);
     let expected = ["gamma stop!", "alpha stop!", "beta stop"];
-    assert_eq!(writes(&fleet, PlacementEvent::Stopped(&order())), expected);
+    assert_eq!(writes(&fleet, PlacementEvent::Stopping(&order())), expected);
 }
 
 #[test]

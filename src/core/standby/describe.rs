@@ -265,7 +265,7 @@ fn is_kept_here(was_kept: bool, record: &ListedDomu, facts: &ListFacts) -> bool 
         return true;
     }
     match facts.placement.whereabouts {
-        Whereabouts::Visitor | Whereabouts::PassedOn => return false,
+        Whereabouts::Visitor | Whereabouts::PassingThrough => return false,
         Whereabouts::Away => return true,
         Whereabouts::Unmoved => {}
     }

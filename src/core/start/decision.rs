@@ -60,7 +60,7 @@ impl Decision {
 
     /// Whether a stop mark takes precedence over this decision, so that the gate reports the domU
     /// as off instead. A mark must not hide a fault, or a sign that the domU runs somewhere.
-    pub(crate) fn finds_no_domu(&self) -> bool {
+    pub(crate) fn yields_to_stop_mark(&self) -> bool {
         match self {
             Decision::Claim(_) | Decision::Wait(_) => true,
             // If DRBD contradicts the state file, the entry is no sign that the domU runs.

@@ -70,7 +70,7 @@ fn domu_on_other_host(
     // lock show it.
     if let Some(there) = others
         .iter()
-        .find(|there| there.has_unfinished_migration() && there.lock_holder().is_some())
+        .find(|there| there.has_migration_in_flight() && there.lock_holder().is_some())
     {
         return Some(Decision::wait(msg!("{} is migrating it", there.host)));
     }
@@ -93,7 +93,7 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
         return None;
     }
     match &facts.placement.desired_state {
-        DesiredState::Stopped(mark) => Some(Decision::Ignored(NoStartReason {
+        DesiredState::Off(mark) => Some(Decision::Ignored(NoStartReason {
             evidence: note_with_start_advice(mark.describe(), facts.domu),
             is_healthy: true,
             is_stopped_on_purpose: true,

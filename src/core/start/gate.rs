@@ -81,7 +81,7 @@ pub struct PeerAnswers {
     /// `snapshots` has the second answers.
     pub first_snapshots: Vec<DomuSnapshot>,
     /// The hosts that were asked and have not answered.
-    pub silent_hosts: Vec<HostName>,
+    pub unanswered_hosts: Vec<HostName>,
     /// The hosts that count as dead on one of those that have answered, and do not respond here
     /// either.
     pub declared_dead: Vec<DeadHost>,
@@ -151,7 +151,7 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
     let local_result = check_this_host(facts);
     let may_be_down = match &local_result {
         Ok(_) => true,
-        Err(decision) => decision.finds_no_domu(),
+        Err(decision) => decision.yields_to_stop_mark(),
     };
     // For a domU that is down, a `stop` is the reason to report, even if it would have to wait
     // anyway. But a `stop` must not hide a fault, or a sign that the domU runs.

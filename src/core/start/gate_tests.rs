@@ -587,7 +587,7 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
         ..PeerAnswers::default()
     };
     let silent = PeerAnswers {
-        silent_hosts: vec!["beta".parse().unwrap()],
+        unanswered_hosts: vec!["beta".parse().unwrap()],
         ..asked.clone()
     };
     let cases = [

@@ -76,7 +76,7 @@ fn objection_away_from_home(facts: &StartFacts<'_>, what: Message) -> Option<Not
     // A host that has not answered may be the home, if it has a replica.
     if let Some(host) = facts
         .answers
-        .silent_hosts
+        .unanswered_hosts
         .iter()
         .find(|host| has_disks(facts, host))
     {

@@ -368,7 +368,7 @@ pub(super) fn objection_to_data(
     }
     let volume = replica.volumes.iter().find(|v| v.disk != Disk::UpToDate)?;
     let disk = &volume.disk;
-    if configured.is_diskless() {
+    if configured.has_diskless_volume() {
         return Some(Note::new(
             msg!("DRBD {} has no disk here (disk none)", name),
             None,

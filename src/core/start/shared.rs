@@ -268,7 +268,7 @@ pub(super) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
             return Err(msg!("{} may be starting it", there.host).into());
         }
         // In a cold move, the unfinished migration is that move itself.
-        if there.has_unfinished_migration() && !facts.cause.is_cold_move() {
+        if there.has_migration_in_flight() && !facts.cause.is_cold_move() {
             let what = msg!("{} has an unfinished migration of it", there.host);
             return Err(Note::new(what, [Advice::recover(facts.domu)]));
         }
@@ -630,7 +630,7 @@ fn no_answer_note(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     }
     // If the hosts were to be asked, and none has answered or stayed silent, there is no key.
     if facts.answers.were_asked
-        && facts.answers.silent_hosts.is_empty()
+        && facts.answers.unanswered_hosts.is_empty()
         && facts.answers.snapshots.is_empty()
     {
         let what = msg!(
@@ -671,7 +671,7 @@ fn may_be_starting_domu(
     entry: Option<&StateEntry>,
 ) -> bool {
     let is_partner = |host: &HostName| entry.is_some_and(|entry| entry.host.same_host(host));
-    if cause.is_cold_move() && (is_partner(&there.host) || there.has_unfinished_migration()) {
+    if cause.is_cold_move() && (is_partner(&there.host) || there.has_migration_in_flight()) {
         there.receive_lock_holder.is_some()
     } else {
         there.lock_holder().is_some()

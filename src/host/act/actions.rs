@@ -66,7 +66,7 @@ pub(crate) fn perform_action(
             status_file::update(system, |entries| entries.remove_entry(domu))?
         }
         Action::ExpectIncoming {
-            dual_primary_resources,
+            resources_to_restore: dual_primary_resources,
             home,
         } => expect_incoming(system, context, dual_primary_resources, home)?,
         Action::RecordArrival => update_entry_after_arrival(system, context)?,

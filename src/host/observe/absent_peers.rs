@@ -138,7 +138,8 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<BitmapUuids> {
-        self.absent_peer(system, name, host)?.away_since()
+        self.absent_peer(system, name, host)?
+            .bitmap_uuids_if_ahead()
     }
 
     /// Like `bitmap_uuids`, for several resources side by side. Those without any are left out.
@@ -156,7 +157,7 @@ impl DrbdState {
         let mut found = BTreeMap::new();
         for ((file, _), answer) in wanted.iter().zip(answers) {
             let peer = absent_peer_from(system, &file.resource, host, answer);
-            if let Some(uuids) = peer.and_then(|peer| peer.away_since()) {
+            if let Some(uuids) = peer.and_then(|peer| peer.bitmap_uuids_if_ahead()) {
                 found.insert(file.resource.clone(), uuids);
             }
         }

@@ -169,7 +169,7 @@ impl HostState {
             path: file.path.clone(),
             digest: file.digest(),
             read_error: None,
-            requirements: Some(self.boot_snapshot(system, &config)),
+            requirements: Some(self.requirements_of_config(system, &config)),
             settings: Some(config.settings),
         };
         Ok(Some((
@@ -223,7 +223,7 @@ impl HostState {
                 continue;
             }
             let config_index = found.len();
-            let disks = self.present_disks(system, &config.disks);
+            let disks = self.disks_without_guesses(system, &config.disks);
             for disk in disks
                 .iter()
                 .filter(|disk| self.is_absent_disk(system, disk))

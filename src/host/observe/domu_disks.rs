@@ -64,7 +64,7 @@ impl HostState {
         system: &dyn System,
         disks: &[DomainDisk],
     ) -> Vec<DiskSnapshot> {
-        let mut disks = self.present_disks(system, disks);
+        let mut disks = self.disks_without_guesses(system, disks);
         self.note_resources_of_absent_disks(system, &mut disks);
         disks
     }
@@ -72,7 +72,7 @@ impl HostState {
     /// Like `disks_of_config`, but an absent disk counts as one outside DRBD. A disk whose use of
     /// DRBD cannot be parsed is left out. One whose resource is not found in drbd.conf is treated
     /// as if it named none.
-    pub(crate) fn present_disks(
+    pub(crate) fn disks_without_guesses(
         &self,
         system: &dyn System,
         disks: &[DomainDisk],
@@ -136,7 +136,7 @@ impl HostState {
 
     /// What a start from this config would use here, without the state of its resources:
     /// `add_other_replicas_of_config` fills in `other_replicas` when the snapshot is put together.
-    pub(super) fn boot_snapshot(
+    pub(super) fn requirements_of_config(
         &self,
         system: &dyn System,
         config: &DomuConfig,

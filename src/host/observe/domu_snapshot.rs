@@ -538,7 +538,7 @@ impl HostState {
             let read = |stored: &xen::StoredDomainConfig| {
                 Some(DisksOfDomain {
                     id: stored.id?,
-                    disks: self.present_disks(system, &stored.disks),
+                    disks: self.disks_without_guesses(system, &stored.disks),
                 })
             };
             self.details_of_all_domains(system)

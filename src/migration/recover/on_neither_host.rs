@@ -90,7 +90,7 @@ pub(crate) fn end_migration(
     let (context, domu) = (session.context, session.domu.clone());
     // A guest that reboots has no domain for a moment. An unfinished migration must not be taken
     // back because of that.
-    if snapshots.iter().any(DomuSnapshot::has_unfinished_migration) {
+    if snapshots.iter().any(DomuSnapshot::has_migration_in_flight) {
         context.err(msg!(
             "{} is on neither host. Waiting a minute, in case it reboots ...",
             domu
@@ -124,7 +124,7 @@ fn let_asking_peer_start(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
 ) {
-    let was_interrupted = here.has_unfinished_migration() || there.has_unfinished_migration();
+    let was_interrupted = here.has_migration_in_flight() || there.has_migration_in_flight();
     let has_peer_asked = context
         .asked_by
         .is_some_and(|asker| asker.same_host(&there.host));

@@ -500,7 +500,7 @@ impl ForeseenStart<'_> {
         let mut resources = host.replicas.clone();
         for resource in &mut resources {
             if with_absent_thirds.contains(&resource.replica.resource) {
-                resource.disconnect_absent_thirds(&self.entry.host);
+                resource.disconnect_lost_thirds(&self.entry.host);
             }
         }
         if let Some(requirements) = host.config_requirements() {

@@ -424,7 +424,7 @@ pub(crate) fn no_config_objection(
 /// This is for `reverse`, so `there` is the source, and `us` the target.
 pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
     // For a migration in flight, the objection is `Check::Interrupted`.
-    if there.has_unfinished_migration() || there.may_be_fetched_by(us) {
+    if there.has_migration_in_flight() || there.may_be_fetched_by(us) {
         return None;
     }
     let (host, domu) = (&there.host, &there.domu);

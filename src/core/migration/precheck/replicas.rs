@@ -74,7 +74,7 @@ impl Checks<'_> {
         // A target without a disk, on purpose or by a failure, is reported alone. The other checks
         // would find the same cause again.
         if partner.is_some_and(|partner| partner.diskless)
-            || on_target.is_some_and(|resource| resource.configured.is_diskless())
+            || on_target.is_some_and(|resource| resource.configured.has_diskless_volume())
         {
             return self.add_problem(Check::Drbd, Some(no_disk(name, to)));
         }
@@ -569,7 +569,7 @@ fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<Disk
         .iter()
         .find(|volume| !is_well(&volume.disk))?;
     let advice = match volume.disk {
-        Disk::Diskless if resource.configured.is_diskless() => Advice::Do(msg!(
+        Disk::Diskless if resource.configured.has_diskless_volume() => Advice::Do(msg!(
             "{} has no disk on purpose. While DRBD is connected to all hosts, stop the domU and start it on the other host.",
             host
         )),

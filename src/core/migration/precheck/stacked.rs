@@ -336,7 +336,7 @@ impl<'a> Checks<'a> {
         if let Some((what, setup)) = missing_key_problem(here, there) {
             self.add_objection(Check::Disks, what, setup);
         } else if here.toolstack == Toolstack::Xm
-            || self.migration.own_transport
+            || self.migration.has_custom_transport
             || is_older_xen(&here.xen_version, "4.6")
         {
             self.add_objection(

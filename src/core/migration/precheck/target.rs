@@ -40,7 +40,7 @@ impl Checks<'_> {
         // transport (option `-s`), `migrate2` does not run.
         if let Some(disk) =
             disk_promoted_by(Promoter::Nobody).filter(|disk| disk.resource.is_some())
-            && self.migration.own_transport
+            && self.migration.has_custom_transport
         {
             let vdev = &disk.vdev;
             let what = msg!("disk {} is phy:, which option -s does not support", vdev);
@@ -88,7 +88,7 @@ impl Checks<'_> {
         // Only a source without a migration key is asked whether it can log in as root instead.
         // With option `-s` it needs neither.
         let root_ssh = here.details().and_then(|details| details.root_ssh);
-        if root_ssh == Some(false) && !self.migration.own_transport {
+        if root_ssh == Some(false) && !self.migration.has_custom_transport {
             let what = msg!(
                 "{} has neither a migration key nor root's ssh to {}",
                 here.host,

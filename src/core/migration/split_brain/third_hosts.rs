@@ -5,7 +5,7 @@
 //! Commands that discard data are added only if DRBD shows changes that the other side lacks.
 
 use super::{
-    ResourceProblem, advice_on, as_shared_split, connect_command, discard_command_on_standby,
+    ResourceProblem, advice_on, as_shared_split, connect_command, discard_command_on_secondary,
     warning_about_other_domus,
 };
 use crate::core::advice::Advice;
@@ -170,7 +170,7 @@ fn choice_of_discards(
         let can_go = msg!("the changes of {} can be discarded", host);
         advice_on(
             host,
-            Advice::If(can_go, discard_command_on_standby(resource, keeper)),
+            Advice::If(can_go, discard_command_on_secondary(resource, keeper)),
         )
     };
     let connect_on =
