@@ -1,33 +1,132 @@
 //! Decisions and plain data. No I/O, no clock, no randomness, no log; imports nothing but itself.
 //!
-//! Terms (see also `docs/glossary.md`):
+//! The terms of the source follow. Those that operators see too are in `docs/glossary.md`.
 //!
-//! * **Dom0**: a Xen host. **domU**: a guest. **home**: the Dom0 whose table lists the domU.
-//!   **peer**: another Dom0.
-//! * **away**: migrated from its home to a peer. **visiting**: on a peer of its home.
-//! * **resource**, **role**, **connection state**, **disk state**: as in DRBD. **replica**: a
-//!   resource as one host has it.
-//! * **claim**: set `allow-two-primaries=no` and `fencing=resource-only` at run time, so that DRBD
-//!   refuses to promote while a peer is Primary or unreachable; promote; check the peers again.
-//! * **table**: `migrate-tab.txt`. **state file**: `migrate-status.txt`.
-//! * **fault**: an error in a file. **refusal**: nothing was changed. **failure**: something may
-//!   have been changed.
-//! * **snapshot**: what one host shows of one domU. **inventory**: what it shows of all of them.
-//!   **here**, **there**: this host and the other one, or their snapshots. **us**: the name of
-//!   this host.
-//! * **gate**: [`start::may_start`], which decides every start.
-//! * **round** has two meanings. In `xen-drbd-auto` it is one check of all domUs, whose results are
-//!   the **boot state**. In a live migration it is one pass over the guest's memory.
-//! * **mark**: the record of the last `stop` or `start`. **takeover**: the record that a host keeps
-//!   a domU in place of its dead home. **list**: what a host tells its standbys about its domUs.
-//! * **declaration**: an operator's statement that a host is dead. **witness**: another host that
-//!   is asked whether it can reach that one. **third**: a host with a replica that takes no part in
-//!   a migration.
-//! * **orphan**: a domU that is down after its host's death.
+//! # Hosts
+//!
+//! * **here**, **there**: this host and the other one, or their snapshots. **us**: this host's
+//!   name.
+//! * **same host**: `HostName::same_host` ignores case, and lets `alpha` match `alpha.example.org`.
+//!   `==` compares only the spelling.
+//! * A host **answers** if it sends the reply that was asked for. It **responds** if anything comes
+//!   back, even a refused login or an error (`PeerState`, `NoAnswerKind`).
+//! * **unanswered**: asked, and without an answer for whatever reason (`Fleet::unanswered_hosts`);
+//!   `AnswerStatus::Unanswered` also requires that no witness reaches it. **silent**: nothing came
+//!   back at all (`NoAnswer::is_silence`). **may be dead**: silent or mistyped, and neither DRBD
+//!   nor a witness shows that it is up (`Fleet::may_be_dead`).
+//! * **probe**: an attempt to reach a host, only to learn whether it is up (`Peers::probe`).
+//!   **witness**: another host that is asked whether it can reach that one (`Reachability`).
+//! * **partner**: the other host of a migration. In `check`, a host of the domU's table entry, or
+//!   its home if it is visiting. **third**: a host with a replica that takes no part in a
+//!   migration.
+//! * **shutting down**: `migrate --shutdown` has begun, and the host accepts no domU
+//!   (`why_shutting_down`). **emptied**: `migrate ALL` has moved all domUs away, so a reboot may
+//!   follow. **may go down**: either, so nobody counts on it for a disk or a quorum
+//!   (`may_go_down`).
+//!
+//! # DomUs
+//!
+//! * **table entry**: a line of `migrate-tab.txt` (`TableEntry`). **state entry**: a line of the
+//!   state file, `migrate-status.txt` (`StateEntry`).
+//! * **own entry**: a table entry that does not name this host as a target (`has_own_entry`). One
+//!   that does was copied from the home.
+//! * To **forward** a visitor is to send it on to a third host. That leaves a **forwarding entry**:
+//!   the state entry `Passed`. A table entry may serve only to forward, and so proves no home.
+//! * The tests for **home**: `is_home` goes by the host's state entry, or without one by an own
+//!   entry; `DomuSnapshot::is_at_home` is the same test. `is_home_by_table` requires that and an
+//!   own entry. `Domu::is_at_home` is about location: a host or DRBD shows the domU on its home.
 //! * **domains** of a domU: what `xl list` shows of it on one host. A migration gives them names
-//!   such as `web--incoming`. In messages, a **copy** is always a config that a peer has sent.
-//! * **settle** a migration: inspect both hosts and act, until it is finished or rolled back.
+//!   such as `web--incoming`.
+//! * **stop mark**: the record of the last `stop` or `start` (`StopMark`). **takeover**: the record
+//!   that a host keeps a domU in place of its home (`Takeover`). **orphan**: a domU that is down
+//!   after its host's death.
+//!
+//! # Disks
+//!
+//! * **disk**: a block device of a domU (`DiskSnapshot`), or, said of a host, its replica.
+//!   **resource**: what DRBD mirrors; a domU's disk may be one, lie on one, or have none
+//!   (`DiskKind`). **own resource**: one that is itself the domU's disk, unlike a shared resource,
+//!   whose roles and options this program never changes.
+//! * **exclusive**: no other domU may use the disk at the same time, so its roles tell where the
+//!   domU is. Those of the other two kinds do not: **read-only**, which the domU only reads while
+//!   it writes to another disk, and **shared**, on a shared resource (`DiskSharing`).
+//!   `ExclusiveReason` is something else: why only one *host* at a time can use a disk that lies on
+//!   top of DRBD.
+//! * **link**: the other end of a resource, as one host sees it (`DrbdLink`). It has several hosts
+//!   for a section `on alpha beta`, of which one has the disk, and none if drbd.conf names no host
+//!   (`floating`) or is not known.
+//! * An **absent** host or link has a disk of the resource and is not connected (`absent_links`).
+//!   That is DRBD's view: the host may well answer. An *absent disk* of a domU is one whose path is
+//!   not there, and may yet appear on a shared resource (`is_absent_disk`).
+//! * **generation**: DRBD's current UUID, which names a version of the data. **bitmap UUID**: the
+//!   last generation that a disk had in common with a peer (`BitmapUuids`).
+//! * A disk is **ahead** of an absent host if it has begun a generation without it. That does not
+//!   make it the newest: in a split brain both sides are ahead (`is_ahead_of_absent_peers`).
+//! * **abandoned data**: the generation that a failover has left behind on the dead host
+//!   (`AbandonedData`). **old data**: abandoned data that a disk of the domU holds again, although
+//!   DRBD may call it UpToDate (`old_data_of_domu`).
+//! * **outlived disk**: a peer's disk that has failed while the guest ran on here. The record shows
+//!   a later start that the newest data is here (`OutlivedDisk`).
+//!
+//! # Migrations
+//!
+//! * **in flight**: begun, and its end is not recorded: `Leaving`, `Returning` or `Arriving`
+//!   (`MigrationState::is_in_flight`). **unfinished**: in flight, or DRBD's options are still to be
+//!   restored (`StateEntry::is_unfinished`).
+//! * **`Here`**: the state entry that only keeps track of a pending cleanup. Despite its name, a
+//!   host that does not have the domU can have one.
+//! * **end**: the source or the target. **settle**: inspect both ends and act, until the migration
+//!   is finished or rolled back (`Session::settle`).
 //! * **transport**: the command that `xl migrate -s` runs to carry the memory to the target.
+//!
+//! # Starts and failovers
+//!
+//! * **gate**: [`start::may_start`], which decides every start. **proof**: its reason to believe
+//!   that no other host uses a resource (`Proof`).
+//! * **claim**: make a resource Primary for a start: set the fencing that the proof calls for,
+//!   promote, and check the peers again (`start::claim`).
+//! * **forced** promotion: one that overrules DRBD's refusal to promote without the absent hosts.
+//!   Only a declaration allows it (`Proof::allows_force`). A *forced command* is unrelated: it is
+//!   what sshd runs for the migration key.
+//! * **declared dead**: an operator has said so in a failover, and the **declaration** is saved
+//!   (`DeadHost`). It **covers** the disks that it names, and on a shared resource only the domUs
+//!   that it names. It **counts** for a covered disk only while that has the bitmap UUIDs of then
+//!   (`DeadPeer::check_still_counts`). Any sign of life of the host ends it.
+//! * **survivors**: the hosts with a disk of a resource that are still connected while another is
+//!   absent.
+//! * **round**, in `xen-drbd-auto`: one check of all domUs. Its results are kept in the **boot
+//!   state** (`BootState`).
+//!
+//! # Messages
+//!
+//! Between hosts (`RequestKind`):
+//!
+//! * **snapshot**: what one host shows of one domU (`DomuSnapshot`). Its kinds differ in what is
+//!   read:
+//!   * **full**: everything (`SnapshotPurpose::General`). What could not be read is named in
+//!     `read_errors`, and never counts as permission.
+//!   * for **sending**: without the free memory and the block devices. For an **arrival**: only
+//!     what it takes to check the domains and replicas.
+//!   * **minimal**: no disks, config or DRBD options, and only the replicas that the caller or the
+//!     state entry names (`minimal_snapshot`).
+//!   * **short**: a peer's answer before a `reverse`. For a running visitor from the host that
+//!     asks, it may leave out DRBD, config and memory (`RequestKind::ShortSnapshot`).
+//! * An **empty field** can thus mean "not read". A field of type `IfRequested` tells
+//!   `NotRequested` from known to be empty; a plain one, such as `free_memory` or
+//!   `shared_replicas`, does not. Keys that an older peer does not send are empty too.
+//! * **inquiry**: a request for what a snapshot leaves out because it is seldom needed, such as the
+//!   CPUID (`Inquiry`). **details**: the answer (`Details`). `StartInquiry` is something else: it
+//!   asks the other hosts before each start.
+//! * **inventory**: what one host shows of all its domUs, or of those asked for (`Inventory`).
+//!   **survey**: the request for it. A `Fleet` is this host's inventory with the others' answers.
+//!
+//! To people:
+//!
+//! * **fault**: an error in a file, or, as `PeerFault`, the way in which a request has failed.
+//!   **refusal**: nothing was changed. **failure**: something may have been changed.
+//! * **note** has two meanings. A `Note` is a printed remark with advice, and `StoredNote` its form
+//!   in a file or an answer. Otherwise it is a record that a host keeps, such as the stop mark, the
+//!   takeover and the abandoned data in `DomuNotes`.
 
 pub mod absence;
 pub mod action;
