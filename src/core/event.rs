@@ -1,5 +1,6 @@
 //! The lines of `--json` while domUs migrate: one JSON object a line on standard output. Fields are
-//! only ever added.
+//! only ever added. So where the code has a plainer name, `#[serde(rename)]` keeps the one that
+//! scripts know.
 //!
 //! `migrate ALL` reads the same lines from the processes that it starts.
 
@@ -17,7 +18,7 @@ pub enum Event {
         /// The domUs that cannot migrate.
         #[serde(rename = "left")]
         refused: Vec<RefusedDomu>,
-        /// DomUs for which there is nothing to do.
+        /// The domUs that need no migration, or are left alone without holding up the others.
         #[serde(rename = "apart")]
         skipped: Vec<SkippedDomu>,
         /// Domains that run here and are no domUs of the table.
@@ -71,6 +72,7 @@ pub enum Event {
         #[serde(skip_serializing_if = "Option::is_none")]
         domu: Option<DomuName>,
         /// The stream that it is meant for: `out` for the result, `err` for progress and errors.
+        #[serde(rename = "to")]
         to: String,
         text: String,
         /// Worth reading although the migration succeeded.
@@ -144,11 +146,12 @@ pub struct FailedCheck {
     /// What the check has found.
     #[serde(rename = "seen")]
     pub what: String,
+    /// What the check requires, such as "no interrupted migration".
     pub expected: String,
     pub advice: String,
 }
 
-/// A domU that needs no migration, in the event `plan`.
+/// A domU that needs no migration or is left alone, in the event `plan`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedDomu {
     pub domu: DomuName,

@@ -24,11 +24,13 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     let mut backends = store::list(system)?.into_iter();
     // Xen also removes a disk that `block-drbd add` has refused. That one has no minor, and its
     // resource must not be demoted, because this domain has never used it.
-    let Some(attached) = backends.find(|b| b.backend.path == path && b.minor.is_some()) else {
+    let attached = backends.find(|listed| listed.backend.path == path && listed.minor.is_some());
+    let Some(attached) = attached else {
         return Ok(());
     };
     let backend = &attached.backend;
-    let (resource, minor) = LockedResource::lock_for_disk(system, &backend.target, None)?;
+    let arriving_domu = None;
+    let (resource, minor) = LockedResource::lock_for_disk(system, &backend.target, arriving_domu)?;
     if !resource.is_primary() {
         return Ok(());
     }
@@ -46,7 +48,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
         let reserved = Reservation::new(system, purpose, minor, backend.mode);
         return reservation::make(context, &resource, reserved);
     }
-    // The resource stays Primary while it is reserved for another disk.
+    // The resource stays Primary while another disk on it is expected to be attached again.
     let reservations = reservation::read(system, resource.name());
     if reservations.iter().any(|other| other.is_valid(system)) {
         return Ok(());

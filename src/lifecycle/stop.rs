@@ -18,6 +18,7 @@ use crate::core::migration::describe_unfinished;
 use crate::core::names::{DomuName, HostName};
 use crate::core::placement::events::{PlacementEvent, changes};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::storage::DiskKind;
 use crate::core::xen::ShutdownReason;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
@@ -67,6 +68,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
         return recording.end_with(Err(failure_while_still_running(&domu, runner, why)));
     }
     record_back_home(context, &domu);
+    // `domu` still shows the state from before this command.
     if domu.is_kept_off() && domu.current_host().is_none() {
         // Nothing has changed, so the history gets no record.
         context.out(msg!("{} is already stopped, and stays off.", name));
@@ -96,8 +98,8 @@ fn save_stop_mark(
     domu: &Domu<'_>,
     remote_runner: Option<&HostName>,
 ) -> Result<(), Failure> {
-    let order = placement::stop_or_start_order(context, domu.here().host);
-    let change = changes(domu, PlacementEvent::Stopping(&order));
+    let command = placement::stop_or_start_order(context, domu.here().host);
+    let change = changes(domu, PlacementEvent::Stopping(&command));
     let unsaved = match placement::save(context.system, &change) {
         Ok(failed_optional_writes) => failed_optional_writes,
         // A peer stops a domU on request only if it has the mark.
@@ -111,12 +113,12 @@ fn save_stop_mark(
     Ok(())
 }
 
-/// Whether a disk lies on DRBD, but through layers that only one host at a time can use, such as a
-/// thin pool.
+/// Whether the guest writes to a disk that lies on DRBD, but through layers that only one host at a
+/// time can use, such as a thin pool.
 fn has_one_host_disk(here: &DomuSnapshot) -> bool {
     here.disks
         .iter()
-        .any(|disk| disk.is_local() && disk.stack.is_some())
+        .any(|disk| disk.is_writable_disk() && matches!(disk.kind(), DiskKind::OneHostAtATime(..)))
 }
 
 /// Refuses unless it is known where the domU is, and this host may stop it.
@@ -158,7 +160,7 @@ fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
         }
     }
     match (domu.current_host(), &domu.location) {
-        // The domU may run a second time, on the host that is Primary.
+        // A host that has not answered, or was not asked, is Primary. The domU may run there too.
         (Some(_), _) if domu.has_primary_on_unseen_host() => Err(host_unreachable(domu)),
         (Some(runner), _) => check_runner(domu, runner),
         (None, Location::Stopped | Location::NotFound) => check_stopped(domu),

@@ -1,4 +1,5 @@
 //! Parses a simple gettext catalog: msgid, msgstr, comments, and strings of several lines.
+//! [`typeset`] gives a translation the spaces that French needs.
 
 use std::collections::HashSet;
 
@@ -69,6 +70,7 @@ pub(crate) fn typeset(text: &str) -> String {
         })
 }
 
+/// The content of a string in quotes, with its escapes resolved. `None` if it is no such string.
 fn unquoted(text: &str) -> Option<String> {
     let inner = text.trim().strip_prefix('"')?.strip_suffix('"')?;
     let mut plain = String::new();

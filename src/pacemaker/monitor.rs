@@ -36,7 +36,7 @@ pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> Com
     let system = context.system;
     let until = system.clock() + parameters.timeout * 2 / 3;
     // How many more times "not running" is doubted. A recurring monitor expects the domU to run,
-    // and so doubts it from the start. A probe does not.
+    // and so doubts it from the start. A one-time monitor, which Pacemaker calls a probe, does not.
     let mut checks_left = if parameters.is_recurring {
         REBOOT_CHECKS
     } else {
@@ -66,6 +66,7 @@ pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> Com
     }
 }
 
+/// Whether one check finds the domU running here. Unlike [`monitor`], it waits for no reboot.
 pub(super) fn runs_here(context: Context<'_>, domu: &DomuName) -> CommandResult<bool> {
     Ok(matches!(inspect(context, domu)?, MonitorFinding::Running))
 }
@@ -129,7 +130,8 @@ fn inspect_domain(
         system.log(&format!("{domu} is paused"));
         return MonitorFinding::Running;
     }
-    // Only a disk that is seen to be closed counts. If they cannot be listed, the domU is running.
+    // Only a disk that is seen to be closed counts, and only a vital one: no CD drive, and no disk
+    // outside DRBD. If the disks cannot be listed, the domU is running.
     let disks = xen::vital_block_devices(system, toolstack, domain.id).unwrap_or_default();
     match disks.iter().find(|disk| disk.is_closed()) {
         // A boot loader closes the disks, too, until the kernel opens them.

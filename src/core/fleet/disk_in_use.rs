@@ -16,7 +16,8 @@ use crate::core::names::HostName;
 pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     let name = disk.name();
     let mut problems = Vec::new();
-    // Only drbd.conf tells a failed disk from one that is missing on purpose.
+    // Only drbd.conf tells a failed disk from one that is missing on purpose. `configured` is
+    // `None` if the host has a release that does not send its drbd.conf.
     if disk.configured.is_some() && disk.has_failed() {
         // If no connected host can stand in for the failed disk, nothing else is reported.
         if let Some(problem) = only_disk_disconnected_problem(disk) {
@@ -61,6 +62,7 @@ fn has_lost_resync_source(disk: &DiskOnHost<'_>) -> bool {
 /// its disk has failed.
 fn connected_peer_problem(disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> Option<Problem> {
     let peer = link.peer?;
+    // A `client` has no disk on purpose.
     let volumes = || peer.volumes.iter().filter(|volume| !volume.client);
     if volumes().any(|volume| volume.replication == Replication::Ahead) {
         Some(Problem::PeerBehind(PeerName::of(link)))
@@ -122,7 +124,8 @@ pub(super) fn unpromoted_target_problem(
 }
 
 /// The problem of a domU that reaches no UpToDate disk. DRBD calls a connected disk UpToDate if it
-/// has what the guest has seen, so any other is older.
+/// has all that the guest has seen. So a peer's disk that is only Consistent or Outdated is usable,
+/// but has older data.
 fn no_good_disk_problem(disk: &DiskOnHost<'_>) -> Problem {
     let name = disk.name().clone();
     let has_older_data = |link: &&DrbdLink<'_>| {
@@ -194,6 +197,7 @@ impl Domu<'_> {
                     .map(|user| (&inventory.host, user)),
             );
         }
+        // `collides_with` is false for two uses by the same domU.
         for (host, own_use) in users.iter().filter(|(_, user)| user.domu == self.name) {
             if let Some((there, other)) = users.iter().find(|(_, user)| own_use.collides_with(user))
             {

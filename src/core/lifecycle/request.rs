@@ -1,5 +1,5 @@
-//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding. Released
-//! versions refuse them as unknown.
+//! The requests to a peer for `stop`, `start`, `forget` and `--cold`, and their encoding. A peer
+//! whose release is older than a request refuses it as unknown: see `Ability` in `core/contact.rs`.
 //!
 //! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
@@ -29,7 +29,8 @@ pub enum LifecycleRequest {
     /// resources, and shut it down within this time.
     HaltForColdMove(Duration, Vec<ResourceName>),
     /// On the target of a cold move, or on its source after a failure: start the domU, from a
-    /// config that has these resources. An older release names none.
+    /// config that has these resources. The list is empty if either host has a release without
+    /// `Ability::BootWithDisks`.
     BootForColdMove(Vec<ResourceName>),
     /// On the source of a cold move: save that the domU runs on the target.
     ConfirmColdMove,
@@ -42,7 +43,8 @@ pub enum LifecycleRequest {
 }
 
 impl LifecycleRequest {
-    /// The words after `lifecycle DOMU`.
+    /// The words after `lifecycle DOMU`. Other releases send and parse them too, so they stay as
+    /// they are, even where a variant has a plainer name.
     pub fn words(&self) -> String {
         let seconds = |time: &Duration| time.as_secs().min(MAX_TIMEOUT_SECONDS);
         match self {
@@ -120,6 +122,7 @@ impl LifecycleRequest {
             // It may wait five minutes for other starts, and `xl create` takes longer the larger
             // the guest is.
             LifecycleRequest::BootForColdMove(_) => 3600,
+            // The other requests wait for no guest.
             _ => 90,
         }
     }

@@ -1,9 +1,17 @@
 //! Plans the steps of a live migration, up to and including the one that sends the domU.
 //! [`outcome`](crate::core::migration::outcome) decides the steps after that.
 //!
-//! `here` is the source and `there` the target. The steps write both state files, let DRBD have two
-//! Primaries, and see to it that the target is promoted. Who promotes a disk depends on its
-//! [`Promoter`], and on whether `migrate2`, this program's end on the target, receives the domU.
+//! `here` is the source and `there` the target. The steps write both state files, set the
+//! **migration options** of DRBD (two Primaries are allowed, and fencing is on), and see to it that
+//! the target is promoted. Who promotes a disk there depends on its [`Promoter`]:
+//!
+//! * `block-drbd` promotes a `drbd:` disk when Xen attaches it.
+//! * `migrate2`, this program's end on the target, promotes a `phy:` disk as late as possible
+//!   ([`ReceiveChecks`]).
+//! * With `xm` or a custom transport, `migrate2` does not receive the domU. A step of the plan then
+//!   promotes a `phy:` disk before the transfer, unless DRBD does that by itself (`auto-promote`).
+//!
+//! The last function, [`steps_to_disconnect_thirds`], is for a cold move instead.
 
 use crate::core::action::{Action, ReceiveChecks, Step};
 use crate::core::contact::Ability;
@@ -17,12 +25,8 @@ use crate::core::xen::Toolstack;
 /// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
 ///
 /// The order matters: the state files on both hosts come first, so that after a crash at any later
-/// point `recover` knows of the migration. Then come DRBD's options (two Primaries, and fencing).
-/// The target gets them before the source: once it has fencing, it cannot be promoted if the link
-/// is cut.
-///
-/// migrate2 promotes `phy:` disks on the target as late as possible ([`ReceiveChecks`]). A
-/// migration that does not use migrate2 promotes them now.
+/// point `recover` knows of the migration. Then come the migration options. The target gets them
+/// before the source: once it has fencing, it cannot be promoted if the link is cut.
 pub(crate) fn plan(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
@@ -35,8 +39,7 @@ pub(crate) fn plan(
     };
     let mut steps = vec![Step::here(Action::WriteStateEntry(leaving))];
     let uses_migrate2 = here.toolstack == Toolstack::Xl && !migration.has_custom_transport;
-    // The resources that a step promotes before the transfer: none if migrate2 does it later.
-    // Otherwise those that neither `block-drbd` nor DRBD itself promotes when the disk is attached.
+    // The resources that a step promotes before the transfer.
     let promoted_now = if uses_migrate2 {
         Vec::new()
     } else {
@@ -66,7 +69,10 @@ pub(crate) fn plan(
     steps
 }
 
-/// The steps that write the target's state file, and then allow two Primaries there.
+/// The steps that write the target's state file, and then set the migration options there.
+///
+/// `there.disks` come from the target's copy of the config, which need not have the same disks as
+/// the running domU.
 fn steps_to_prepare_target(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
@@ -74,9 +80,8 @@ fn steps_to_prepare_target(
     dual_primary_here: &[ResourceName],
     promoted_now: &[ResourceName],
 ) -> Vec<Step> {
-    // The target allows two Primaries for the resources that need it here, and for those that need
-    // it only there. Resources that only its config names, and the running domU does not have, are
-    // left alone.
+    // The target gets the options for each resource that gets them here, and for each that lacks
+    // them only there. A resource that the running domU does not use is left alone.
     let needs_dual_primary = |resource: &ResourceSnapshot| {
         let name = &resource.replica.resource;
         let is_used_by_domu = here.replica(name).is_some();
@@ -84,15 +89,17 @@ fn steps_to_prepare_target(
             || (is_used_by_domu && needs_migration_options(resource, there.major_version))
     };
     let dual_primary_there = there.resources_where(needs_dual_primary);
-    // The target promotes only what its config or its state file names. So its entry also gets the
-    // resources to promote that its config lacks.
+    // The target's state entry lists those resources, so that their options are restored later. The
+    // list has a second use: the target promotes only a resource that its config or this list
+    // names. So a resource that is to be promoted, and is not in that config, is listed too.
     let configured = resources_of(&there.disks);
-    let in_state_entry = there.resources_where(|resource| {
+    let resources_to_restore = there.resources_where(|resource| {
         let name = &resource.replica.resource;
-        needs_dual_primary(resource) || (promoted_now.contains(name) && !configured.contains(&name))
+        let is_promoted_without_config = promoted_now.contains(name) && !configured.contains(&name);
+        needs_dual_primary(resource) || is_promoted_without_config
     });
     let mut steps = vec![Step::there(Action::ExpectIncoming {
-        resources_to_restore: in_state_entry,
+        resources_to_restore,
         // The migration names a home only if that is not the source.
         home: migration.home.clone().or_else(|| Some(here.host.clone())),
     })];
@@ -104,13 +111,16 @@ fn steps_to_prepare_target(
 
 /// What migrate2 has to promote and to check on the target while it receives the domU.
 fn receive_checks(here: &DomuSnapshot, there: &DomuSnapshot) -> ReceiveChecks {
-    // DRBD 9 needs no promotion for a disk that is only read (drbd.conf(5), `auto-promote`). It
-    // would promote the others by itself, but then also demote them at each reboot.
+    // With `auto-promote` (drbd.conf(5)), a disk that is only read needs no promotion. A writable
+    // one would be promoted when it is opened. But DRBD would then demote it whenever it is closed,
+    // as at each reboot of the guest, so it is promoted explicitly.
     let needs_promotion =
         |disk: &DiskSnapshot| disk.promoter != Promoter::AutoPromote || disk.writable;
-    let is_phy = |disk: &DiskSnapshot| disk.promoter != Promoter::HotplugScript;
+    let has_hotplug_script = |disk: &DiskSnapshot| disk.promoter == Promoter::HotplugScript;
     let mut checks = ReceiveChecks {
-        to_promote: resources_with(here, |disk| needs_promotion(disk) && is_phy(disk)),
+        to_promote: resources_with(here, |disk| {
+            needs_promotion(disk) && !has_hotplug_script(disk)
+        }),
         must_be_primary: resources_with(here, needs_promotion),
         shared_resources: here.shared_resources().into_iter().cloned().collect(),
     };
@@ -121,8 +131,38 @@ fn receive_checks(here: &DomuSnapshot, there: &DomuSnapshot) -> ReceiveChecks {
     checks
 }
 
-/// The steps that disconnect the absent third hosts before the shutdown of a cold move, for the
-/// resources of [`crate::core::migration::thirds::resources_to_disconnect`].
+/// The resources of the disks that have a property.
+fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> Vec<ResourceName> {
+    let resources = resources_of(here.disks.iter().filter(|disk| has(disk)));
+    resources.into_iter().cloned().collect()
+}
+
+/// The resources for which the plan sets the migration options on this host.
+pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<ResourceName> {
+    here.resources_where(|r| needs_migration_options(r, here.major_version))
+}
+
+/// Whether a resource needs [`Action::AllowTwoPrimaries`]. That action sets the migration options,
+/// and also disconnects the third hosts that are unreachable.
+fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
+    // DRBD 8.3 cannot change its options at run time.
+    if version == Some(DrbdVersion::V83) {
+        return false;
+    }
+    let has_migration_options =
+        |options: &Options| options.two_primaries && options.fencing.prevents_lone_promotion();
+    // `options` are those of the whole resource. `connections` has those of each connection, if
+    // DRBD 9 has the resource on more than two hosts.
+    let are_options_set = resource.options.as_ref().is_some_and(has_migration_options)
+        && resource.connections.values().all(has_migration_options);
+    let has_third_hosts = !resource.connections.is_empty();
+    let may_have_unreachable_third = has_third_hosts && !resource.replica.is_connected();
+    !are_options_set || may_have_unreachable_third
+}
+
+/// The steps of a cold move before the shutdown: the target, and then the source, disconnect from
+/// the absent third hosts of these resources. Such a host could otherwise connect while no host is
+/// Primary, and start the domU. See [`thirds`](crate::core::migration::thirds).
 pub(crate) fn steps_to_disconnect_thirds(with_absent_thirds: &[ResourceName]) -> Vec<Step> {
     let actions = with_absent_thirds
         .iter()
@@ -130,31 +170,6 @@ pub(crate) fn steps_to_disconnect_thirds(with_absent_thirds: &[ResourceName]) ->
         .map(Action::DisconnectThirdHosts);
     let there = actions.clone().map(Step::there);
     there.chain(actions.map(Step::here)).collect()
-}
-
-/// The resources of the disks that have a property.
-fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> Vec<ResourceName> {
-    let resources = resources_of(here.disks.iter().filter(|disk| has(disk)));
-    resources.into_iter().cloned().collect()
-}
-
-/// The resources for which the plan allows two Primaries and sets fencing on this host.
-pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<ResourceName> {
-    here.resources_where(|r| needs_migration_options(r, here.major_version))
-}
-
-/// Whether the options have to change for the migration: two Primaries are not allowed yet, fencing
-/// is not set, or a third host is unreachable, which [`Action::AllowTwoPrimaries`] disconnects.
-/// Never with DRBD 8.3, which cannot change them at run time.
-fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
-    let has_migration_options =
-        |options: &Options| options.two_primaries && options.fencing.prevents_lone_promotion();
-    // `options` are those of the whole resource. `connections` has those of each connection, if
-    // DRBD 9 has the resource on more than two hosts.
-    let is_ready = resource.options.as_ref().is_some_and(has_migration_options)
-        && resource.connections.values().all(has_migration_options)
-        && (resource.connections.is_empty() || resource.replica.is_connected());
-    version != Some(DrbdVersion::V83) && !is_ready
 }
 
 #[cfg(test)]

@@ -3,7 +3,10 @@
 //! Xen does not say why it attaches a disk, so the caller works out an [`AttachReason`]. From that
 //! and the state of DRBD, [`decide_attach`] says whether and how the resource is promoted. An
 //! attach without another known reason counts as a new start, and must pass the gate like a start
-//! at boot. The functions at the end tell whether a disk that is in use may be attached again.
+//! at boot.
+//!
+//! The functions at the end answer smaller questions of `block-drbd`: whether to wait for a peer,
+//! whether a guest comes back, and whether a disk that is in use may be attached again.
 
 #[cfg(test)]
 #[path = "hotplug_tests.rs"]
@@ -52,6 +55,7 @@ pub struct AttachFacts<'a> {
     pub resource_config: &'a ResourceConfig,
     pub state_entry: Option<&'a StateEntry>,
     /// Other guests may use this disk too, and another disk keeps this guest from running twice.
+    /// This has nothing to do with a shared resource.
     pub is_shared: bool,
     /// DRBD's quorum is accepted as proof that no missing host runs the domU.
     pub trust_quorum: bool,
@@ -97,7 +101,7 @@ pub fn decide_attach(facts: &AttachFacts<'_>) -> AttachDecision {
         }
         // The remaining rules hold for any reason that was not decided above. A disk that guests
         // share may be Primary for another guest, here or on a peer. That is no sign that this one
-        // runs, which its own disk checks.
+        // runs: the attach of its exclusive disk checks that.
         _ if facts.is_shared && is_only_primary => AttachDecision::AlreadyPrimary,
         _ if may_share && has_primary_peer(replica) => AttachDecision::PromoteBesidePrimary,
         // No other host can be running the guest from this resource.
@@ -165,10 +169,12 @@ fn refusal(facts: &AttachFacts<'_>, decision: &Decision) -> Message {
     let domu = facts.domu;
     let evidence = decision.evidence();
     let mut text = match decision {
+        // This evidence is only a place, such as "on beta".
         Decision::Migrated(_) => msg!("it is {}", evidence),
         _ => evidence.to_message(),
     };
-    // For a start by `block-drbd`, a healthy refusal means that the domU seems to run already.
+    // `is_healthy` says that the domU runs somewhere, or is meant to be down. The gate was told of
+    // no `stop`, so here it means that the domU seems to run already.
     let runs_somewhere = decision.is_healthy();
     if !runs_somewhere {
         return text;

@@ -1,5 +1,8 @@
 //! Chooses the advice on how to start a domU that is down: which command, on which host, and under
 //! which condition.
+//!
+//! [`how_to_start`] makes the choice. The methods of the same name gather the facts for it from
+//! what a host has shown.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -38,6 +41,7 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
         let reason = format!("'stopped on {host}'");
         let failover = OwnCommand::Failover {
             domu: domu.name,
+            // No host is to be declared dead, so the command has no `--dead`.
             dead: &[],
             reason: Some(&reason),
         };
@@ -61,7 +65,7 @@ pub(crate) fn how_to_start(domu: DownDomu<'_>) -> Advice {
 }
 
 impl<'a> DownDomu<'a> {
-    /// A domU on this host, which is not in maintenance.
+    /// A domU on this host, for advice that takes no account of a maintenance.
     pub(crate) fn on_this_host(name: &'a DomuName, why: WhyDown<'a>) -> DownDomu<'a> {
         DownDomu {
             name,
@@ -118,9 +122,11 @@ impl DomuOnHost<'_> {
         }
     }
 
-    /// Whether DRBD shows that a host does not use the domU's disks. Without any disk it shows
-    /// nothing. Only the roles of exclusive disks tell where a domU is, so no other disk counts
-    /// against it: for a domU that is only on shared resources, this is always true.
+    /// Whether DRBD shows that a host does not use the domU's disks: that host is a connected
+    /// Secondary for each exclusive disk, or the domU is stopped everywhere.
+    ///
+    /// The roles of other disks do not tell where a domU is. So for a domU that is only on shared
+    /// resources, this is always true.
     fn drbd_shows_unused_on(&self, host: &HostName) -> bool {
         let is_unused_there =
             |disk: &DiskOnHost<'_>| disk.link_to(host).is_some_and(DrbdLink::is_secondary);

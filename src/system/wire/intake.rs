@@ -1,8 +1,11 @@
 //! Reads the memory stream from `xl migrate` on the source, in pieces, and puts them into the queue
-//! from which another thread sends them to ssh. On the way it parses the stream, and tells the
-//! [`Reporter`] how far each round is. The reporter can hold the stream back, or stop it.
+//! from which another thread sends them to ssh.
 //!
-//! A position is the number of bytes that xl has written. Those bytes count as under way until the
+//! On the way it parses the stream, and tells the [`Reporter`] how far each round is. The reporter
+//! passes that on to the code that watches the migration, and can block this thread or stop it.
+//! While this thread does not read, xl has to wait.
+//!
+//! The reporter is told how many bytes xl has written. Those bytes count as under way until the
 //! target confirms them with a *receipt*, whether they are on the wire or still in the queue. So
 //! `--max-pause` takes the queue into account too.
 
@@ -16,9 +19,10 @@ use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Where in the stream a piece ends.
+/// What the sending thread is told about each piece.
 #[derive(Clone, Copy)]
 pub(super) struct StreamPosition {
+    /// The round in which the piece ends.
     pub round: CopyRound,
     /// The piece has the last byte of the memory stream.
     pub is_end: bool,
@@ -26,6 +30,7 @@ pub(super) struct StreamPosition {
 
 /// The thread that reads from xl, and puts the pieces into the queue for ssh.
 pub(super) struct StreamReader {
+    /// The output of xl.
     pub from: File,
     pub queue: QueueInlet<StreamPosition>,
     /// How many bytes may wait in the queue. The sending thread updates it from the receipts, see
@@ -39,33 +44,46 @@ impl StreamReader {
     /// because after some of them xl waits for an answer.
     pub(super) fn run(mut self) {
         let mut parser = StreamParser::default();
-        let mut position = 0;
+        let mut total_bytes = 0;
         loop {
             let mut piece = self.queue.spare_piece();
+            // If the reporter is to hold back the end of a round, that end must stay with xl. So
+            // near it, only a part of the buffer may be filled.
             let room = self.reporter.fillable_part(&parser, piece.buffer_mut());
             let Some(length) = read_some(&mut self.from, room).map(<[u8]>::len) else {
                 return;
             };
             piece.set_length(length);
-            position += length as u64;
-            let (_, mark) = parser.feed(piece.content());
-            let place = StreamPosition {
+            total_bytes += length as u64;
+
+            // The parser stops early only at a mark: the end of the stream, or an unknown format.
+            // Nothing is left to parse after either, and the piece is passed on whole.
+            let (_bytes_before_mark, mark) = parser.feed(piece.content());
+            let label = StreamPosition {
                 round: parser.round(),
                 is_end: mark == Some(StreamMark::Complete),
             };
             let most_queued = self.most_queued(&parser);
-            if self.reporter.on_read(&parser, position, mark) == Flow::Stop {
+            // This can hold back the last piece of the stream, for a check before the handover.
+            if self.reporter.on_read(&parser, total_bytes, mark) == Flow::Stop {
                 return;
             }
-            let has_sender_ended = self.queue.push(piece, place, most_queued).is_none();
-            if has_sender_ended || self.reporter.on_sent(&parser, position) == Flow::Stop {
+
+            // This waits until at most `most_queued` bytes are left in the queue.
+            let has_sender_ended = self.queue.push(piece, label, most_queued).is_none();
+            if has_sender_ended {
+                return;
+            }
+            // This can hold back the end of a round, by delaying the next read.
+            if self.reporter.on_sent(&parser, total_bytes) == Flow::Stop {
                 return;
             }
         }
     }
 
-    /// How many bytes may stay in the queue before the next read. At the end of a round it is none,
-    /// because the domU may be suspended then, and what still waits would add to its pause.
+    /// How many bytes may stay in the queue before the next read. Near the end of a round it is
+    /// none, because the domU may be suspended then, and what still waits would add to its pause.
+    /// It is also none before the first page of memory, and after the last.
     fn most_queued(&self, parser: &StreamParser) -> usize {
         if pace::may_read_ahead(parser) {
             self.read_ahead.load(Ordering::Relaxed)

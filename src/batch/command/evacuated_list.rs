@@ -1,0 +1,82 @@
+//! Keeps the list of the domUs that `migrate --shutdown` sends away, so that `reverse --evacuated`
+//! can bring back just those after the boot. Other runs do not change the list.
+
+use crate::batch::request::BatchRequest;
+use crate::batch::run::BatchRun;
+use crate::core::batch::BatchPlan;
+use crate::core::command::OwnCommand;
+use crate::core::exit::CommandResult;
+use crate::core::status_file::PATH as STATE_FILE;
+use crate::host::context::Context;
+use crate::host::store::shutdown_list::{self, EvacuatedDomus};
+use crate::host::store::status_file;
+use crate::msg;
+
+/// Reads the list of evacuated domUs. Only `reverse --evacuated` fails if it is unreadable, because
+/// it selects its domUs from the list. Any other run can migrate without it.
+pub(super) fn read(
+    context: Context<'_>,
+    request: &BatchRequest<'_>,
+) -> CommandResult<EvacuatedDomus> {
+    match EvacuatedDomus::read(context.system) {
+        Ok(list) => Ok(list),
+        Err(failure) if request.is_reverse_evacuated() => Err(failure),
+        Err(_) => Ok(EvacuatedDomus::default()),
+    }
+}
+
+impl BatchRun<'_> {
+    /// Names the domUs that are away, but not because of the shutdown.
+    pub(super) fn warn_of_domus_not_brought_back(&self) {
+        for entry in &self.here.status_file.state_entries {
+            if let Some(why) = self.evacuated.why_not_brought_back(entry) {
+                self.context.warn(msg!("Warning: {}", why));
+            }
+        }
+    }
+
+    /// Notes which domUs `migrate --shutdown` sends away, or `reverse --evacuated` brings back.
+    pub(super) fn begin_evacuated_list(&mut self, plan: &BatchPlan) {
+        let system = self.context.system;
+        let domus = plan.moves.iter().map(|m| m.domu.clone());
+        // Errors are ignored here, because the domUs can migrate without the list.
+        // `finish_evacuated_list` writes it again, and warns if that fails.
+        if self.request.is_shutdown() {
+            let entries = &self.here.status_file.state_entries;
+            let _ = self.evacuated.begin(system, entries, domus);
+        } else if self.request.is_reverse_evacuated() {
+            let _ = self.evacuated.begin_return(system, domus);
+        }
+    }
+
+    /// Updates the list of evacuated domUs, and warns if they will not come back at boot.
+    pub(super) fn finish_evacuated_list(&mut self) {
+        let (context, file) = (self.context, &self.here.status_file);
+        // A domU without a state entry is at home again, and leaves the list.
+        if self.request.is_reverse_evacuated()
+            && let Err(failure) =
+                shutdown_list::retain(context.system, |domu| file.state_entry(domu).is_some())
+        {
+            context.warn(msg!("Warning: {}", failure.text()));
+        }
+        if !self.request.is_shutdown() {
+            return;
+        }
+        let written = self.evacuated.end(context.system, file);
+        // The boot loses a state file that is only in memory, and this host then no longer knows
+        // which domUs are away. Only `rebalance`, which asks all hosts, can find them. If just the
+        // list is lost, `reverse ALL` still works.
+        let (why, command) = if status_file::is_only_in_memory(context.system) {
+            (msg!("cannot write {}", STATE_FILE), OwnCommand::Rebalance)
+        } else if let Err(failure) = written {
+            (failure.text(), OwnCommand::ReverseAll)
+        } else {
+            return;
+        };
+        context.warn(msg!(
+            "Warning: {}\n  After the boot, bring the domUs back with: {}",
+            why,
+            command
+        ));
+    }
+}

@@ -1,0 +1,249 @@
+//! Decides whether this host has the current data of a shared resource.
+//!
+//! [`proof`] goes mainly by what DRBD shows here. That can be out of date or incomplete, so
+//! [`check_links`] and [`check_no_writes_missed`] compare it with the answer of each other host.
+//! Whether another host runs the domU is not decided here, but in [`super::answers`].
+//!
+//! Throughout, `replica` is what the kernel shows of the resource, and `file` is what drbd.conf
+//! says about it.
+
+use super::{is_rollback_from, leads_to_this_host};
+use crate::core::advice::{Advice, Note};
+use crate::core::command::OwnCommand;
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role, connect};
+use crate::core::fleet::{DrbdLink, links};
+use crate::core::message::Message;
+use crate::core::names::ResourceName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::claim::Proof;
+use crate::core::start::{StartCause, StartFacts, absent, replicas};
+use crate::core::storage::shared::{SharedSplitBrain, how_to_promote};
+use crate::core::storage::{DiskKind, shared_resources_of};
+use crate::msg;
+
+/// What shows that this host has the current data of a shared resource. The resource must already
+/// be Primary and take writes here, because a start never promotes it.
+pub(crate) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
+    let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name)) else {
+        let up = Advice::Fix(format!("drbdadm up {name}"));
+        let up = connect::guard_adjust_advice(up, facts.resource_config(name), None);
+        return Err(Note::new(msg!("DRBD {} is down", name), Some(up)));
+    };
+    if let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
+        return Err(Note::new(what, advice));
+    }
+    if replica.role != Role::Primary {
+        let what = msg!("DRBD {} is {} here", name, replica.role);
+        return Err(Note::new(what, Some(how_to_promote(replica, Some(file)))));
+    }
+    if !replica.suspended.is_empty() || file.lacks_quorum(replica) {
+        let what = msg!("DRBD {} does not take writes here", name);
+        return Err(Note::new(
+            what,
+            Some(Advice::See(format!("drbdadm status {name}"))),
+        ));
+    }
+    let proof = proof_by_peers(facts, replica, file)?;
+    // Other starts wait if the data here may be old. A failover is the way to start all the same,
+    // so it only needs a usable disk.
+    if facts.cause.is_failover() {
+        replicas::check_usable(replica)?;
+    } else if let Some(objection) = replicas::objection_to_data(replica, file, facts) {
+        return Err(objection);
+    }
+    Ok(proof)
+}
+
+/// The proof that no absent peer of a shared resource has newer data, or why there is none.
+fn proof_by_peers(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &ResourceConfig,
+) -> Result<Proof, Note> {
+    let links = links(replica, Some(file));
+    if links.iter().all(DrbdLink::is_connected) {
+        // This proof is named after its use for a domU's own resource. On a shared resource it only
+        // means that all peers are connected, whatever their roles.
+        return Ok(Proof::AllPeersSecondary);
+    }
+    // A rollback needs no link to the target of the failed move, because the guest has just written
+    // to the disk here. The target still has to answer over ssh that it does not have the domU.
+    if links
+        .iter()
+        .all(|link| link.is_connected() || is_rollback_from(facts, link))
+    {
+        return Ok(Proof::DisconnectedForMove);
+    }
+    // This holds for a failover too: after a split brain, an admin must decide whose data is right.
+    check_not_split(replica, &links)?;
+    // In a failover, the operator or the cluster vouches that the absent hosts are off.
+    if facts.cause.is_failover() {
+        return Ok(Proof::DeadPeers);
+    }
+    // An absent host without a disk has no data of its own. It can only write to the disk of a
+    // third host, and `check_no_writes_missed` looks for that in the third host's answer.
+    let mut with_disk = links.iter().filter(|link| !link.is_diskless);
+    let Some(absent_link) = with_disk.find(|link| !link.is_connected()) else {
+        return Ok(Proof::PeersWithoutData);
+    };
+    if absent::are_declared_dead(facts, &replica.resource, &links) {
+        return Ok(Proof::DeclaredDeadEarlier);
+    }
+    Err(objection_to_absent_host(facts, replica, file, absent_link))
+}
+
+/// Explains why a host that has a disk and is not connected prevents the start. If that host has
+/// answered, and its answer shows a split brain, that is the explanation.
+fn objection_to_absent_host(
+    facts: &StartFacts<'_>,
+    replica: &Replica,
+    file: &ResourceConfig,
+    absent_link: &DrbdLink<'_>,
+) -> Note {
+    let answer = absent::answer_of(facts, absent_link);
+    if let Some(split) = answer.and_then(|there| SharedSplitBrain::of(&replica.resource, &[there]))
+    {
+        return split.note();
+    }
+    match absent_link.peer {
+        Some(peer) => replicas::objection_to_peer(facts, file, peer),
+        None => Note::new(msg!("DRBD {} has no peer", replica.resource), None),
+    }
+}
+
+/// Refuses if the replica is StandAlone towards a host with a disk.
+fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note> {
+    if !links
+        .iter()
+        .any(|link| link.is_standalone() && !link.is_diskless)
+    {
+        return Ok(());
+    }
+    let what = msg!(
+        "DRBD {} is StandAlone, perhaps a split brain",
+        replica.resource
+    );
+    let see = OwnCommand::StatusOfFleet.as_see();
+    Err(Note::new(what, Some(see)))
+}
+
+/// Refuses if the domU writes to a disk that only one host at a time can use, such as a thin
+/// volume, and the resource below it has two Primaries and is StandAlone. [`proof`] is not asked
+/// about such a disk, but after a split brain this host may have its old data.
+pub(crate) fn check_below_one_host_disks(facts: &StartFacts<'_>) -> Result<(), Note> {
+    if facts.cause == StartCause::ColdRollback {
+        return Ok(());
+    }
+    for disk in facts.disks.iter().filter(|disk| disk.is_writable_disk()) {
+        let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
+            continue;
+        };
+        for name in &stack.resources {
+            if let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name))
+                && file.options.two_primaries
+            {
+                check_not_split(replica, &links(replica, Some(file)))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The proof in words, to explain why a start was allowed.
+pub(crate) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
+    match proof {
+        Proof::AllPeersSecondary => msg!(
+            "the shared resource {} is connected and UpToDate",
+            replica.resource
+        ),
+        Proof::DisconnectedForMove => msg!("it has just run here on {}", replica.resource),
+        _ => replicas::describe_proof(replica, proof),
+    }
+}
+
+/// Checks, just before the domU is created, that the resource is still Primary and has the same
+/// connections as at the decision. A host that has connected since was not asked about the domU.
+pub(crate) fn check_unchanged(before: &Replica, now: &Replica) -> Result<(), Message> {
+    let connected = |replica: &Replica| -> Vec<String> {
+        let links = links(replica, None).into_iter();
+        let connected = links.filter(DrbdLink::is_connected);
+        connected.map(|link| link.display_name()).collect()
+    };
+    if now.role == Role::Primary && connected(now) == connected(before) {
+        return Ok(());
+    }
+    Err(msg!("DRBD has changed meanwhile: {}", now.describe()))
+}
+
+/// Refuses if the host `there` has lost its link to this one, while DRBD here still shows the link
+/// as connected. That host may have written alone since.
+pub(super) fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
+    for resource in &there.shared_replicas {
+        let name = &resource.replica.resource;
+        let Some(replica) = facts.replica(name) else {
+            continue;
+        };
+        let links_here = links(replica, facts.resource_config(name));
+        let has_lost_this_host =
+            |link: &DrbdLink<'_>| !link.is_connected() && leads_to_this_host(link, &links_here);
+        let seems_connected =
+            |link: &DrbdLink<'_>| link.is_connected() && link.may_lead_to(&there.host);
+        if links_here.iter().any(seems_connected) && resource.links().iter().any(has_lost_this_host)
+        {
+            let what = msg!("DRBD {} is not connected on {}", name, there.host);
+            let see = OwnCommand::StatusOfFleet.as_see();
+            return Err(Note::new(what, [see]));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses if the host `there` has writes that did not reach this one.
+///
+/// That takes three hosts. A third host is Primary, and loses only its link to this host. It goes
+/// on writing to `there`, which marks those blocks as out of sync with this host. The disk here
+/// stays UpToDate all the while.
+pub(super) fn check_no_writes_missed(
+    facts: &StartFacts<'_>,
+    there: &DomuSnapshot,
+) -> Result<(), Note> {
+    let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
+    let shared = shared_resources_of(facts.disks);
+    for resource in &there.differing_replicas {
+        let name = &resource.replica.resource;
+        let Some(replica) = facts.replica(name).filter(|_| shared.contains(&name)) else {
+            continue;
+        };
+        let links_here = links(replica, facts.resource_config(name));
+        // The third host may be connected again by now, and the writes still be missing here. So
+        // it only matters whether there is one.
+        let has_third_host = links_here.len() >= 2;
+        if !has_third_host {
+            continue;
+        }
+        let links_there = resource.links();
+        let to_there = links_here
+            .iter()
+            .find(|link| link.leads_only_to(&there.host));
+        let to_here = links_there
+            .iter()
+            .find(|link| leads_to_this_host(link, &links_here));
+        // An online verify marks blocks as out of sync too, but the same ones on both hosts. So
+        // writes were missed only if the other host has marked more than this one.
+        if let (Some(to_there), Some(to_here)) = (to_there, to_here)
+            && out_of_sync(to_here) > out_of_sync(to_there)
+        {
+            let what = msg!(
+                "DRBD {} on {} has writes that this host lacks",
+                name,
+                there.host
+            );
+            let advice = Advice::Do(msg!(
+                "Start it on {}, with a copy of its config. To repair the disk here, see \"After an online verify\" in docs/shared-storage.md.",
+                there.host
+            ));
+            return Err(Note::new(what, [advice]));
+        }
+    }
+    Ok(())
+}
