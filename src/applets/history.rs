@@ -54,8 +54,10 @@ pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
         let mut rows = vec![header()];
         rows.extend(records.iter().map(|record| row(context, record)));
         let colors = context.console.wants_colors(args.color.when);
-        let ends_in_text = true;
-        context.console.print_table(&rows, colors, ends_in_text);
+        let wraps_last_column = true;
+        context
+            .console
+            .print_table(&rows, colors, wraps_last_column);
     } else if let Some(domu) = &args.domu {
         context.out(msg!("No history of {} on {}.", domu, us));
         let domus_with_history = unique(others.into_iter().map(|record| record.domu));
@@ -91,7 +93,7 @@ fn header() -> Vec<TableCell> {
 }
 
 fn row(context: Context<'_>, record: &HistoryRecord) -> Vec<TableCell> {
-    let color = if record.exit == 0 {
+    let color = if record.exit == Exit::Done.code() {
         Color::Green
     } else {
         Color::Red
@@ -106,6 +108,7 @@ fn row(context: Context<'_>, record: &HistoryRecord) -> Vec<TableCell> {
 }
 
 /// The last column of a record: `dom0-alpha -> dom0-beta, by admin (sudo), 12 s: new fan`.
+/// If the record has the length of the guest's pause, that follows the duration.
 fn details(record: &HistoryRecord) -> Message {
     let hosts = join(record.from.iter().chain(&record.to), " -> ");
     let mut parts = Vec::new();

@@ -1,6 +1,6 @@
-//! With `--wait`, a command for several domUs is attempted again and again. This is what it
-//! remembers from one attempt to the next, to give up on a domU that keeps failing, and to end with
-//! an exit code that covers all attempts.
+//! With `--wait`, a command for several domUs is attempted again and again. [`RetryHistory`]
+//! remembers the setbacks from one attempt to the next, to give up on a domU that keeps failing,
+//! and to end with an exit code that covers all attempts.
 
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
@@ -25,12 +25,15 @@ pub(crate) struct RetryHistory {
 }
 
 impl RetryHistory {
-    /// Counts a failed migration. With `is_final` the domU is not tried again: another attempt
-    /// would be cancelled too, or would hide that the guest has crashed.
+    /// Counts a failed migration towards [`MAX_ATTEMPTS`]. With `is_final` the domU is given up at
+    /// once. That is for a migration that a limit or a request has cancelled, as it would the next
+    /// one, and for a failure that another attempt would hide, such as a crash of the guest.
     pub(super) fn count_failure(&mut self, domu: &DomuName, is_final: bool) {
         *self.failures.entry(domu.clone()).or_default() += if is_final { MAX_ATTEMPTS } else { 1 };
     }
 
+    /// Remembers how a domU's migration has ended, for the exit code of the whole command. It does
+    /// not count towards giving the domU up.
     pub(super) fn record_exit(&mut self, domu: &DomuName, exit: Exit) {
         if exit == Exit::Done {
             self.failed_exits.remove(domu);
@@ -63,6 +66,7 @@ impl RetryHistory {
                 }
             }
         }
+        // The highest exit code counts, so `Undecided` wins over `Failed`.
         let Some(exit) = self.failed_exits.values().max() else {
             return Ok(Exit::Done);
         };
@@ -81,8 +85,8 @@ impl RetryHistory {
     }
 }
 
-/// Whether a domU needs no more attention: it is on a host that stays up or is off on purpose, no
-/// host with its disks has failed to answer, and it has no problem.
+/// Whether a domU needs no more attention: it is on this host, on a peer that stays up, or off on
+/// purpose; no host with its disks has failed to answer; and it has no problem.
 fn is_in_order(fleet: &Fleet, domu: &Domu<'_>) -> bool {
     let is_on_a_host = matches!(domu.location, Location::On(..) | Location::PrimaryOn(_));
     // The first inventory is that of this host.

@@ -2,8 +2,8 @@
 //! domU may start here.
 //!
 //! Collecting also writes, even for a caller that only wants to show the decision. It ends the
-//! declaration about each dead host that DRBD has met again, and it notes which disks have data
-//! that a failover has left behind.
+//! declaration about each dead host that DRBD has met again. It also notes which disks have old
+//! data, which a failover has left behind, and removes such a note when it is out of date.
 
 use crate::core::advice::Note;
 use crate::core::autostart::boot_state::BootState;
@@ -56,7 +56,8 @@ impl<'a> WantedStart<'a> {
     }
 
     /// Asks the gate for the permit to start. The caller holds the domU's lock. `busy` is another
-    /// process that works on the domU all the same, such as one that receives it.
+    /// process that works on the domU all the same, such as one that receives it. The error is the
+    /// gate's reason to refuse.
     pub(crate) fn request_permit(
         self,
         system: &dyn System,
@@ -66,12 +67,13 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
         self.with_facts(system, host_state, boot_state, busy, answers, |facts| {
-            // The search for stale LVM mappings is slow, so the gate first decides without it.
-            // Anything but `Claim` is a refusal, which `may_start` returns as its error.
-            if !matches!(start::decide(facts), Decision::Claim(_)) {
-                return start::may_start(facts);
-            }
-            let mut doubts = disk_doubts::stale_mappings(system, host_state, facts.disks);
+            // The gate must also know of stale LVM mappings, but the search for them is slow. So it
+            // is skipped if a preview shows that the gate refuses anyway.
+            let preview = start::decide(facts);
+            let mut doubts = match preview {
+                Decision::Claim(_) => disk_doubts::stale_mappings(system, host_state, facts.disks),
+                _ => Vec::new(),
+            };
             doubts.extend_from_slice(facts.doubts);
             start::may_start(&StartFacts {
                 doubts: &doubts,
@@ -80,7 +82,7 @@ impl<'a> WantedStart<'a> {
         })
     }
 
-    /// Collects the facts for the gate, and calls `decide` with them. They borrow from local
+    /// Collects the facts for the gate, and calls `ask_gate` with them. They borrow from local
     /// variables, so they cannot be returned. See the top of the module for what this writes.
     fn with_facts<T>(
         self,
@@ -89,7 +91,7 @@ impl<'a> WantedStart<'a> {
         boot_state: &BootState,
         busy: Option<LockHolder>,
         answers: &PeerAnswers,
-        decide: impl FnOnce(&StartFacts<'_>) -> T,
+        ask_gate: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
         let domu = &self.planned.domu;
         // A failover destroys the domain that an interrupted migration has left, but only when all
@@ -98,6 +100,7 @@ impl<'a> WantedStart<'a> {
             .filter(|_| self.cause.is_failover())
             .map(|leftover| without_domain(host_state, leftover));
         let host_state = without_leftover_domain.as_ref().unwrap_or(host_state);
+
         let drbd = &host_state.drbd;
         let declarations = self.dead_host_declarations(system, host_state, answers);
         let dead_peers = drbd.dead_peers(
@@ -105,45 +108,46 @@ impl<'a> WantedStart<'a> {
             &declarations,
             &all_resources_of(&self.planned.disks),
         );
+
+        // The gate refuses a domU that has a domain here. The next two searches are skipped then.
         let domains = domains_of_domu(host_state, domu);
+        let is_down_here = domains.is_empty();
+
         // On a shared resource the gate checks that no other guest here uses the domU's volumes.
-        // Finding those guests reads all configs, so it is skipped if the domU is here already.
-        let shared = shared_resources_of(&self.planned.disks);
-        let local_disk_users = if shared.is_empty() || !domains.is_empty() {
-            Vec::new()
-        } else {
+        // Finding those guests reads all configs.
+        let is_on_shared_resource = !shared_resources_of(&self.planned.disks).is_empty();
+        let local_disk_users = if is_down_here && is_on_shared_resource {
             host_state.current_and_imminent_disk_users(system)
+        } else {
+            Vec::new()
         };
-        // The doubts are what speaks against the disks, whatever DRBD says. The first kind is a
-        // disk with data that a failover has left behind.
+
+        // The doubts are what speaks against the disks, whatever DRBD says. One kind is a disk with
+        // old data, according to the notes here or on the other hosts.
         let mut doubts = Vec::new();
-        if domains.is_empty() {
-            let others = Vec::from_iter(&answers.snapshots);
-            doubts = disk_doubts::old_data_doubts(system, host_state, self.planned, &others);
+        if is_down_here {
+            let other_hosts = Vec::from_iter(&answers.snapshots);
+            doubts = disk_doubts::old_data_doubts(system, host_state, self.planned, &other_hosts);
         }
+        // The other kind, in a failover, is a config that may be out of date. If this host has
+        // taken the domU over before, its config is newer than the lists that would suggest so.
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
-        // The second kind, in a failover: the lists of other hosts say that the domU last ran on a
-        // volume which this config lacks. If this host has taken the domU over before, its config
-        // is newer than those lists, and they do not count.
         if self.cause.is_failover() && !placement.is_taken_over() {
-            let configured = volumes::written_shared_volumes(&self.planned.disks);
-            let missing = volumes::volume_missing_from_config(
-                host_state.received_lists(system),
-                domu,
-                &configured,
-            );
-            doubts.extend(missing.map(|volume| DiskDoubt::OtherVolume(volume.path.clone())));
+            doubts.extend(self.other_volume_doubt(system, host_state));
         }
+        // Of the doubts, this saves only those about old data.
         disk_doubts::save_old_data_notes(system, domu, &doubts);
-        decide(&StartFacts {
+
+        ask_gate(&StartFacts {
             cause: self.cause,
             domu,
             disks: &self.planned.disks,
             placement,
             domains,
             state_entry: host_state.status_file.state_entry(domu),
-            why_host_takes_no_domus: why_no_domu_may_start(system),
+            why_host_takes_no_domus: why_host_takes_no_domus(system),
             replicas: &host_state.drbd.replicas,
+            // A claim restores the options at its end. So if some are left, it was interrupted.
             interrupted_claims: &boot_state.resources_to_restore_for(domu),
             configured: &host_state.drbd.conf.resources,
             trust_quorum: self.trust_quorum,
@@ -161,16 +165,27 @@ impl<'a> WantedStart<'a> {
         })
     }
 
-    /// The declarations of dead hosts that count for this start: those made here whose host DRBD
-    /// has not met since, and those made on a peer whose host does not respond here either.
+    /// The doubt if the lists of other hosts say that the domU has used a volume on a shared
+    /// resource, and this config lacks that volume.
+    fn other_volume_doubt(self, system: &dyn System, host_state: &HostState) -> Option<DiskDoubt> {
+        let in_config = volumes::written_shared_volumes(&self.planned.disks);
+        let lists = host_state.received_lists(system);
+        let missing = volumes::volume_missing_from_config(lists, &self.planned.domu, &in_config)?;
+        Some(DiskDoubt::OtherVolume(missing.path.clone()))
+    }
+
+    /// The declarations of dead hosts that count for this start, whether made here or on a peer.
     fn dead_host_declarations(
         self,
         system: &dyn System,
         host_state: &HostState,
         answers: &PeerAnswers,
     ) -> Vec<DeadHost> {
-        let still_valid_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
-        let mut declarations = [still_valid_here, answers.declared_dead.clone()].concat();
+        // This ends the declarations whose host DRBD has met since, and returns the others.
+        let made_here = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+        // The answers have only those whose host does not respond to this host either.
+        let made_on_peers = answers.declared_dead.clone();
+        let mut declarations = [made_here, made_on_peers].concat();
         // On a shared resource, a declaration counts only for the domUs that it names. So the other
         // declarations lose the shared resources of this domU.
         let shared = shared_resources_of(&self.planned.disks);
@@ -200,13 +215,11 @@ impl<'a> WantedStart<'a> {
 
 /// Why this host takes no domUs: it shuts down or is in maintenance. For a maintenance, the note
 /// has the command that ends it.
-fn why_no_domu_may_start(system: &dyn System) -> Option<Note> {
+fn why_host_takes_no_domus(system: &dyn System) -> Option<Note> {
     let why = maintenance::why_host_refuses_domus(system)?;
     let end = OwnCommand::EndMaintenance.as_fix_if(msg!("the maintenance is over"));
-    Some(Note::new(
-        why,
-        maintenance::description(system).map(|_| end),
-    ))
+    let is_in_maintenance = maintenance::description(system).is_some();
+    Some(Note::new(why, is_in_maintenance.then_some(end)))
 }
 
 /// The process that migrates, receives or starts the domU.
@@ -227,7 +240,7 @@ pub(crate) fn domains_of_domu<'a>(host_state: &'a HostState, domu: &DomuName) ->
 }
 
 /// The domain that the migration in the state file has left behind, if the domU has no other one
-/// here.
+/// here. It is an incoming domain that has never run, or one that has migrated away.
 pub(crate) fn leftover_migration_domain<'a>(
     host_state: &'a HostState,
     domu: &DomuName,
@@ -239,6 +252,7 @@ pub(crate) fn leftover_migration_domain<'a>(
     }
 }
 
+/// The state of this host as it would be without that domain.
 fn without_domain(host_state: &HostState, domain: &Domain) -> HostState {
     let mut rest = host_state.clone();
     rest.domains.retain(|other| other.id != domain.id);

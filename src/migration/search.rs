@@ -21,7 +21,7 @@ pub(crate) struct PeerInspection<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotDepth {
     Full,
-    /// Only what it takes to ask for the domU.
+    /// A short snapshot, with only what `reverse` needs to have the domU sent here.
     Brief,
 }
 
@@ -36,8 +36,9 @@ impl<'a> PeerInspection<'a> {
         meanwhile: &mut dyn FnMut(),
     ) -> PeerInspection<'a> {
         let peer = RemoteHost::with_shared_connection(context.system, us, host);
+        let extra_resources = &[];
         let answer = match depth {
-            SnapshotDepth::Full => peer.inspect_while(domu, &[], meanwhile),
+            SnapshotDepth::Full => peer.inspect_while(domu, extra_resources, meanwhile),
             SnapshotDepth::Brief => peer.inspect_briefly(domu, meanwhile),
         };
         PeerInspection { peer, answer }
@@ -46,38 +47,39 @@ impl<'a> PeerInspection<'a> {
 
 /// The result of a search for a domU.
 pub(crate) struct DomuSearchResult<'a> {
+    /// The host that has a domain of the domU. If none has, the first that has answered.
     pub peer: RemoteHost<'a>,
+    /// The snapshot of that host.
     pub there: DomuSnapshot,
-    /// The hosts that had forwarded the domU, or may have.
+    /// The hosts on the way that have a forwarding entry, and those that have not answered and so
+    /// may have one. `reverse` clears these entries when it has fetched the domU.
     pub forwarding_hosts: Vec<HostName>,
     /// Why the first host that could not be asked gave no answer.
     pub first_peer_error: Option<PeerError>,
 }
 
-/// Searches for the host that has the domU. It asks these hosts, and those that they lead to, by
-/// their state files or because DRBD is Primary there. If none has the domU, the first that
-/// answered is returned.
+/// Searches for the host that has the domU, beginning with `first_hosts`. An answer leads to
+/// further hosts if its state file names them, or if DRBD is Primary on them. The search fails only
+/// if no host answers.
 ///
 /// The caller must hold the domU's lock, which [`RemoteHost::with_shared_connection`] requires.
 /// `early_answer` is the answer of a host that was asked already.
 pub(crate) fn find<'a>(
     context: Context<'a>,
     here: &DomuSnapshot,
-    hosts: &[HostName],
+    first_hosts: &[HostName],
     mut early_answer: Option<PeerInspection<'a>>,
 ) -> CommandResult<DomuSearchResult<'a>> {
     let (us, domu) = (&here.host, &here.domu);
-    let mut found = None;
+    // The first host that has answered, until one is found that has the domU.
+    let mut best_answer = None;
     let mut first_peer_error = None;
     let mut forwarding_hosts = Vec::new();
-    let mut trail = Trail::new(here, hosts, TrailSources::StateFilesAndDrbd);
+    let mut trail = Trail::new(here, first_hosts, TrailSources::StateFilesAndDrbd);
     while let Some(host) = trail.next_host() {
-        let PeerInspection { peer, answer } = match early_answer
-            .take_if(|early| early.peer.host == host)
-        {
-            Some(early) => early,
-            None => PeerInspection::ask(context, us, &host, domu, SnapshotDepth::Full, &mut || ()),
-        };
+        let ask = || PeerInspection::ask(context, us, &host, domu, SnapshotDepth::Full, &mut || ());
+        let known_answer = early_answer.take_if(|early| early.peer.host == host);
+        let PeerInspection { peer, answer } = known_answer.unwrap_or_else(ask);
         let there = match answer {
             Ok(there) => there,
             Err(error) => {
@@ -87,7 +89,7 @@ pub(crate) fn find<'a>(
             }
         };
         if !there.domains.is_empty() {
-            found = Some((peer, there));
+            best_answer = Some((peer, there));
             break;
         }
         let entry = there.state_entry.as_ref();
@@ -97,10 +99,9 @@ pub(crate) fn find<'a>(
         for next in trail.follow(&there) {
             context.step(msg!("  {}: looking for {} on {}", host, domu, next));
         }
-        // The first host that has answered is the result, unless a later one has the domU.
-        found.get_or_insert((peer, there));
+        best_answer.get_or_insert((peer, there));
     }
-    let Some((peer, there)) = found else {
+    let Some((peer, there)) = best_answer else {
         return Err(match first_peer_error {
             Some(error) => unreachable_failure(context, us, &error),
             None => Failure::new(Exit::Usage, msg!("No peer is known for {}.", domu)),
@@ -114,8 +115,9 @@ pub(crate) fn find<'a>(
     })
 }
 
-/// The failure for a host that does not answer. Its advice is for this host, even if a peer prints
-/// it.
+/// The failure for a host that does not answer. The advice is to be followed on this host, `us`. If
+/// a peer has asked for the command, as with `reverse`, the operator reads the text on that peer,
+/// so the advice then names this host.
 pub(crate) fn unreachable_failure(
     context: Context<'_>,
     us: &HostName,

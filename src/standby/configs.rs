@@ -2,7 +2,9 @@
 //!
 //! The receiver stores it as a *copy*, from which it can start the domU. If the operator has put a
 //! config of their own there, the one that is sent becomes an *offer*: it waits for `check
-//! --replace-config`.
+//! --replace-config`. The config is sent in the same way for both, and the receiver decides.
+//!
+//! [`sync`] does this for `check --sync`, and also brings the domU's stop mark up to date.
 
 use crate::core::asked::IfRequested;
 use crate::core::contact::Ability;
@@ -33,6 +35,7 @@ pub(crate) fn store_from_stdin(
     domu: &DomuName,
     length: usize,
 ) -> Result<(), Message> {
+    // A list includes its configs, so its limit serves for a single config too.
     let bytes = context.system.read_input(MAX_LIST_BYTES)?;
     if bytes.len() != length {
         return Err(msg!("the config has arrived incomplete"));
@@ -80,19 +83,20 @@ pub(crate) fn send(
     here: &DomuSnapshot,
     there: &mut DomuSnapshot,
 ) -> Result<(), PeerError> {
-    let host = there.host.clone();
-    send_to(system, here, there, &host)
+    let address = there.host.clone();
+    send_to(system, here, there, &address)
 }
 
-/// Like [`send`], for a peer that is reached by the name `host`.
+/// Like [`send`], but connects to `address`. That is the name by which this host knows the peer,
+/// which may differ from the peer's own name in `there.host`.
 pub(crate) fn send_to(
     system: &dyn System,
     here: &DomuSnapshot,
     there: &mut DomuSnapshot,
-    host: &HostName,
+    address: &HostName,
 ) -> Result<(), PeerError> {
     if here.should_send_config_to(there)
-        && let Some(config_here) = transmit(system, here, there, host)?
+        && let Some(config_here) = transmit(system, here, there, address)?
     {
         there.config = IfRequested::Known(Some(ConfigSnapshot {
             path: config_copies::copy_path(&here.domu),
@@ -102,12 +106,13 @@ pub(crate) fn send_to(
     Ok(())
 }
 
-/// Sends the config, and returns it. `None` if it is gone since the snapshot.
+/// Sends the config file, and returns what the snapshot has about it. `None`: nothing was sent,
+/// because this host has no config, or cannot read the file.
 fn transmit<'a>(
     system: &dyn System,
     here: &'a DomuSnapshot,
     there: &DomuSnapshot,
-    host: &HostName,
+    address: &HostName,
 ) -> Result<Option<&'a ConfigSnapshot>, PeerError> {
     let Some(config_here) = here.config.found() else {
         return Ok(None);
@@ -115,7 +120,7 @@ fn transmit<'a>(
     let Ok(text) = system.read(Path::new(&config_here.path)) else {
         return Ok(None);
     };
-    RemoteHost::new(system, &here.host, host).store_config(
+    RemoteHost::new(system, &here.host, address).store_config(
         there.capabilities(),
         &here.domu,
         text,
@@ -123,43 +128,67 @@ fn transmit<'a>(
     Ok(Some(config_here))
 }
 
-/// Does `check --sync` for one domU and one peer: sends its config, and gives the newer mark to the
-/// host that lacks it. Both snapshots are updated to show the changes.
+/// Does `check --sync` for one domU and one peer: brings its config and its stop mark up to date.
+/// Both snapshots are updated to show the changes. `address` is as for [`send_to`].
 pub(crate) fn sync(
     system: &dyn System,
     here: &mut DomuSnapshot,
     there: &mut DomuSnapshot,
-    host: &HostName,
+    address: &HostName,
 ) -> Result<(), Message> {
-    let (peer, domu) = (RemoteHost::new(system, &here.host, host), here.domu.clone());
-    let to_message = |error: PeerError| error.message();
+    let peer = RemoteHost::new(system, &here.host, address);
+    sync_config(system, &peer, here, there, address).map_err(|error| error.message())?;
+    sync_stop_mark(system, &peer, here, there)
+}
+
+/// Sends, offers or hides the config on the peer, if one of these is needed.
+fn sync_config(
+    system: &dyn System,
+    peer: &RemoteHost<'_>,
+    here: &DomuSnapshot,
+    there: &mut DomuSnapshot,
+    address: &HostName,
+) -> Result<(), PeerError> {
     match configs::needed_update(here, there) {
-        Some(ConfigUpdate::Copy) => send_to(system, here, there, host).map_err(to_message)?,
+        // The peer has no config, or a copy that differs.
+        Some(ConfigUpdate::Copy) => send_to(system, here, there, address)?,
+        // The peer has a file of the operator that differs. That stays its config, so only its note
+        // of the last config that it has received changes.
         Some(ConfigUpdate::Offer) => {
-            let sent = transmit(system, here, there, host).map_err(to_message)?;
+            let sent = transmit(system, here, there, address)?;
             there.notes.get_or_insert_default().config = sent.map(|config_here| ReceivedConfig {
                 from: here.host.clone(),
                 since: Moment::from(system.now()),
                 digest: config_here.digest.clone(),
             });
         }
+        // This host is the home, and has no config any more. The peer hides its copy, so that the
+        // domU is not started from that either.
         Some(ConfigUpdate::Hide) => {
-            peer.request_lifecycle(&domu, &LifecycleRequest::HideConfig)
-                .map_err(to_message)?;
+            peer.request_lifecycle(&here.domu, &LifecycleRequest::HideConfig)?;
             there.config = IfRequested::Known(None);
         }
         None => {}
     }
+    Ok(())
+}
 
-    // The newer mark goes to the host that has the older one.
+/// Gives the newer stop mark to the host that has an older one, or none. A peer whose release does
+/// not know that request gets nothing.
+fn sync_stop_mark(
+    system: &dyn System,
+    peer: &RemoteHost<'_>,
+    here: &mut DomuSnapshot,
+    there: &mut DomuSnapshot,
+) -> Result<(), Message> {
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
         placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
         here.notes.get_or_insert_default().mark = Some(mark.clone());
     } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark()))
         && there.capabilities().supports(Ability::Lifecycle)
     {
-        peer.request_lifecycle(&domu, &LifecycleRequest::Mark(mark.clone()))
-            .map_err(to_message)?;
+        peer.request_lifecycle(&here.domu, &LifecycleRequest::Mark(mark.clone()))
+            .map_err(|error| error.message())?;
         there.notes.get_or_insert_default().mark = Some(mark.clone());
     }
     Ok(())

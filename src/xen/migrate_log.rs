@@ -1,4 +1,5 @@
-//! Reads the standard error of `xl migrate`, which has the messages of both hosts.
+//! Reads the standard error of `xl migrate`, which has the messages of both hosts. The known
+//! reasons for a failure also cover `xm migrate` and ssh.
 //!
 //! These texts are for messages to a person. They do not tell whether the domU runs: "Migration
 //! successful." was seen with a split brain and with a dead disk, and the target's part comes from
@@ -17,6 +18,9 @@ use crate::system::shortened;
 /// The line with which xl says that the domU runs on the target. Next, it destroys the old domain.
 pub(crate) const TARGET_RUNS_LINE: &str = "migration sender: Target reports successful startup.";
 
+/// What xl says if it does not know on which host the domU is.
+const STATE_UNDEFINED: &str = "Domain state is now undefined";
+
 /// Whether xl reports a success.
 pub(crate) fn is_success(stderr: &str) -> bool {
     stderr.contains("Migration successful.")
@@ -32,14 +36,14 @@ pub(crate) fn is_handover_line(line: &str) -> bool {
 /// Whether this line means that the target has unpaused the domU. The target's own line comes
 /// first, unless ssh holds it up.
 pub(crate) fn is_target_running_line(line: &str) -> bool {
-    line.contains("migration target: Domain started success")
-        || line.contains("migration sender: Target reports successful startup.")
+    line.contains("migration target: Domain started success") || line.contains(TARGET_RUNS_LINE)
 }
 
 /// Whether the target's sshd closed the connection before the login, so that no xl was started
 /// there.
 pub(crate) fn was_rejected_by_sshd(stderr: &str) -> bool {
     let hung_up = ["Connection closed by", "Connection reset by"];
+    // The banner is the first thing that the receiver sends. xl mentions it if it does not come.
     stderr.contains("banner") && hung_up.iter().any(|text| stderr.contains(text))
 }
 
@@ -56,7 +60,7 @@ struct KnownFailure {
 const REASONS: &[KnownFailure] = &[
     KnownFailure {
         meaning: "connection lost after the target was told to start",
-        parts: &["Domain state is now undefined"],
+        parts: &[STATE_UNDEFINED],
     },
     KnownFailure {
         meaning: "is (xend-relocation-server yes) in its xend-config.sxp?",
@@ -90,6 +94,7 @@ const REASONS: &[KnownFailure] = &[
     },
     KnownFailure {
         meaning: "the target could not allocate the domU's memory",
+        // The last word is "physmap" or "pfns".
         parts: &["Failed to populate p"],
     },
     KnownFailure {
@@ -107,6 +112,7 @@ const REASONS: &[KnownFailure] = &[
         parts: &["block-drbd failed", "block-drbd add"],
     },
     KnownFailure {
+        // That is, no script `block-drbd`.
         meaning: "drbd-utils since 9.31 has none",
         parts: &["block-drbd: No such file"],
     },
@@ -174,7 +180,7 @@ const MAX_QUOTED_OF_BLOCK_DRBD: usize = 500;
 pub fn migration_failure_reason(stderr: &str) -> Option<String> {
     // A refusal of `migrate2` on the target comes first: all messages of xl follow from it. Only a
     // domU in an undefined state matters more.
-    let is_state_undefined = stderr.contains("Domain state is now undefined");
+    let is_state_undefined = stderr.contains(STATE_UNDEFINED);
     let refused = messages(stderr).find_map(|message| message.split_once(REFUSAL_PREFIX));
     if let Some((_, reason)) = refused
         && !is_state_undefined
@@ -184,7 +190,7 @@ pub fn migration_failure_reason(stderr: &str) -> Option<String> {
             shortened(reason, MAX_QUOTED)
         ));
     }
-    // Our block-drbd gives its own reason.
+    // Our block-drbd gives its own reason: `libxl: … script: disk web refused for web: …`.
     if let Some((_, reason)) = messages(stderr).find_map(|m| m.split_once(" script: disk ")) {
         return Some(format!(
             "disk {}",

@@ -53,6 +53,9 @@ const CREATE_LIMIT: Duration = Duration::from_secs(300);
 /// and Xen scrubs the memory.
 const CREATE_LIMIT_PER_GIB: Duration = Duration::from_secs(4);
 
+/// The result of running a command of the toolstack, before its exit code is checked.
+type ToolAnswer = Result<Output, CallError>;
+
 /// The toolstack of this host. With `wanted` no other is tried.
 pub fn detect_toolstack(
     system: &dyn System,
@@ -81,6 +84,7 @@ pub(crate) fn query_first_toolstack<T>(
     for toolstack in [Toolstack::Xm, Toolstack::Xl] {
         match query(toolstack) {
             Ok(answer) => return Ok((toolstack, answer)),
+            // There was no answer in time, or none that was understood.
             Err(error @ XenError::Unclear(_)) => return Err(error),
             Err(error) => errors.push(error.to_string()),
         }
@@ -99,12 +103,12 @@ pub fn info(system: &dyn System, toolstack: Toolstack) -> Result<XenInfo, XenErr
 pub(crate) fn parse_info(toolstack: Toolstack, answer: ToolAnswer) -> Result<XenInfo, XenError> {
     let call = argv::info(toolstack);
     let output = successful_output(toolstack, &call, answer)?;
-    parse::info::info(&output.stdout).map_err(|misread| {
+    parse::info::info(&output.stdout).map_err(|unparsed| {
         // `xl info` exits 0 even if it cannot reach the hypervisor, with a message on standard
         // error.
         match error::classify_failure(toolstack, &call, &output) {
             error @ XenError::NoToolstack(_) => error,
-            _ => not_understood(&call, misread),
+            _ => not_understood(&call, unparsed),
         }
     })
 }
@@ -119,7 +123,8 @@ pub fn version(system: &dyn System) -> Option<String> {
     Some(numbers + &part("extra")?)
 }
 
-/// Whether this is Xen on ARM. `xen_caps` is read from sysfs, so that no program has to be started.
+/// Whether this is Xen on ARM. Xen's capabilities are read from sysfs, so that no program has to be
+/// started.
 pub(crate) fn is_arm(system: &dyn System) -> bool {
     let caps = system.read(Path::new("/sys/hypervisor/properties/capabilities"));
     let caps = String::from_utf8_lossy(&caps.unwrap_or_default()).into_owned();
@@ -198,11 +203,11 @@ fn parse_stored_configs(
     answer: ToolAnswer,
 ) -> Result<Vec<StoredDomainConfig>, XenError> {
     let output = successful_output(toolstack, call, answer)?;
-    let read = match toolstack {
+    let parsed = match toolstack {
         Toolstack::Xl => parse::json::domains(&output.stdout),
         Toolstack::Xm => parse::sxp::domains(&output.stdout),
     };
-    read.map_err(|misread| not_understood(call, misread))
+    parsed.map_err(|unparsed| not_understood(call, unparsed))
 }
 
 /// The block devices of a domain with their state: 4 is connected, 6 a dead disk; an HVM guest
@@ -222,7 +227,7 @@ pub(crate) fn block_devices(
         return Err(error::classify_failure(toolstack, &call, &output));
     }
     parse::block::block_list(toolstack, &output.stdout)
-        .map_err(|misread| not_understood(&call, misread))
+        .map_err(|unparsed| not_understood(&call, unparsed))
 }
 
 /// The qemu of a domain, if it has one in Dom0.
@@ -267,11 +272,11 @@ pub(crate) fn parse_config_output(
     if let Some(line) = lines.find(|line| line.contains("warning: parameter `disk' is a single")) {
         return Err(ConfigError::refused(path, line));
     }
-    let read = match toolstack {
+    let parsed = match toolstack {
         Toolstack::Xl => parse::json::config(&output.stdout),
         Toolstack::Xm => parse::sxp::config(&output.stdout),
     };
-    Ok(read.map_err(|misread| not_understood(&call, misread))?)
+    Ok(parsed.map_err(|unparsed| not_understood(&call, unparsed))?)
 }
 
 /// The command that starts a domain from a config file, which must be a full path (`xl` does not
@@ -283,13 +288,13 @@ pub(crate) fn parse_config_output(
 /// block-drbd may leave a resource Primary. After [`XenError::Unclear`] the domain may exist or
 /// not.
 ///
-/// The caller must hold `lock`. It stays locked until the toolstack has ended, even if this process
-/// is killed, so the domU cannot be started a second time meanwhile.
+/// The caller must hold the lock `lock_name`. It stays locked until the toolstack has ended, even
+/// if this process is killed, so the domU cannot be started a second time meanwhile.
 pub fn create_call(
     toolstack: Toolstack,
     config: &str,
     memory_mib: u64,
-    lock: &str,
+    lock_name: &str,
 ) -> Result<Call, XenError> {
     if !config.starts_with('/') || config.contains('=') || config.chars().any(char::is_control) {
         return Err(XenError::Failed(format!(
@@ -299,7 +304,8 @@ pub fn create_call(
     let gib = u32::try_from(memory_mib / 1024).unwrap_or(u32::MAX);
     let limit = CREATE_LIMIT + CREATE_LIMIT_PER_GIB * gib;
     let mut call = Call::new(toolstack.program(), ["create", config]).with_time_limit(limit);
-    call.inherited_lock = Some(lock.to_string());
+    call.inherited_lock = Some(lock_name.to_string());
+    // `xl create` leaves a monitor behind, which would keep the lock as long as the domU runs.
     call.hides_lock_from_children = true;
     Ok(call)
 }
@@ -445,8 +451,11 @@ fn check_name(
     }
 }
 
-/// Whether the domain with this id still has this name. Commands address a domain by its id, so it
-/// is an error if that now belongs to another domain. False: neither the id nor the name exists.
+/// Checks a domain before a command addresses it by its id:
+///
+/// * `Ok(true)`: the domain with this id still has this name.
+/// * `Ok(false)`: neither the id nor the name exists.
+/// * An error: the id would reach another domain, or the name has another id now.
 fn domain_still_exists(
     system: &dyn System,
     toolstack: Toolstack,
@@ -483,16 +492,13 @@ fn domain_still_exists(
 fn parse_listing(toolstack: Toolstack, answer: ToolAnswer) -> Result<DomainListing, XenError> {
     let call = argv::list(toolstack);
     let output = successful_output(toolstack, &call, answer)?;
-    parse::list::list(toolstack, &output.stdout).map_err(|misread| not_understood(&call, misread))
+    parse::list::list(toolstack, &output.stdout).map_err(|unparsed| not_understood(&call, unparsed))
 }
 
 /// Runs a command of the toolstack. Any exit code but 0 is an error.
 fn run_checked(system: &dyn System, toolstack: Toolstack, call: &Call) -> Result<Output, XenError> {
     successful_output(toolstack, call, system.run(call))
 }
-
-/// The result of running a command of the toolstack, before its exit code is checked.
-type ToolAnswer = Result<Output, CallError>;
 
 fn successful_output(
     toolstack: Toolstack,

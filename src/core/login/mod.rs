@@ -60,6 +60,7 @@ pub(crate) fn obstacle(facts: &LoginFacts) -> Option<LoginObstacle> {
         KeyVerdict::KnownButDenied => return Some(LoginObstacle::RootForbidden),
         KeyVerdict::PartialSuccess => return Some(LoginObstacle::NeedsSecondMethod),
         KeyVerdict::Accepted => return None,
+        // sshd has no line for the key and this address, or was not reached.
         KeyVerdict::Unknown => {}
     }
     if facts.is_known_over_other_family {
@@ -136,7 +137,8 @@ fn in_sshd_config(setting: &str) -> Advice {
     Advice::Do(msg!("Set {} in its sshd_config, and reload sshd.", setting))
 }
 
-/// Where to find the reason for a denial that has no known obstacle.
+/// Where to find the reason for a denial that has no known obstacle. "The line" in the texts is
+/// the key's line in authorized_keys.
 pub(crate) fn note_for_unexplained_denial(peer: &HostName, source: Option<IpAddr>) -> Note {
     let what = match source {
         Some(address) => msg!(
@@ -159,8 +161,10 @@ pub(crate) struct KnownPorts {
     pub of_local_sshd: Vec<u16>,
 }
 
-/// Says why the port may be wrong, if root's ssh or the local sshd uses another one. Without such a
-/// hint there is a note only if `is_refused`: the peer is up, and nothing listens on that port.
+/// Says why the port may be wrong, if root's ssh or the local sshd uses another one.
+///
+/// `is_refused` means that the peer is up, and nothing listens on the port that was tried. Then
+/// there is a note even without such a hint.
 pub(crate) fn note_for_wrong_port(
     peer: &HostName,
     ports: &KnownPorts,

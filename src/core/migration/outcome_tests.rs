@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::core::action::Side;
-use crate::core::drbd::{Connection, Fencing, Options};
+use crate::core::drbd::{Connection, Fencing, Options, Role};
 use crate::core::lock_holder::LockHolder;
 use crate::core::message::ToMessage;
 use crate::core::migration::testing::*;
 use crate::core::status_file::{MigrationState, StateEntry};
+use crate::core::xen::Toolstack;
 
 fn no_answer() -> Message {
     Message::plain("no answer")

@@ -15,10 +15,11 @@ pub(crate) struct HostRecords<'a> {
     pub table_hosts: Option<&'a [HostName]>,
     /// The domU's entry in the state file.
     pub state_entry: Option<&'a StateEntry>,
-    /// The config that would boot on the host.
+    /// The config file from which the host would start the domU.
     pub config_path: Option<&'a str>,
     pub takeover: Option<&'a Takeover>,
-    /// The host has noted that the domU, which it took over, has run on its disks outside DRBD.
+    /// The domU also has disks outside DRBD, and since its takeover it has run on those that this
+    /// host has.
     pub has_accepted_local_disks: bool,
     /// An entry in the table, or in a list that another host has sent, has `--ignore disks`.
     pub ignores_disks: bool,
@@ -68,6 +69,7 @@ impl<'a> HostRecords<'a> {
         self.home().is_some_and(|home| home.same_host(self.host))
     }
 
+    /// Whether the config is in the folder of the domUs that are started at boot.
     pub(super) fn has_config_in_boot_folder(&self) -> bool {
         self.config_path
             .is_some_and(|path| path.starts_with(BOOT_FOLDER))

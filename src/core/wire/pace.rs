@@ -17,9 +17,11 @@ use std::time::Duration;
 
 const MIB: u64 = 1024 * 1024;
 
-/// How many bytes of the stream may be without a receipt before the source waits. Together with the
-/// pipe to the target's `xl`, this is less than the size of all buffers that
-/// [`limit_of_silence`](crate::system::limit_of_silence) assumes.
+/// How many bytes of the stream may be without a receipt before the source waits.
+///
+/// Once a certain amount is sent, [`limit_of_silence`](crate::system::limit_of_silence) concludes
+/// that the target has begun to read. So this limit and the pipe to the target's `xl` must together
+/// hold less than that amount.
 pub(crate) const MAX_IN_FLIGHT: u64 = 6 * MIB;
 
 /// Like [`MAX_IN_FLIGHT`], during the first copy of the memory. It is larger because a run of
@@ -31,6 +33,7 @@ const MAX_IN_FLIGHT_FIRST_ROUND: u64 = 24 * MIB;
 /// suspended adds to its pause, so the later rounds have less. `confirmed` is the number of bytes
 /// with a receipt so far. The larger window applies only once that shows that the target reads.
 pub(crate) fn window(round: CopyRound, confirmed: u64) -> u64 {
+    // So much does not fit into the pipe to the target's `xl`.
     let is_target_reading = confirmed >= MAX_IN_FLIGHT;
     match round {
         CopyRound::Pages { number: 1, .. } if is_target_reading => MAX_IN_FLIGHT_FIRST_ROUND,
@@ -57,7 +60,9 @@ pub(crate) fn read_ahead(recent: &RecentReceipts) -> usize {
 /// The domU is suspended when `xl` has written a round, and what waits then adds to its pause. So
 /// the queue runs empty in the last batch of each round, while `xl` still has to write the rest.
 pub(crate) fn may_read_ahead(stream: &StreamParser) -> bool {
+    // The number is 0 before the first page, and in a stream of an unknown format.
     let has_pages = matches!(stream.round(), CopyRound::Pages { number: 1.., .. });
+    // The rest of a round is known only once its last batch has begun.
     let is_end_of_round_near = stream.rest_of_round().is_some();
     has_pages && !is_end_of_round_near
 }
@@ -73,6 +78,7 @@ const SMALL_ROUND_BYTES: u64 = 16 * MIB;
 /// have the bulk, and the others run at full speed to keep the pause short.
 pub(crate) fn is_bandwidth_limited(round: CopyRound) -> bool {
     match round {
+        // The first round and what comes before it, or all of a stream of an unknown format.
         CopyRound::Pages { number: ..=1, .. } => true,
         // For an idle domU the second round is small, and can be the last. So it is limited only
         // once it has turned out to be large.
@@ -89,7 +95,8 @@ const BURST: Duration = Duration::from_millis(20);
 const LONGEST_BOOKING: Duration = Duration::from_secs(100);
 
 /// Books the link for so many bytes. `booked` is the time until which all migrations of this host
-/// have booked it; returns the new one, until which the caller waits.
+/// have booked it; returns the new one, until which the caller waits. The times are those of the
+/// monotonic clock that all processes share.
 pub(crate) fn book_link(booked: Duration, now: Duration, bytes: usize, rate: Rate) -> Duration {
     let begin = if booked > now + LONGEST_BOOKING {
         now

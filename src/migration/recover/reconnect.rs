@@ -25,9 +25,9 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
     if disconnected.is_empty() {
         return Ok(false);
     }
-    // First a plain connect. A resource is dropped from the list if one of its hosts fails at that.
-    // The takers go first, and a keeper follows only if its taker has connected: a keeper that is
-    // left Connecting would no longer show the split brain.
+    // First a plain connect. Each `retain` connects one side, and drops the resources for which
+    // that fails. A keeper connects only if its taker has: alone it would stay Connecting, and no
+    // longer show the split brain by being StandAlone.
     disconnected.retain(|reconnect| connect_taker(session, reconnect));
     disconnected.retain(|reconnect| connect_keeper(session, reconnect));
     // What is disconnected again after the handshake is a split brain.
@@ -83,11 +83,12 @@ fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
 }
 
 /// Does an action on this host, on the session's peer or on a third host, and returns whether it
-/// has succeeded. A failure is only printed as a step, since an older version refuses these
+/// has succeeded. A failure is printed only with `-v`, since an older version refuses these
 /// actions.
 fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     let context = session.context;
     let peer = session.peer.as_ref();
+    // `host` is a name from a snapshot. The peer may be reached under another spelling of it.
     let done = if *host == session.us {
         session.execute(host, &[Step::here(action)])
     } else if peer.is_some_and(|peer| peer.host.same_host(host)) {

@@ -15,6 +15,9 @@ use crate::xen::parse::{
 };
 use serde_json::Value;
 
+/// How deep lists may be nested. Those of xend are 6 deep.
+const MAX_LIST_DEPTH: usize = 60;
+
 /// Reads `xm list --long`.
 pub fn domains(text: &str) -> Result<Vec<StoredDomainConfig>, UnparsedOutput> {
     let mut domains = Vec::new();
@@ -41,6 +44,7 @@ fn config_of_only_vm(text: &str) -> Option<DomuConfig> {
         // The settings are read from the file's text instead, which does not have to be run for
         // that.
         settings: Settings::default(),
+        // These two are known only with `xl`.
         bridges: Vec::new(),
         needs: Default::default(),
         name: value(vm, "name")?.to_string(),
@@ -50,6 +54,7 @@ fn config_of_only_vm(text: &str) -> Option<DomuConfig> {
 
 /// Reads the S-expression of one domain.
 fn domain(sexp: &Value) -> Option<StoredDomainConfig> {
+    // `devices` would skip an empty `(device)`. Such output must count as not understood.
     let has_empty_device = devices(sexp).count() != children(sexp, "device").count();
     if head(sexp) != Some("domain") || has_empty_device {
         return None;
@@ -144,6 +149,8 @@ fn disk(device: &Value) -> Option<DomainDisk> {
 ///
 /// `phy:drbd5` means `/dev/drbd5`, a file name follows `tap:aio:` and `tap2:tapdisk:aio:`
 /// (`blkif.py`, `parse_uname`), and with any other `WORD:` the script `block-WORD` gets the rest.
+///
+/// `None`: `uname` lacks such a prefix, or the mode is unknown.
 pub(crate) fn disk_of(
     uname: &str,
     dev: &str,
@@ -154,7 +161,7 @@ pub(crate) fn disk_of(
     let (vdev, device_type) = dev.split_once(':').unwrap_or((dev, "disk"));
     let (target, script) = match uname.split_once(':') {
         None if uname.is_empty() => (String::new(), None),
-        // xend refuses a disk without such a word.
+        // xend refuses a disk without a prefix such as `phy:`.
         None => return None,
         Some(("phy", path)) if !path.starts_with('/') && !path.is_empty() => {
             (format!("/dev/{path}"), None)
@@ -199,8 +206,8 @@ fn value<'a>(sexp: &'a Value, name: &str) -> Option<&'a str> {
     children(sexp, name).next()?.get(1)?.as_str()
 }
 
-/// Reads all S-expressions of a text: a list becomes an array, and a word a string. Lists may be
-/// nested 60 deep; those of xend are 6 deep.
+/// Reads all S-expressions of a text: a list becomes an array, and a word a string. `None` if the
+/// text is malformed, or nested too deeply.
 fn read(text: &str) -> Option<Vec<Value>> {
     // The lists that have not been closed yet. The first collects the top-level expressions.
     let mut open_lists: Vec<Vec<Value>> = vec![Vec::new()];
@@ -208,7 +215,7 @@ fn read(text: &str) -> Option<Vec<Value>> {
     while let Some(c) = chars.next() {
         let sexp = match c {
             c if c.is_whitespace() => continue,
-            '(' if open_lists.len() > 60 => return None,
+            '(' if open_lists.len() > MAX_LIST_DEPTH => return None,
             '(' => {
                 open_lists.push(Vec::new());
                 continue;

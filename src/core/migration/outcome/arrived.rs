@@ -1,0 +1,91 @@
+//! Checks a domU that has arrived on the target (`there`): whether the guest has its disks, and
+//! whether they have all that it wrote on the source (`here`).
+
+use super::{BothHosts, Outcome, Settlement};
+use crate::core::advice::Advice;
+use crate::core::command::OwnCommand;
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::message::Message;
+use crate::core::migration::by_hand::{advice_to_choose_disk, domain_id_or_placeholder};
+use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
+use crate::core::names::{ResourceName, join};
+use crate::msg;
+
+impl BothHosts<'_> {
+    /// The outcome when the domU executes on the target, or is paused there because of option `-p`.
+    pub(super) fn arrived(&self) -> Settlement {
+        let (here, there) = (self.here, self.there);
+        // After a cold move nothing is checked here. The start has checked the disks, and a guest
+        // that boots may take minutes to connect them.
+        if self.migration.transfer == Transfer::Cold {
+            return Settlement::new(Outcome::Arrived(None), vec![]);
+        }
+        let mut problems = arrival::disk_problems(there);
+        let mut advice = Vec::new();
+        if !problems.is_empty() {
+            let (tool, id) = (there.toolstack, domain_id_or_placeholder(there));
+            let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(&here.domu));
+            advice = vec![
+                Advice::See(format!("{tool} block-list {id}")).on(&there.host),
+                Advice::If(msg!("its disks stay disconnected"), destroy).on(&there.host),
+            ];
+        }
+        let suspect_resources = self.resources_that_may_lack_writes();
+        // If the migration was really one to this host, and has failed, the guest has never left
+        // the other host. So the disks there have all its writes.
+        if !suspect_resources.is_empty() && !self.has_migration_to_here_failed() {
+            problems.push(msg!(
+                "{} may lack its last writes ({} is not connected)",
+                there.host,
+                join(&suspect_resources, ", ")
+            ));
+            advice = advice_to_choose_disk(here, there, &suspect_resources);
+        }
+        let outcome = if problems.is_empty() {
+            Outcome::Arrived(None)
+        } else {
+            Outcome::ArrivedWithProblems(Message::join(problems, "; "))
+        };
+        Settlement::new(outcome, advice)
+    }
+
+    /// The resources whose last writes the target may lack.
+    ///
+    /// With xend, and in some cases with an old `xl`, the target promotes a resource while the
+    /// guest still runs on the source. If the link is cut after that, the guest's last writes do
+    /// not reach the target. So such a resource is suspect while it is not connected.
+    fn resources_that_may_lack_writes(&self) -> Vec<&ResourceName> {
+        let (here, there) = (self.here, self.there);
+        here.replicas
+            .iter()
+            .filter(|resource| !split_brain::is_connected(resource, &there.host))
+            .map(|resource| &resource.replica.resource)
+            .filter(|name| arrival::may_use_resource(there, name))
+            .filter(|name| is_promoted_early(here, there, name))
+            .filter(|name| !self.will_cleanup_connect(name))
+            .collect()
+    }
+
+    /// Whether `cleanup` is still going to try to connect this resource, which is then not suspect
+    /// yet. The conditions follow those of `Cleanup::connect_standalone`.
+    ///
+    /// A resource also goes StandAlone if its options merely differ between the hosts. The attempt
+    /// tells the two cases apart: if both hosts have changes, DRBD disconnects again, and the next
+    /// decision suspects the resource.
+    fn will_cleanup_connect(&self, name: &ResourceName) -> bool {
+        let (here, there) = (self.here, self.there);
+        // It is tried only once.
+        if self.migration.reconnected_resources.contains(name) {
+            return false;
+        }
+        // It is not tried if DRBD could overwrite changes. The source is demoted before it.
+        let source = LinkEnd::of(here, name, &there.host).demoted();
+        let target = LinkEnd::of(there, name, &here.host);
+        if may_connect(&source, &target, ConnectIntent::KeepBothSides).is_err() {
+            return false;
+        }
+        let mut entries = here.state_entry.iter().chain(&there.state_entry);
+        let is_of_this_migration = entries.any(|entry| entry.resources_to_restore.contains(name));
+        is_of_this_migration && split_brain::is_either_standalone(name, here, there)
+    }
+}
