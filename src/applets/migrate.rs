@@ -1,8 +1,11 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
 //!
 //! This file completes the arguments, and chooses between the code for one domU and `batch`. The
-//! services for evacuation and return run the same commands: `migrate --shutdown` when the host
-//! shuts down, and `reverse --return` (which is `--evacuated`) after its boot.
+//! services for evacuation and return run the same commands, with `--as-service`: `migrate
+//! --shutdown` when the host shuts down, and `reverse --evacuated` (alias `--return`) after its
+//! boot.
+//!
+//! In the arguments, `which` selects the domUs, and `how` has the options of each migration.
 
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, DomuSelection, MigrateArgs, ReverseArgs};
@@ -25,10 +28,11 @@ const GRACE_AFTER_DEADLINE: Duration = Duration::from_secs(6 * 60);
 
 /// Runs `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult {
+    // This comes before `check_usage`, which would refuse `ALL` followed by a host.
     let mut args = with_last_word_as_target(context, args);
     if args.which.as_service {
-        // The evacuation service takes its deadline from the settings, and asks systemd to wait
-        // that long.
+        // The service's unit passes a default deadline, which the operator's settings replace.
+        // systemd is asked to wait that long.
         let settings = settings::read(context, SettingsFile::Evacuation);
         args.which.deadline = settings.evacuation_deadline.or(args.which.deadline);
         if let Some(deadline) = args.which.deadline {
@@ -91,7 +95,8 @@ fn is_meant_as_host(
 ) -> bool {
     let us = hostname::host(context.system).ok();
     // A domU that is visiting or was taken over has no entry in the table here. So the hosts of the
-    // state file count too, and those to which a domU may go after a takeover.
+    // state file count too. If a single domU is named, so do the hosts to which it may go after a
+    // takeover.
     let state_file = us
         .as_ref()
         .and_then(|us| status_file::read(context.system, us).ok())
@@ -117,20 +122,13 @@ fn is_meant_as_host(
 pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult {
     let mut args = args.clone();
     if args.which.as_service {
+        // The service's unit passes a default `--wait`, which the operator's settings replace.
         let settings = settings::read(context, SettingsFile::Evacuation);
         args.wait = settings.return_timeout.or(args.wait);
     }
     let args = &args;
     let was_going_down = shutdown_mark::may_go_down(context.system);
-    // Two files say that this host may go down: "emptied", which `migrate ALL` leaves, and the
-    // shutdown mark. Bringing all domUs back shows that the host stays up, so "emptied" is removed
-    // at once. For a single domU it is removed only when the domU arrives.
-    if (args.which.is_all() || args.evacuated) && !args.how.dry_run {
-        shutdown_mark::clear_emptied(context.system);
-    }
-    if args.evacuated && !args.how.dry_run {
-        shutdown_mark::clear_shutdown_mark(context.system, context.console);
-    }
+    clear_going_down_marks(context, args);
     let after_boot = args.evacuated.then_some("the host has booted");
     let context = Context {
         reason: args.how.reason.as_deref().or(after_boot),
@@ -149,11 +147,29 @@ pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult
         }
     };
     with_options(context, &args.which, &|context| {
+        // This is printed only here, where `--json` and the verbosity apply.
         if args.evacuated && was_going_down && !shutdown_mark::may_go_down(context.system) {
             context.out(msg!("This host stays up, and accepts domUs again."));
         }
         batch::run_with_retries(context, &request, attempt)
     })
+}
+
+/// Clears the two marks which say that this host may go down, as far as this `reverse` shows that
+/// the host stays up.
+fn clear_going_down_marks(context: Context<'_>, args: &ReverseArgs) {
+    if args.how.dry_run {
+        return;
+    }
+    // `migrate ALL` leaves the mark "emptied". Bringing all domUs back removes it at once. For a
+    // single domU it is removed only when the domU arrives.
+    if args.which.is_all() || args.evacuated {
+        shutdown_mark::clear_emptied(context.system);
+    }
+    // `migrate --shutdown` leaves the shutdown mark. `--evacuated` is the command that undoes it.
+    if args.evacuated {
+        shutdown_mark::clear_shutdown_mark(context.system, context.console);
+    }
 }
 
 /// Runs `body` with the options that `migrate` and `reverse` share: `--deadline`, `--bwlimit`,

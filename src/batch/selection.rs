@@ -1,5 +1,7 @@
-//! Turns the names, `ALL` and `--except` of a `migrate` or `reverse` into a list of domUs, and
-//! refuses unknown names.
+//! Works out what the names, `ALL` and `--except` of a `migrate` or `reverse` stand for.
+//!
+//! Before a run, it refuses unknown names, lists the domUs to migrate, and has them inspected.
+//! After a `migrate ALL`, it lists the domUs that have stayed behind.
 
 use crate::batch::candidates::Candidates;
 use crate::batch::remaining::{self, RemainingDomain};
@@ -15,35 +17,44 @@ use crate::migration::migrate;
 impl BatchRun<'_> {
     /// The selected domUs without those of `--except`.
     pub(super) fn domus_to_migrate(&self) -> Vec<DomuName> {
-        let mut domus = self.selected_domus();
+        let mut domus = self.named_or_all_domus();
         domus.retain(|domu| !self.request.selection().except.contains(domu));
         domus
     }
 
-    /// The domUs that were named; for `migrate ALL` those of the table, the visiting ones and
-    /// those that were taken over; for `reverse ALL` those that are away. `ALL` includes every
-    /// interrupted migration.
-    fn selected_domus(&self) -> Vec<DomuName> {
-        let (table, state_entries) = (&self.here.table, &self.here.status_file.state_entries);
-        let in_state_or_in_flight = |state: MigrationState| {
-            state_entries
-                .iter()
-                .filter(move |entry| entry.state == state || entry.state.is_in_flight())
-                .map(|entry| entry.domu.clone())
-        };
-        let which = self.request.selection();
+    /// The domUs that were named, or those that `ALL` stands for. `--except` is not applied yet.
+    fn named_or_all_domus(&self) -> Vec<DomuName> {
+        let meant_by_all = self.domus_meant_by_all();
+        self.request.selection().selected_domus(meant_by_all)
+    }
+
+    /// The domUs that `ALL` stands for in this command. A domU can be listed more than once.
+    fn domus_meant_by_all(&self) -> Vec<DomuName> {
         match self.request {
             BatchRequest::Migrate(_) => {
-                let entries = table.entries.iter().map(|entry| entry.domu.clone());
-                let in_table = entries.chain(table.faulty_domus());
+                let table = &self.here.table;
+                let in_table = table.entries.iter().map(|entry| entry.domu.clone());
+                let with_faulty_entry = table.faulty_domus();
+                let visiting = self.domus_in_state_or_in_flight(MigrationState::Visiting);
                 let taken_over = self.here.taken_over(self.context.system).keys().cloned();
-                let guests = in_state_or_in_flight(MigrationState::Visiting).chain(taken_over);
-                which.selected_domus(in_table.chain(guests))
+                in_table
+                    .chain(with_faulty_entry)
+                    .chain(visiting)
+                    .chain(taken_over)
+                    .collect()
             }
-            BatchRequest::Reverse(_) => {
-                which.selected_domus(in_state_or_in_flight(MigrationState::Away))
-            }
+            BatchRequest::Reverse(_) => self.domus_in_state_or_in_flight(MigrationState::Away),
         }
+    }
+
+    /// The domUs that have `state` in the state file, and those whose migration has not ended. So
+    /// `ALL` includes every interrupted migration.
+    fn domus_in_state_or_in_flight(&self, state: MigrationState) -> Vec<DomuName> {
+        let state_entries = self.here.status_file.state_entries.iter();
+        state_entries
+            .filter(|entry| entry.state == state || entry.state.is_in_flight())
+            .map(|entry| entry.domu.clone())
+            .collect()
     }
 
     /// Refuses names that this host does not know, among the arguments and in `--except`.
@@ -61,41 +72,45 @@ impl BatchRun<'_> {
     /// The failure for `unknown`, which is one of the `named` domUs.
     fn unknown_name_failure(&self, unknown: &DomuName, named: &[DomuName]) -> Failure {
         let here = &self.here;
-        // In `migrate web dom0-beta` the unknown name is a DRBD peer, and was meant as the
-        // target. If `web` has no entry in the table, report that instead.
-        if let Some(running) = named.iter().find(|domu| here.has_domain(domu))
-            && here.table.entry(running).is_none()
+        // Suppose that the operator names `web` and `dom0-beta`, where `web` is on this host and
+        // `dom0-beta` is a DRBD peer. Then the unknown name was meant as the target. The hosts that
+        // `web` may go to belong in its table entry, so a missing entry is what is reported.
+        if let Some(domu_here) = named.iter().find(|domu| here.has_domain(domu))
+            && here.table.entry(domu_here).is_none()
             && here.drbd.peer_names().any(|host| host == unknown.as_str())
         {
-            return migrate::no_entry_failure(self.context.system, here, running);
+            return migrate::no_entry_failure(self.context.system, here, domu_here);
         }
         fleet::domu_not_found(self.context, here, unknown)
     }
 
     /// Checks that `--except` names only domUs that the command would otherwise deal with.
     fn check_excepted_names(&self) -> Result<(), Failure> {
-        let (context, which) = (self.context, self.request.selection());
-        let selected = self.selected_domus();
-        // `--except` may name the selected domUs, and two more kinds. With `migrate ALL` it may
-        // name any domU that runs here, because the command reports each one that stays.
-        let is_migrate_all = which.is_all() && matches!(self.request, BatchRequest::Migrate(_));
-        // With `reverse ALL` it may name any domU of the table that is not here, because the
-        // command looks for those on the other hosts, unless `--evacuated` is given.
-        let is_sought = |domu: &DomuName| {
-            matches!(self.request, BatchRequest::Reverse(args) if which.is_all() && !args.evacuated)
-                && self.here.table.entry(domu).is_some()
-                && !self.here.has_domain(domu)
-        };
+        let selected = self.named_or_all_domus();
         fleet::check_except_option(
-            context,
-            &which.except,
+            self.context,
+            &self.request.selection().except,
             KnownNames::Here(&self.here),
-            |domu| {
-                selected.contains(domu)
-                    || is_sought(domu)
-                    || (is_migrate_all && self.here.has_domain(domu))
-            },
+            |domu| selected.contains(domu) || self.is_also_covered_by_all(domu),
         )
+    }
+
+    /// Whether a command with `ALL` deals with this domU even if it is not among the selected ones.
+    fn is_also_covered_by_all(&self, domu: &DomuName) -> bool {
+        if !self.request.selection().is_all() {
+            return false;
+        }
+        match self.request {
+            // `migrate ALL` reports each domU that stays on this host.
+            BatchRequest::Migrate(_) => self.here.has_domain(domu),
+            // `reverse ALL` searches the other hosts for each domU of the table that is not here.
+            // With `--evacuated` it does not search.
+            BatchRequest::Reverse(args) => {
+                !args.evacuated
+                    && self.here.table.entry(domu).is_some()
+                    && !self.here.has_domain(domu)
+            }
+        }
     }
 
     /// Inspects these domUs, here and on the other hosts. `reverse ALL` without `--evacuated` also

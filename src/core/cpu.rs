@@ -42,7 +42,8 @@ pub(crate) enum CpuMismatch {
     Features(Vec<&'static str>),
     /// Controls of speculative execution.
     SpeculationControls(Vec<&'static str>),
-    /// Xen refuses the domU, though all features that are known here exist.
+    /// The domU's CPUID goes up to a higher leaf than the host's. Xen then refuses the domU, though
+    /// all features that are known here exist.
     HighestLeaf,
 }
 
@@ -58,8 +59,8 @@ const EXTENDED: u32 = 0x8000_0000;
 /// highest subleaf, and the first extended leaf the highest extended one.
 const HIGHEST_LEAF_QUERIES: [u32; 3] = [0, 7, EXTENDED];
 
-/// The register `IA32_ARCH_CAPABILITIES`. No CPUID leaf has this number, so it is stored as one:
-/// the low half in eax, the high half in edx.
+/// The index of the MSR `IA32_ARCH_CAPABILITIES`. No CPUID leaf has this number, so the MSR is
+/// stored as that leaf: the low half in eax, the high half in edx.
 pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
 /// The leaves, as (leaf, subleaf), that older releases of this program do not send. This release
@@ -146,7 +147,8 @@ const MITIGATIONS: &[Features] = &[
 ];
 
 impl Cpuid {
-    /// Keeps the leaves that are compared. `None` if leaf 0 is missing, which every CPU has.
+    /// Keeps the leaves that are compared, and adds each missing one of `OPTIONAL_LEAVES` as zeros.
+    /// `None` if leaf 0 is missing, which every CPU has.
     pub fn new(mut leaves: Vec<Leaf>) -> Option<Cpuid> {
         leaves.retain(is_compared);
         let mut cpuid = Cpuid(leaves);
@@ -196,7 +198,7 @@ impl Cpuid {
     fn missing_features(&self, host: &Cpuid, table: &[Features]) -> Vec<&'static str> {
         let mut names = Vec::new();
         for features in table {
-            if !host.has_leaf_of(features) {
+            if !host.knows_bits_of(features) {
                 continue;
             }
             let domu_bits = self.registers(features.leaf, features.subleaf)[features.register];
@@ -222,7 +224,7 @@ impl Cpuid {
     }
 
     /// Whether these bits are known. They are not if an older version has left out their leaf.
-    fn has_leaf_of(&self, features: &Features) -> bool {
+    fn knows_bits_of(&self, features: &Features) -> bool {
         let (leaf, subleaf) = (features.leaf, features.subleaf);
         !OPTIONAL_LEAVES.contains(&(leaf, subleaf)) || self.leaf(leaf, subleaf).is_some()
     }

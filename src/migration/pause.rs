@@ -82,15 +82,15 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         }
     }
 
-    /// Prints or records what one note of the transport says. Its times are in milliseconds.
+    /// Prints or records what one note of the transport says.
     fn on_note(&mut self, note: TransportNote) {
         let (context, us, domu) = (self.context, &self.here.host, &self.here.domu);
         let notice = |text: Message| context.console.print_message(To::Notice, &text);
         match note {
-            TransportNote::NotShrinking(time) => notice(msg!(
+            TransportNote::NotShrinking(pause_ms) => notice(msg!(
                 "Warning: {} changes its memory faster than it can be sent.\n  Expect a pause of {}. To limit it, use --max-pause.",
                 domu,
-                format_seconds(time)
+                format_seconds(pause_ms)
             )),
             TransportNote::Slowed(cap) => {
                 if !self.was_slowed {
@@ -107,11 +107,11 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
             TransportNote::NotFollowed => notice(msg!(
                 "Warning: max-pause has no effect, because this Xen copies memory in an unknown way."
             )),
-            TransportNote::WouldTake(time) => {
+            TransportNote::WouldTake(last_round_ms) => {
                 self.cancel_reason = Some(msg!(
                     "the last round would take {}, more than --max-pause",
                     // Rounded up, or it could read as the limit itself.
-                    format_seconds(time.next_multiple_of(100))
+                    format_seconds(last_round_ms.next_multiple_of(100))
                 ));
             }
             TransportNote::TooLong => {
@@ -119,9 +119,9 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
             }
             // A guest without Xen's drivers is not asked to suspend through xenstore, so
             // `on_suspend_request` is not called. Its pause began with the last copy.
-            TransportNote::LastCopy(time) => {
-                let time = Duration::from_millis(time.into());
-                let began = context.system.clock().saturating_sub(time);
+            TransportNote::LastCopy(copy_ms) => {
+                let copy_time = Duration::from_millis(copy_ms.into());
+                let began = context.system.clock().saturating_sub(copy_time);
                 self.suspended_at.get_or_insert(began);
             }
         }
@@ -163,8 +163,8 @@ pub(super) fn lift_leftover_cap(context: Context<'_>, domu: &DomuName) -> Result
     Ok(())
 }
 
-/// The `--max-pause` in the domU's table entry on `host`. An invalid value is only warned of,
-/// because the migration that was asked for does not depend on that entry.
+/// The `--max-pause` in the domU's table entry on `host`. An invalid value is ignored, with a
+/// warning that reaches the operator even if a peer's `reverse` has asked for the migration.
 pub(super) fn max_pause_in_entry(context: Context<'_>, host: &DomuSnapshot) -> Option<MaxPause> {
     let limit = host.max_pause.as_ref()?.parse().ok();
     if limit.is_none() {

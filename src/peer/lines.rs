@@ -22,6 +22,7 @@ pub(crate) fn add_tags(to: To, text: &str) -> String {
         To::PauseTime { pause_ms } => format!("@paused,{pause_ms}"),
         To::Notice => "@notice".to_string(),
         To::Cancelled => "@cancelled".to_string(),
+        // These get no tag, so the host that has asked takes them all for `To::Err`.
         To::Out | To::Machine | To::Err | To::Warning => return text.to_string(),
     };
     join(text.lines().map(|line| format!("{tag} {line}")), "\n")
@@ -29,13 +30,14 @@ pub(crate) fn add_tags(to: To, text: &str) -> String {
 
 /// Splits a line into its kind and its text. A line without a known tag counts as an error message.
 pub(super) fn split_tag(line: &str) -> (To, &str) {
-    let read = line
+    let tagged = line
         .split_once(' ')
-        .and_then(|(tag, text)| Some((of_tag(tag)?, text)));
-    read.unwrap_or((To::Err, line))
+        .and_then(|(tag, text)| Some((parse_tag(tag)?, text)));
+    tagged.unwrap_or((To::Err, line))
 }
 
-fn of_tag(tag: &str) -> Option<To> {
+/// The kind that a tag stands for. `None`: the tag is unknown, or one of its figures is invalid.
+fn parse_tag(tag: &str) -> Option<To> {
     // The limit is far above any size of memory, and keeps later calculations from overflowing.
     let number = |word: &str| word.parse::<u64>().ok().filter(|n| *n < 1 << 56);
     Some(match tag.split(',').collect::<Vec<_>>()[..] {

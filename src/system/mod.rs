@@ -4,16 +4,19 @@
 //! All of it goes through the trait [`System`]. [`real`] is the machine itself; tests use a
 //! simulated one. Imports only `messages` and `core`.
 //!
-//! After the trait come the types of its methods. The central ones are [`Call`], a program to run
-//! with its limits, and its result, an [`Output`] or a [`CallError`]. The default methods of the
-//! trait are for simulated systems.
+//! The methods of the trait are grouped by topic, and the small types that they take and return
+//! follow it. A program to run is a [`Call`], and its result an [`Output`] or a [`CallError`].
 //!
-//! Three methods serve a live migration. On the source, [`System::watch`] runs `xl migrate`, and
-//! [`System::send_stream`] carries its memory stream to ssh. On the target, [`System::relay`] feeds
-//! that stream to the receiving `xl`. The *transport* of a watched program is the child process
-//! that its bytes go through, such as the ssh of `xl migrate`.
+//! The default methods of the trait are shortcuts for simulated systems. The real system overrides
+//! every one of them, and has to override a new one too.
+//!
+//! Three methods serve a live migration. On the source, [`System::watch`] runs `xl migrate`. That
+//! starts its *transport*, the child process that the memory stream goes through. The transport is
+//! either ssh itself, or another process of this program, in which [`System::send_stream`] carries
+//! the stream to ssh. On the target, [`System::relay`] feeds the stream to the receiving `xl`.
 
 mod background;
+mod call;
 pub(crate) mod console;
 #[cfg(test)]
 pub(crate) mod fake;
@@ -28,6 +31,7 @@ pub(crate) mod service;
 pub(crate) mod signals;
 #[cfg(test)]
 pub(crate) mod tests;
+mod text;
 pub(crate) mod transport;
 pub(crate) mod wait;
 pub(crate) mod watch;
@@ -39,21 +43,28 @@ pub use crate::core::lock_holder::{LockHolder, LockHolderState};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
+pub use call::{
+    Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, limit_of_silence,
+};
 pub use console::{Console, To};
-use std::fmt;
 use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
+pub use text::quoted;
+pub(crate) use text::shortened;
 use thiserror::Error;
 
 /// How long a receiver waits for a sender that has lost its power or its link. TCP alone would take
-/// two hours. A sender that lives gives up after two minutes without progress.
+/// two hours. A sender that lives gives up sooner, after two minutes without progress
+/// (`STALL_LIMIT` in `migration/transfer.rs`).
 pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_secs(180);
 
 /// A Dom0, as this program sees and changes it.
 ///
 /// Paths are absolute (`/etc/xen/…`); a system may put a root folder in front of them.
 pub trait System {
+    // Programs.
+
     /// Runs a program found through PATH, and waits until it ends or breaks its limit.
     fn run(&self, call: &Call) -> Result<Output, CallError>;
 
@@ -86,6 +97,8 @@ pub trait System {
         Box::new(Some(self.run(call)))
     }
 
+    // Live migrations.
+
     /// Runs a long program, and reports what it does while it runs.
     ///
     /// If `on_event` answers [`Flow::Stop`], or the call reaches a limit, the program is ended
@@ -116,8 +129,9 @@ pub trait System {
         gate: &mut dyn FnMut(StreamStage) -> Flow,
     ) -> Result<Output, CallError>;
 
-    /// Like [`System::relay`], for a stream in frames ([`crate::core::wire`]). It ends before a bad
-    /// frame, which [`Output::stderr`] names.
+    /// Like [`System::relay`], for a stream that was packed into *frames*, pieces that may be
+    /// compressed ([`crate::core::wire`]). It ends before a bad frame, which [`Output::stderr`]
+    /// names.
     ///
     /// A simulated system carries no bytes, so frames make no difference to it.
     fn relay_frames(
@@ -129,9 +143,11 @@ pub trait System {
     }
 
     /// Runs ssh between the standard streams of this process, which are those of a sending `xl`.
-    /// The memory stream goes to ssh in frames, unless the options forbid compression, and within
-    /// their limit. Its totals go to standard error. SIGINT and SIGTERM end ssh. `strongest` is the
-    /// strongest compression that the target can unpack.
+    /// SIGINT and SIGTERM end ssh.
+    ///
+    /// The memory stream goes to ssh in frames, unless `options` forbid compression, and keeps to
+    /// their bandwidth limit. `strongest` is the strongest compression that the target can unpack.
+    /// How many bytes were sent is written to standard error.
     fn send_stream(
         &self,
         ssh: &Call,
@@ -143,10 +159,7 @@ pub trait System {
         self.run(ssh)
     }
 
-    /// The path by which another program can start this one.
-    fn own_executable(&self) -> String {
-        "xen-drbd".to_string()
-    }
+    // Xenstore and the processor.
 
     /// Reads keys of xenstore without starting a program. `None`: that has failed.
     fn read_xenstore(&self, _keys: &[String]) -> Option<Vec<String>> {
@@ -158,10 +171,13 @@ pub trait System {
         false
     }
 
-    /// Whether the processor has instructions for AES-GCM.
+    /// Whether the processor has instructions for AES-GCM. A migration then prefers that cipher for
+    /// its ssh.
     fn has_aes(&self) -> bool {
         true
     }
+
+    // Time and chance.
 
     /// The wall clock, for the state file and for people.
     fn now(&self) -> SystemTime;
@@ -181,6 +197,8 @@ pub trait System {
     /// A random number from 0 to `below` - 1.
     fn random_below(&self, below: u64) -> u64;
 
+    // Files.
+
     /// The path as another program must be told it: with the root folder in front, if there is one.
     fn real_path(&self, path: &str) -> String {
         path.to_string()
@@ -196,7 +214,8 @@ pub trait System {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// The mode and owner of a file. Symbolic links are followed.
+    /// The mode and owner of a file. Symbolic links are followed. This is also the way to test
+    /// whether a file exists.
     fn access(&self, path: &Path) -> io::Result<FileAccess> {
         let _ = path;
         Err(io::ErrorKind::Unsupported.into())
@@ -229,12 +248,19 @@ pub trait System {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    // Locks.
+
     /// Takes a lock without waiting for its holder. `purpose` (one line) is shown to others that
     /// try to take it.
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError>;
 
     /// Which process holds a lock. A lock file that cannot be read counts as held.
     fn lock_holder(&self, name: &str) -> Option<LockHolder>;
+
+    /// Sends a signal to the holder of a lock. False: the lock is not held.
+    fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool>;
+
+    // Signals to this process.
 
     /// Whether SIGINT or SIGTERM was received.
     fn is_stop_requested(&self) -> bool;
@@ -254,6 +280,13 @@ pub trait System {
         on_line: &mut dyn FnMut(&str) -> Flow,
     ) -> Result<(), CallError>;
 
+    // Further processes of this program.
+
+    /// The path by which another program can start this one.
+    fn own_executable(&self) -> String {
+        "xen-drbd".to_string()
+    }
+
     /// Starts this program once more in the background, with these arguments (`argv[0]` first). It
     /// has no terminal, and outlives this process.
     fn spawn_daemon(&self, argv: &[String]) -> io::Result<()>;
@@ -268,8 +301,7 @@ pub trait System {
     /// killed.
     fn run_workers(&self, handler: &mut dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>>);
 
-    /// Sends a signal to the holder of a lock. False: the lock is not held.
-    fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool>;
+    // The service manager and the log.
 
     /// Tells the service manager the state of this service (`READY=1`, sd_notify(3)), if there is
     /// one.
@@ -294,7 +326,7 @@ pub trait Background {
     fn try_result(&mut self) -> Option<Result<Output, CallError>>;
 }
 
-/// A program that has ended already.
+/// For simulated systems: the result of a program that has ended already.
 impl Background for Option<Result<Output, CallError>> {
     fn try_result(&mut self) -> Option<Result<Output, CallError>> {
         self.take()
@@ -323,188 +355,6 @@ pub enum SleepEnd {
     Interrupted,
 }
 
-/// More than the pipes and ssh's windows between two programs can hold, in bytes. If more has been
-/// sent, the other end has read some of it.
-const MAX_BUFFERED_BYTES: u64 = 8 * 1024 * 1024;
-
-/// How long a call may make no progress, after `sent` bytes. The limits are its
-/// [`Call::silence_limit`] and its [`Call::queue_limit`].
-pub fn limit_of_silence(
-    silence_limit: Option<Duration>,
-    queue_limit: Option<Duration>,
-    sent: u64,
-) -> Option<Duration> {
-    match queue_limit {
-        Some(limit) if sent < MAX_BUFFERED_BYTES => Some(limit),
-        _ => silence_limit,
-    }
-}
-
-/// A program to run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Call {
-    /// The program. It is found through PATH, to which the sbin folders are appended.
-    pub program: String,
-    /// The arguments. No shell sees them.
-    pub args: Vec<String>,
-    pub stdin: Input,
-    /// How long it may run.
-    pub limit: Option<Duration>,
-    /// [`System::watch`] only: how long it may make no progress. Progress is a line, or 64 KiB
-    /// through its transport. Then it is ended as by [`Flow::Stop`].
-    pub silence_limit: Option<Duration>,
-    /// How long it may wait for its turn at the target, which receives one domU after the other. It
-    /// replaces `silence_limit` until 8 MiB have gone through the transport. That is more than the
-    /// buffers hold, so by then the target has begun to read.
-    pub queue_limit: Option<Duration>,
-    pub silence_limit_after: Option<SilenceLimitAfterLine>,
-    /// The program keeps this lock, which this process must hold, as long as it runs, even if this
-    /// process is killed. So do the children that it leaves behind, unless
-    /// [`Call::hides_lock_from_children`] is set.
-    pub inherited_lock: Option<String>,
-    /// [`System::run`] only: the program's children do not keep the lock. For `xl create`, whose
-    /// monitor runs as long as the domU.
-    pub hides_lock_from_children: bool,
-    /// The program is killed when this process dies, because it must not run without the lock that
-    /// this process holds. This does not apply to a watched program.
-    pub dies_with_parent: bool,
-    /// The program changes something, so it keeps all locks of this process as long as it runs.
-    /// Otherwise, if this process were killed, the next holder of the lock could look at the host
-    /// before a slow command changes it (a domU can then run twice, as tests/walks shows).
-    pub is_change: bool,
-    /// [`System::watch`] only: both outputs go to this file, which is created anew (0600), so the
-    /// program does not get SIGPIPE if this process dies. [`Output::stderr`] has the text, and
-    /// [`Output::stdout`] is empty.
-    pub log_file: Option<String>,
-    /// [`System::watch`] only: another program that runs as long as this one at most. It is no
-    /// error if it cannot be started.
-    pub companion: Option<Box<Call>>,
-    /// For this long after [`Call::companion`] has succeeded, a stop ends only the transport of
-    /// this program. The program itself gets no signal until then.
-    pub grace_after_companion: Duration,
-}
-
-/// Replaces [`Call::silence_limit`] once the program has printed a line with this text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SilenceLimitAfterLine {
-    pub line: &'static str,
-    pub limit: Duration,
-}
-
-/// The standard input of a program.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Input {
-    /// `/dev/null`.
-    Nothing,
-    /// The program inherits stdin, stdout and stderr of this process (`xl migrate-receive`).
-    Inherited,
-    /// The program reads these bytes.
-    Bytes(Vec<u8>),
-}
-
-impl Call {
-    /// A call with a limit of 30 seconds.
-    pub fn new<I, S>(program: &str, args: I) -> Call
-    where
-        I: IntoIterator<Item = S>,
-        S: Into<String>,
-    {
-        Call {
-            program: program.to_string(),
-            args: args.into_iter().map(Into::into).collect(),
-            stdin: Input::Nothing,
-            limit: Some(Duration::from_secs(30)),
-            silence_limit: None,
-            queue_limit: None,
-            silence_limit_after: None,
-            inherited_lock: None,
-            hides_lock_from_children: false,
-            dies_with_parent: false,
-            is_change: false,
-            log_file: None,
-            companion: None,
-            grace_after_companion: Duration::ZERO,
-        }
-    }
-
-    pub fn with_time_limit(mut self, limit: Duration) -> Call {
-        self.limit = Some(limit);
-        self
-    }
-
-    /// See [`Call::is_change`].
-    pub(crate) fn marked_as_change(mut self) -> Call {
-        self.is_change = true;
-        self
-    }
-}
-
-/// A word for a shell, in single quotes if it needs them.
-pub fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_string()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
-/// A text of a program, cut to a length that fits a message.
-pub(crate) fn shortened(text: &str, length: usize) -> String {
-    match text.char_indices().nth(length) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_string(),
-    }
-}
-
-impl fmt::Display for Call {
-    /// Formats the command so that it can be pasted into a shell.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.program)?;
-        self.args
-            .iter()
-            .try_for_each(|arg| write!(f, " {}", quoted(arg)))
-    }
-}
-
-/// How a program ended and what it printed. Bytes that are not UTF-8 are replaced.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Output {
-    pub status: ExitStatus,
-    pub stdout: String,
-    pub stderr: String,
-}
-
-/// How a program has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ExitStatus {
-    Exit(i32),
-    Signal(i32),
-}
-
-impl Output {
-    /// Whether the exit code was 0.
-    pub fn is_success(&self) -> bool {
-        self.status == ExitStatus::Exit(0)
-    }
-
-    pub fn code(&self) -> Option<i32> {
-        match self.status {
-            ExitStatus::Exit(code) => Some(code),
-            ExitStatus::Signal(_) => None,
-        }
-    }
-}
-
-impl fmt::Display for ExitStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ExitStatus::Exit(code) => write!(f, "exit {code}"),
-            ExitStatus::Signal(signal) => write!(f, "signal {signal}"),
-        }
-    }
-}
-
 /// What a watched program does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgramEvent<'a> {
@@ -513,7 +363,8 @@ pub enum ProgramEvent<'a> {
     /// So many bytes have gone through its transport so far. Reported before a tick, if the kernel
     /// counts them.
     BytesSent(u64),
-    /// The program of [`Call::companion`] has printed so many lines now.
+    /// The program of [`Call::companion`] has printed so many lines now. For `xl migrate`, the
+    /// second line means that the guest is asked to suspend.
     CompanionLines(usize),
     /// A second is over, or SIGINT or SIGTERM was received.
     Tick,
@@ -531,7 +382,7 @@ pub struct StreamFollower<'a> {
     pub on_event: &'a mut dyn FnMut(MemoryCopyEvent) -> StreamControl,
 }
 
-/// Whether a program goes on.
+/// A callback's answer: whether the program, stream or wait that has called it goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flow {
     Continue,
@@ -579,27 +430,4 @@ pub enum StreamStage {
     /// The source permits the domU to run here. The receiving xl does not know it yet, so the domU
     /// has certainly not run here.
     PermissionToRun,
-}
-
-/// Why there is no output of a program. Each `call` is the command, to be pasted into a shell.
-#[derive(Debug, Error)]
-pub enum CallError {
-    #[error("{0}: not found on this host")]
-    NotFound(String),
-    #[error("{call}: could not be started: {why}")]
-    NotStarted { call: String, why: String },
-    /// The program broke its time limit. `detail` is what it had printed before it was ended.
-    #[error("{call}: no answer within {} s, ended", .limit.as_secs())]
-    TimedOut {
-        call: String,
-        limit: Duration,
-        detail: String,
-    },
-    /// The program was ended because it printed more than `most` bytes. A part of an answer must
-    /// not be taken for the whole.
-    #[error("{call}: more than {} MiB of output, ended", .most / 1024 / 1024)]
-    TooMuchOutput { call: String, most: usize },
-    /// The program ran, but the kernel does not tell how it ended.
-    #[error("{call}: how it ended cannot be seen: {why}")]
-    ExitUnknown { call: String, why: String },
 }

@@ -11,6 +11,9 @@
 //! * [`deadline`]: which migrations will not end in time.
 //! * [`obstacle`]: which objections may end by themselves, so that a shutdown waits for that.
 //! * this file: the plan, with every objection to each domU that cannot migrate.
+//!
+//! In this folder, *placement* is the choice of a target. It has nothing to do with
+//! `core::placement`, which says where a domU belongs.
 
 pub(crate) mod deadline;
 pub(crate) mod obstacle;
@@ -54,7 +57,7 @@ pub struct TargetOption {
     /// over all domUs.
     pub objections: Vec<Objection>,
     pub drawbacks: Drawbacks,
-    /// What a migration to it would do, for a person.
+    /// What a migration to it would do. These steps are only shown to the operator.
     pub steps: Vec<Step>,
 }
 
@@ -68,7 +71,8 @@ pub struct Drawbacks {
     pub lacks_uplink: bool,
     /// A [`Check::Config`] has failed: for example, the host's config differs or is missing.
     pub has_other_config: bool,
-    /// `migrate ALL` has emptied the host, so somebody may be about to reboot it.
+    /// `migrate ALL` has emptied the host, so somebody may be about to reboot it. It is also set
+    /// for a host that is shutting down.
     pub may_go_down: bool,
 }
 
@@ -104,7 +108,8 @@ pub struct PlannedMigration {
     /// The memory that is copied, in MiB.
     pub copied_mib: u64,
     pub drawbacks: Drawbacks,
-    /// The hosts that would be preferred, and why it does not migrate to them.
+    /// The hosts that come earlier in its entry or have lesser drawbacks, and why it does not
+    /// migrate to them.
     pub rejected_hosts: Vec<(HostName, Message)>,
     pub steps: Vec<Step>,
 }
@@ -225,7 +230,7 @@ impl BatchPlan {
 }
 
 /// The free memory that is assumed where it is ignored or unknown. It is enough for all domUs, and
-/// leaves room for additions.
+/// so far below `u64::MAX` that adding to it does not overflow.
 const UNLIMITED_MIB: u64 = u64::MAX / 2;
 
 /// For each request, the index in its `target_options` of the host that the domU migrates to.
@@ -256,6 +261,14 @@ struct TargetMemory<'a> {
 }
 
 impl TargetMemory<'_> {
+    /// Whether the option's host is known to have too little memory left for the domU.
+    fn is_too_little_for(&self, option: &TargetOption) -> bool {
+        let target = self.targets.get(option.target_index);
+        let free = target.and_then(|target| target.free_mib);
+        free.is_some_and(|free| free < self.taken[option.target_index] + option.needed_mib)
+    }
+
+    /// Says how many MiB are free on a target, and how many of those the plan gives to other domUs.
     fn describe(&self, target: usize) -> Message {
         let Target { host, free_mib } = &self.targets[target];
         let others = match self.taken[target] {
@@ -281,8 +294,8 @@ fn planned_migration(
     let mut rejected_hosts = Vec::new();
     for (index, other) in request.target_options.iter().enumerate() {
         // Explain only the hosts that come earlier in the entry, or have lesser drawbacks.
-        let would_be_preferred = index < chosen_index || other.drawbacks < choice.drawbacks;
-        if !would_be_preferred {
+        let needs_explanation = index < chosen_index || other.drawbacks < choice.drawbacks;
+        if !needs_explanation {
             continue;
         }
         let why = match other.objections.first() {
@@ -311,11 +324,7 @@ fn blocked_by_all_targets(request: &PlacementRequest, memory: &TargetMemory<'_>)
         let mut objections = choice.objections.clone();
         // The free memory of an unreachable host is unknown.
         let is_reachable = !objections.iter().any(|o| o.check == Check::Host);
-        if is_reachable
-            && let Some(target) = memory.targets.get(choice.target_index)
-            && let Some(free) = target.free_mib
-            && free < memory.taken[choice.target_index] + choice.needed_mib
-        {
+        if is_reachable && memory.is_too_little_for(choice) {
             let advice = msg!("Free memory there ({} MiB needed).", choice.needed_mib);
             let what = memory.describe(choice.target_index);
             objections.push(Objection::new(Check::Memory, what, Advice::Do(advice)));

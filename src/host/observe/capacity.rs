@@ -10,7 +10,7 @@ use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::needs::Needs;
 use crate::core::settings::SettingsFile;
-use crate::core::snapshot::{ConfigSnapshot, DiskSnapshot, Promoter};
+use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot, DiskSnapshot, Promoter};
 use crate::core::standby::volumes;
 use crate::core::storage::why_unmanaged;
 use crate::host::observe::details;
@@ -30,6 +30,7 @@ impl HostState {
     /// What this host can offer the domUs of its inventory, and what each would need to start here.
     pub(crate) fn capacity(&self, system: &dyn System, inventory: &Inventory) -> StartCapacity {
         let mut domus = known_domus(inventory);
+        // A host that knows of no domU does not look up its free memory.
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
         let pools = OnceCell::new();
         let mut configs = BTreeMap::new();
@@ -42,7 +43,7 @@ impl HostState {
             domus.remove(&snapshot.domu);
         }
         for domu in domus {
-            if let (Some(config), _) = self.find_config(system, domu) {
+            if let (Some(config), _disks) = self.find_config(system, domu) {
                 let needs = self.start_needs(system, domu, &config, &pools);
                 configs.insert(domu.clone(), needs);
             }
@@ -72,45 +73,49 @@ impl HostState {
         config: &ConfigSnapshot,
         pools: &CpuPools,
     ) -> DomuStartNeeds {
-        let Some(boot) = &config.requirements else {
+        let Some(requirements) = &config.requirements else {
             return DomuStartNeeds {
                 obstacle: Some(msg!("{} has an error", config.path)),
                 ..DomuStartNeeds::default()
             };
         };
-        let mut obstacle = boot.obstacle.as_ref().map(Message::plain);
-        let needs_script = boot
-            .disks
-            .iter()
-            .any(|disk| disk.promoter == Promoter::HotplugScript);
-        if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
-            obstacle = Some(msg!("there is no {}", BLOCK_DRBD));
-        }
-        // A disk outside DRBD prevents a failover, unless the placement allows one onto such disks.
-        let mut disks = boot.disks.iter();
-        let local_disk = disks.find(|disk| disk.is_local() && !disk.is_missing());
-        let may_fail_over = || {
-            self.placement(system, domu, Some(&config.path))
-                .may_fail_over_onto_local_disks()
-        };
+        let (disks, needs) = (&requirements.disks, &requirements.needs);
+        let obstacle = why_start_would_fail(system, requirements);
         let xen_version = self.info.get().map_or("", |info| &info.xen_version);
         let memory = config
             .settings
             .as_ref()
             .and_then(|settings| settings.memory());
         DomuStartNeeds {
-            memory: memory.map(|memory| boot.needs.memory_with_overhead(memory, xen_version)),
-            bridges: boot.bridges.clone(),
-            volumes: volumes::written_shared_volumes(&boot.disks),
-            obstacle: obstacle.or_else(|| self.why_no_usable_cpu(system, &boot.needs, pools)),
-            local_disk_refusal: match local_disk {
-                Some(disk) if !may_fail_over() => Some(DiskSnapshot::why_local(disk)),
-                _ => None,
-            },
+            memory: memory.map(|memory| needs.memory_with_overhead(memory, xen_version)),
+            bridges: requirements.bridges.clone(),
+            volumes: volumes::written_shared_volumes(disks),
+            obstacle: obstacle.or_else(|| self.why_no_usable_cpu(system, needs, pools)),
+            local_disk_refusal: self.local_disk_refusal(system, domu, config, disks),
             ignores_disks: self.entry_ignores_disks(domu),
-            has_qemu: boot.needs.qemu.then(|| details::has_qemu(system)),
-            stays_on_its_host: why_unmanaged(&boot.disks).is_some(),
+            // qemu is looked for only if the domU needs it.
+            has_qemu: needs.qemu.then(|| details::has_qemu(system)),
+            stays_on_its_host: why_unmanaged(disks).is_some(),
         }
+    }
+
+    /// Why a failover would refuse the domU: it writes to a disk whose data no other host can use,
+    /// and its placement does not allow a failover onto such disks.
+    fn local_disk_refusal(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        config: &ConfigSnapshot,
+        disks: &[DiskSnapshot],
+    ) -> Option<Message> {
+        // A disk whose path is not there does not count if it may yet appear on a shared resource.
+        let local_disk = disks
+            .iter()
+            .find(|disk| disk.is_local() && !disk.is_missing())?;
+        let may_fail_over = self
+            .placement(system, domu, Some(&config.path))
+            .may_fail_over_onto_local_disks();
+        (!may_fail_over).then(|| local_disk.why_local())
     }
 
     /// Why Xen would find no CPU for the domU.
@@ -138,6 +143,17 @@ impl HostState {
         }
         None
     }
+}
+
+/// Why a start from a config would fail here, apart from memory and CPUs. A missing `block-drbd` is
+/// named before any obstacle that was found when the config was read.
+fn why_start_would_fail(system: &dyn System, requirements: &ConfigRequirements) -> Option<Message> {
+    let mut disks = requirements.disks.iter();
+    let needs_script = disks.any(|disk| disk.promoter == Promoter::HotplugScript);
+    if needs_script && system.access(Path::new(BLOCK_DRBD)).is_err() {
+        return Some(msg!("there is no {}", BLOCK_DRBD));
+    }
+    requirements.obstacle.as_ref().map(Message::plain)
 }
 
 /// The domUs that have a config here, or are in a list that another host has sent.

@@ -14,7 +14,8 @@ use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
 
 impl DrbdState {
-    /// Sets [`Replica::data_generation`] where there is a connected disk to compare it with.
+    /// Sets [`Replica::data_generation`] where there is a connected disk to compare it with. A
+    /// generation that cannot be read is logged, and stays `None`.
     pub(crate) fn add_generations<'a>(
         &self,
         system: &dyn System,
@@ -33,7 +34,7 @@ impl DrbdState {
     /// disagree with it unnoticed.
     pub(crate) fn needs_data_generation(&self, replica: &Replica) -> bool {
         self.configured_resource(&replica.resource)
-            .is_some_and(|file| replica.may_have_hidden_mismatch(file))
+            .is_some_and(|configured| replica.may_have_hidden_mismatch(configured))
     }
 }
 
@@ -42,21 +43,21 @@ impl DrbdState {
 pub(crate) fn find_abandoned_data<'a>(
     system: &dyn System,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     noted: &'a [AbandonedData],
 ) -> Result<Option<&'a AbandonedData>, DrbdError> {
     let is_for_replica = |old: &&AbandonedData| old.resource == replica.resource;
     let noted: Vec<&AbandonedData> = noted.iter().filter(is_for_replica).collect();
     let has_disk = replica.volumes.iter().all(|volume| !volume.disk.is_lost());
+    if noted.is_empty() || !has_disk {
+        return Ok(None);
+    }
     // `get-gi` is asked about a peer. Any will do, because only the current UUIDs are compared,
     // and they are the same for all peers.
     let Some(peer) = replica.peers.first() else {
         return Ok(None);
     };
-    if noted.is_empty() || !has_disk {
-        return Ok(None);
-    }
-    let volumes = get_gi::uuids(system, file, peer)?;
+    let volumes = get_gi::uuids(system, configured, peer)?;
     Ok(noted
         .into_iter()
         .find(|old| old.uuids.is_current_in(&volumes)))

@@ -3,7 +3,10 @@
 //! A config that arrives is normally saved as a *copy*. The copies have a directory of their own,
 //! which is searched last, so a file of the operator takes precedence. If the operator has such a
 //! file, the config is saved as an *offer* instead. No domU starts from an offer: it waits for
-//! `check --replace-config`.
+//! `check --replace-config`. A copy that has become obsolete is *hidden*: its text is kept, but no
+//! domU starts from it.
+//!
+//! Who has sent the copy or the offer, and when, is recorded in the domU's notes.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::lifecycle::notes::ReceivedConfig;
@@ -27,6 +30,7 @@ fn offer_path(domu: &DomuName) -> String {
     format!("{}.new", copy_path(domu))
 }
 
+/// The path at which [`hide`] keeps the text of an obsolete copy.
 fn hidden_path(domu: &DomuName) -> String {
     format!("{}.hidden", copy_path(domu))
 }
@@ -74,8 +78,8 @@ pub(crate) fn has_offer(system: &dyn System, domu: &DomuName) -> bool {
     system.access(Path::new(&offer_path(domu))).is_ok()
 }
 
-/// Removes the offer, if there is one. This is for an offer that the peer's config no longer
-/// matches.
+/// Removes the offer, if there is one. This is for when the peer's config has the same settings as
+/// the operator's file here again, so that there is nothing left to replace.
 pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     if !has_offer(system, domu) {
         return Ok(());
@@ -102,9 +106,9 @@ fn save(
     domu_notes::set_received_config(system, domu, Some(received))
 }
 
-/// Renames the copy, so that no domU starts from it. This is for a copy that is obsolete, as when
-/// the domU's home no longer has a config. The text is kept, because the home may have lost its
-/// file by accident.
+/// Moves the copy's text to the hidden file, so that no domU starts from it, and clears the note of
+/// the received config. This is for a copy that is obsolete, as when the domU's home no longer has
+/// a config. The text is kept, because the home may have lost its file by accident.
 pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     let path = copy_path(domu);
     match system.read(Path::new(&path)) {
@@ -123,6 +127,7 @@ pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<Stri
     paths.find(|path| system.access(Path::new(path)).is_ok())
 }
 
+/// Removes the copy, the offer and the hidden file, and clears the note of the received config.
 pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     for path in [copy_path(domu), offer_path(domu), hidden_path(domu)] {
         let removed = system.remove(Path::new(&path));

@@ -1,14 +1,22 @@
-//! Reports the rounds of the memory stream to the follower, which is the caller of
-//! [`System::send_stream`](crate::system::System::send_stream), and holds the stream back until the
-//! follower lets it go on. The [`Reporter`] is in the thread that reads from xl, and the
-//! [`Listener`] in the follower's thread.
+//! Reports the progress of the memory stream to the *follower*, and holds the stream back until the
+//! follower lets it go on. The follower is the caller of
+//! [`System::send_stream`](crate::system::System::send_stream).
 //!
-//! Holding the stream back makes xl wait. At the end of a round, the follower uses that to choose
-//! when xl goes on; such a follower *steers*. At the end of the whole stream, it can make a last
-//! check before the handover. The follower answers only to a *tick*, an event which says that all
-//! earlier ones were reported. Its answer is to go on, to keep holding, or to stop.
+//! The [`Reporter`] is in the thread that reads from xl and queues the bytes for ssh. It sends
+//! events to the [`Listener`], which is in the thread that watches ssh, and calls the follower.
 //!
-//! A *receipt* is the target's confirmation that it has passed a part of the stream on to its xl.
+//! xl writes each round in *batches* of pages. A *position* counts the bytes that xl has written. A
+//! *receipt* is the target's confirmation that it has passed a part of the stream on to its xl.
+//!
+//! The follower can ask for the stream to be held at two places:
+//!
+//! * Shortly before the end of each round. xl may suspend the guest as soon as it has written a
+//!   round, so this lets the follower choose when xl goes on.
+//! * At the end of the whole stream, for a last check before the handover.
+//!
+//! There the reporter sends an event and blocks, so it reads nothing more from xl. The listener
+//! passes the event on, and later sends the follower a *tick*, which says that it now knows all
+//! that has happened. Only the answer to a tick counts: to go on, to keep holding, or to stop.
 
 use crate::core::migration::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
@@ -21,11 +29,11 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-/// How much of a round is held back: more than a pipe holds, so that xl cannot finish it.
+/// The *tail* of a round, which is held back: more than a pipe holds, so that xl cannot finish it.
 const ROUND_TAIL_BYTES: u64 = 68 * 1024;
 
-/// How often a follower that steers is asked while nothing happens.
-const STEERING_INTERVAL: Duration = Duration::from_millis(10);
+/// How often the follower gets a tick if it holds the ends of rounds, or the stream is held now.
+const TICK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Makes the two ends for one stream. `has_receipts`: whether the target sends receipts.
 pub(super) fn connect(
@@ -56,10 +64,14 @@ pub(super) fn connect(
     Ok((reporter, listener))
 }
 
-/// The side of the thread that reads from xl.
+/// Turns what is read from xl into events, and blocks its thread while the stream is held.
+///
+/// For each piece of the stream, that thread calls `fillable_part`, reads, calls `on_read`, queues
+/// the piece, and calls `on_queued`.
 pub(super) struct Reporter {
     events: Sender<MemoryCopyEvent>,
-    /// Wakes the listener, which waits for descriptors.
+    /// Gets a byte for each event. The listener's thread polls descriptors, and cannot wait for the
+    /// channel.
     wakeup: PipeWriter,
     /// Gets a message when the stream may go on.
     released: Receiver<()>,
@@ -71,56 +83,48 @@ pub(super) struct Reporter {
     round: CopyRound,
     /// Whether the end of this round has been reported.
     is_end_emitted: bool,
-    /// The position in the stream that was last reported as confirmed, if the target sends no
-    /// receipts. What has gone to ssh then counts as confirmed. `None` if the target sends
-    /// receipts.
+    /// If the target sends no receipts, the reporter itself confirms what has gone to ssh. This is
+    /// the position that it has last confirmed. `None` if the target sends receipts.
     self_confirmed: Option<u64>,
 }
 
 impl Reporter {
-    /// The part of the buffer that may be filled, so that the end of a round stays with xl.
+    /// The part of the buffer that the next read may fill. If the ends of rounds are held, a read
+    /// stops where the tail of the round begins, so that the tail stays with xl.
     pub(super) fn fillable_part<'b>(
         &self,
         stream: &StreamParser,
         buffer: &'b mut [u8],
     ) -> &'b mut [u8] {
-        let most = match stream.rest_of_round() {
-            Some(rest) if self.holds_round_ends && rest > ROUND_TAIL_BYTES => {
-                rest - ROUND_TAIL_BYTES
-            }
-            _ => u64::MAX,
+        // The rest of a round is known only in its last batch.
+        let Some(rest) = stream.rest_of_round() else {
+            return buffer;
         };
-        let length = most.min(buffer.len() as u64);
+        // Once the tail is reached, `on_queued` has already waited for the follower.
+        let is_tail_reached = rest <= ROUND_TAIL_BYTES;
+        if !self.holds_round_ends || is_tail_reached {
+            return buffer;
+        }
+        let bytes_before_tail = rest - ROUND_TAIL_BYTES;
+        let length = bytes_before_tail.min(buffer.len() as u64);
         &mut buffer[..length as usize]
     }
 
-    /// Notes that xl has written `sent` bytes, which `stream` has parsed. `mark` is what the parser
-    /// has found in the latest of them. Waits if they are the last ones, and the follower holds the
-    /// end of the stream.
+    /// Called when a piece has been read and parsed, and before it is queued. It ends at
+    /// `position`, and `mark` is what the parser has found in it. If it is the last piece and the
+    /// end of the stream is held, this waits for the follower.
     pub(super) fn on_read(
         &mut self,
         stream: &StreamParser,
-        sent: u64,
+        position: u64,
         mark: Option<StreamMark>,
     ) -> Flow {
-        // Another round, or another size of the same round, means that a batch of pages has begun.
-        if stream.round() != self.round
-            && let CopyRound::Pages { number, bytes } = stream.round()
-        {
-            (self.round, self.is_end_emitted) = (stream.round(), false);
-            self.emit(MemoryCopyEvent::Batch {
-                round: number,
-                bytes,
-                end: sent.saturating_add(stream.bytes_until_header()),
-                // The rest of a round is known only in its last batch.
-                is_last: stream.rest_of_round().is_some(),
-            });
-        }
+        self.emit_if_batch_begins(stream, position);
         if mark == Some(StreamMark::UnknownFormat) {
             self.emit(MemoryCopyEvent::UnknownFormat);
         }
         if mark == Some(StreamMark::Complete) {
-            self.emit(MemoryCopyEvent::Complete { sent });
+            self.emit(MemoryCopyEvent::Complete { sent: position });
             if self.holds_stream_end {
                 return self.wait_for_release();
             }
@@ -128,23 +132,45 @@ impl Reporter {
         Flow::Continue
     }
 
-    /// Notes that `sent` bytes have gone to ssh, or into the queue for it. At the end of a round,
-    /// or without receipts, that queue is empty. If a round is about to end and the follower
-    /// steers, this waits for the follower.
-    pub(super) fn on_sent(&mut self, stream: &StreamParser, sent: u64) -> Flow {
-        if self
-            .self_confirmed
-            .is_some_and(|at| sent >= at + BYTES_PER_RECEIPT)
-        {
-            self.self_confirmed = Some(sent);
-            self.emit(MemoryCopyEvent::Confirmed(sent));
+    /// The parser adds a whole batch to the size of the round as soon as it reads the batch's
+    /// header. So a change of the round or of its size means that a batch has begun.
+    fn emit_if_batch_begins(&mut self, stream: &StreamParser, position: u64) {
+        let round = stream.round();
+        if round == self.round {
+            return;
         }
-        let is_ending = stream
+        let CopyRound::Pages { number, bytes } = round else {
+            return;
+        };
+        self.round = round;
+        self.is_end_emitted = false;
+        let rest_of_batch = stream.bytes_until_header();
+        self.emit(MemoryCopyEvent::Batch {
+            round: number,
+            bytes,
+            end: position.saturating_add(rest_of_batch),
+            is_last: stream.rest_of_round().is_some(),
+        });
+    }
+
+    /// Called when the piece that ends at `position` has been queued for ssh. If only the tail of a
+    /// round is left and the ends of rounds are held, this waits for the follower, once a round.
+    ///
+    /// The caller lets the queue run empty in the last batch of a round, and always if there are no
+    /// receipts. So whenever this emits an event, all up to `position` has gone to ssh.
+    pub(super) fn on_sent(&mut self, stream: &StreamParser, position: u64) -> Flow {
+        if let Some(last_confirmed) = self.self_confirmed
+            && position >= last_confirmed + BYTES_PER_RECEIPT
+        {
+            self.self_confirmed = Some(position);
+            self.emit(MemoryCopyEvent::Confirmed(position));
+        }
+        let is_tail_reached = stream
             .rest_of_round()
             .is_some_and(|rest| rest <= ROUND_TAIL_BYTES);
-        if self.holds_round_ends && is_ending && !self.is_end_emitted {
+        if self.holds_round_ends && is_tail_reached && !self.is_end_emitted {
             self.is_end_emitted = true;
-            self.emit(MemoryCopyEvent::RoundEnds { sent });
+            self.emit(MemoryCopyEvent::RoundEnds { sent: position });
             return self.wait_for_release();
         }
         Flow::Continue
@@ -165,12 +191,14 @@ impl Reporter {
     }
 }
 
-/// The side of the thread that watches ssh.
+/// Passes the reporter's events and the target's receipts to the follower, and releases the stream
+/// when the follower allows it.
 pub(super) struct Listener<'a> {
     follower: StreamFollower<'a>,
     events: Receiver<MemoryCopyEvent>,
     /// The pipe by which the reporter wakes this thread. `None`: the stream has ended.
     wakeup: Option<PipeReader>,
+    /// Lets a waiting reporter go on.
     release: Sender<()>,
     /// The reporter waits to be released.
     is_held: bool,
@@ -179,14 +207,16 @@ pub(super) struct Listener<'a> {
 }
 
 impl Listener<'_> {
+    /// The descriptor to poll. It becomes readable when there is an event for [`Listener::follow`].
     pub(super) fn wakeup(&self) -> Option<BorrowedFd<'_>> {
         self.wakeup.as_ref().map(AsFd::as_fd)
     }
 
     /// How soon [`Listener::follow`] must be called again, even if nothing happens.
+    /// `Duration::MAX`: no tick is urgent, so the caller's own pace is enough.
     pub(super) fn interval(&self) -> Duration {
         if self.follower.holds_round_ends || self.is_held {
-            STEERING_INTERVAL
+            TICK_INTERVAL
         } else {
             Duration::MAX
         }
@@ -195,32 +225,53 @@ impl Listener<'_> {
     /// Tells the follower what has happened, and releases the stream if the follower allows it.
     /// `confirmed` is the number of bytes that all receipts so far confirm.
     pub(super) fn follow(&mut self, confirmed: u64) -> Flow {
-        // Empties the wakeup pipe, and drops it once the reporter has closed it.
-        self.wakeup.take_if(|pipe| {
-            let is_ready = is_readable(iter::once(pipe.as_fd()), Duration::ZERO) == Ok(true);
-            is_ready && matches!(pipe.read(&mut [0; 4096]), Ok(0))
-        });
-        // The follower may take long over an event, and more receipts arrive meanwhile. It gets a
-        // tick only when it knows all receipts, so after an event the tick waits for the next call.
-        let mut may_tick = true;
+        self.drain_wakeup_pipe();
         if confirmed > self.confirmed {
             self.confirmed = confirmed;
             (self.follower.on_event)(MemoryCopyEvent::Confirmed(confirmed));
         }
+        // At a tick the follower checks its deadline, and cancels a last round that is not
+        // confirmed in time. So it must know all receipts by then. But it may take long over an
+        // event, and meanwhile more receipts arrive than `confirmed` counts. After an event, the
+        // tick is therefore left to the next call, which brings a fresh count.
+        let mut may_tick = true;
         for event in self.events.try_iter() {
             self.is_held |= match event {
                 MemoryCopyEvent::RoundEnds { .. } => true,
                 MemoryCopyEvent::Complete { .. } => self.follower.holds_stream_end,
                 _ => false,
             };
-            // `Confirmed` does not put off the tick. Without receipts it comes all the time, and
-            // the follower checks its deadline only at a tick.
-            may_tick &= matches!(event, MemoryCopyEvent::Confirmed(_));
+            // `Confirmed` is the exception. Without receipts the reporter sends it all the time, so
+            // there would never be a tick.
+            if !matches!(event, MemoryCopyEvent::Confirmed(_)) {
+                may_tick = false;
+            }
             (self.follower.on_event)(event);
         }
-        if !may_tick {
-            return Flow::Continue;
+        if may_tick {
+            self.tick()
+        } else {
+            Flow::Continue
         }
+    }
+
+    /// Discards the bytes that have woken this thread, and drops the pipe once the reporter has
+    /// closed it.
+    fn drain_wakeup_pipe(&mut self) {
+        let Some(pipe) = &mut self.wakeup else {
+            return;
+        };
+        if is_readable(iter::once(pipe.as_fd()), Duration::ZERO) != Ok(true) {
+            return;
+        }
+        let is_closed = matches!(pipe.read(&mut [0; 4096]), Ok(0));
+        if is_closed {
+            self.wakeup = None;
+        }
+    }
+
+    /// Sends the follower a tick, and does what it answers.
+    fn tick(&mut self) -> Flow {
         match (self.follower.on_event)(MemoryCopyEvent::Tick) {
             StreamControl::Stop => return Flow::Stop,
             StreamControl::Continue if self.is_held => {

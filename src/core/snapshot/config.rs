@@ -1,0 +1,117 @@
+//! The config file of a domU on one host, what a start from it would use, and when it is sent to
+//! another host.
+
+use crate::core::domu_config::settings::Settings;
+use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
+use crate::core::lifecycle::configs;
+use crate::core::names::{ResourceName, join, unique};
+use crate::core::needs::Needs;
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, Promoter, ResourceSnapshot, resources_of};
+use crate::core::xen::Toolstack;
+use serde::{Deserialize, Serialize};
+
+/// The config file of a domU on one host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfigSnapshot {
+    pub path: String,
+    /// SHA-256 of its bytes, in hex; empty where they could not be read.
+    pub digest: String,
+    /// Why the file, which has the domU's name, could not be read or understood.
+    #[serde(default)]
+    #[serde(rename = "trouble")]
+    pub read_error: Option<String>,
+    /// The config's settings. `None`: it could not be read, or the host has an older version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Settings>,
+    /// What a start from it would use. `None`: it could not be read, or the host has an older
+    /// version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "boot")]
+    pub requirements: Option<ConfigRequirements>,
+}
+
+impl ConfigSnapshot {
+    /// Whether this is a copy that a peer has sent because this host had no config of its own.
+    pub(crate) fn is_copy(&self) -> bool {
+        self.path.starts_with(CONFIG_COPIES_FOLDER)
+    }
+
+    /// Whether the file is in the folder from which domUs are started at boot.
+    pub(crate) fn is_in_boot_folder(&self) -> bool {
+        self.path.starts_with(BOOT_FOLDER)
+    }
+}
+
+/// What a start from a config would use. A running domain of the domU may use something else.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ConfigRequirements {
+    pub disks: Vec<DiskSnapshot>,
+    /// The resources of these disks that are not in [`DomuSnapshot::replicas`], because the running
+    /// domain does not use them.
+    pub other_replicas: Vec<ResourceSnapshot>,
+    pub bridges: Vec<String>,
+    pub needs: Needs,
+    /// Why the config cannot be started on its host.
+    pub obstacle: Option<String>,
+}
+
+impl DomuSnapshot {
+    /// What a start from the domU's config on this host would use, if that is known.
+    pub(crate) fn config_requirements(&self) -> Option<&ConfigRequirements> {
+        self.config.found()?.requirements.as_ref()
+    }
+
+    /// The domU's own resources, followed by those that only its config file names.
+    pub(crate) fn resources_with_those_of_config(&self) -> Vec<ResourceName> {
+        let of_config = self
+            .config_requirements()
+            .map(|requirements| resources_of(&requirements.disks));
+        let all = self.resources().chain(of_config.unwrap_or_default());
+        unique(all.cloned())
+    }
+
+    /// Whether this host sends its config to `there`, which has the disks but no config, or an
+    /// older copy of it. With `xm` no config is copied, because `xm` runs it as a program.
+    pub(crate) fn should_send_config_to(&self, there: &DomuSnapshot) -> bool {
+        let Some(config_here) = self.config.found().filter(|c| c.read_error.is_none()) else {
+            return false;
+        };
+        let is_needed = match there.config.found() {
+            None => true,
+            // A file of the operator is never replaced. A copy is replaced if it differs from the
+            // operator's file here, but not by another copy.
+            Some(config_there) => {
+                config_there.is_copy()
+                    && !config_here.is_copy()
+                    && config_there.digest != config_here.digest
+            }
+        };
+        let is_on_drbd = !self.replicas.is_empty() || !self.shared_replicas.is_empty();
+        let mut shared = self.shared_replicas.iter();
+        let has_disks = self.resources().all(|name| there.replica(name).is_some())
+            && shared.all(|resource| resource.configured.has_host(&there.host));
+        let is_xl = [self.toolstack, there.toolstack] == [Toolstack::Xl; 2];
+        is_needed
+            && is_xl
+            && is_on_drbd
+            && has_disks
+            // `there` may have taken the domU over, with a copy that names a disk which the config
+            // here lacks. That copy may be all that shows where the newest data is, so it stays.
+            && !configs::has_other_disks_in_copy(self, there)
+    }
+
+    /// The shell command with which the operator can create the domU.
+    ///
+    /// It first promotes the `phy:` disks that nothing else promotes: `xl create` would succeed
+    /// without that, but the domU would have no disk.
+    pub(crate) fn create_command(&self) -> String {
+        let by_hand = self.disks.iter().filter(|d| d.promoter == Promoter::Nobody);
+        let promote = resources_of(by_hand)
+            .into_iter()
+            .map(|name| format!("drbdadm primary {name} && "));
+        let config = self.config.found();
+        let config = config.map_or("its config file", |c| c.path.as_str());
+        format!("{}{} create {config}", join(promote, ""), self.toolstack)
+    }
+}

@@ -1,0 +1,207 @@
+//! The disks of a domU on one host, and the DRBD resources below them.
+
+use crate::core::advice::Advice;
+use crate::core::drbd::policies::SplitBrainPolicies;
+use crate::core::drbd::{Options, Replica, ResourceConfig, Role};
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, unique};
+use crate::core::similar::did_you_mean;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::storage::{self, DiskStack};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// One disk of a domU, and what lies below it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskSnapshot {
+    /// The disk's name in the guest, such as `xvda`.
+    pub vdev: String,
+    /// A device, a file or a resource, as the config has it.
+    pub target: String,
+    /// The DRBD resource that the disk itself is. `None`: it is no DRBD device, though it may lie
+    /// on one. [`DiskSnapshot::kind`] tells these cases apart, so decisions go by that.
+    pub resource: Option<ResourceName>,
+    /// The layers down to DRBD, for a disk that does not name a DRBD device but leads to one, such
+    /// as a logical volume on top of DRBD.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<DiskStack>,
+    /// If its path does not exist: the shared resources on which it may appear once they are ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_be_on: Vec<ResourceName>,
+    pub promoter: Promoter,
+    pub writable: bool,
+    pub cdrom: bool,
+}
+
+/// What promotes a resource when a domU starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Promoter {
+    /// The hotplug script `block-drbd`.
+    #[serde(rename = "script")]
+    HotplugScript,
+    /// DRBD 9 itself, when the device is opened (`auto-promote`).
+    #[serde(rename = "opening")]
+    AutoPromote,
+    /// Neither of them, so this program must do it.
+    Nobody,
+}
+
+/// The resources of these disks, each once, in their order.
+pub fn resources_of<'a>(
+    disks: impl IntoIterator<Item = &'a DiskSnapshot>,
+) -> Vec<&'a ResourceName> {
+    unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
+}
+
+/// One DRBD resource of the domU, as the kernel shows it and as drbd.conf defines it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResourceSnapshot {
+    /// Its state in the kernel.
+    pub replica: Replica,
+    /// The options in force; `None`: they could not be read.
+    pub options: Option<Options>,
+    /// The options in force for each connection, by its name, if DRBD 9 has the resource on more
+    /// than two hosts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub connections: BTreeMap<String, Options>,
+    /// The `after-sb` policies in force, of each connection that has any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<SplitBrainPolicies>,
+    /// Its section in drbd.conf.
+    pub configured: ResourceConfig,
+}
+
+impl ResourceSnapshot {
+    /// The connected hosts with a disk, if the resource has three or more disks. Only then can two
+    /// connected disks disagree although DRBD does not show it ([`crate::core::drbd::mismatch`]).
+    pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
+        if !self.configured.has_three_disks() {
+            return Vec::new();
+        }
+        self.links()
+            .iter()
+            .filter_map(|link| link.connected_host_with_disk().cloned())
+            .collect()
+    }
+
+    /// Whether every host that drbd.conf names is connected and Secondary, this one included.
+    pub(crate) fn is_secondary_everywhere(&self) -> bool {
+        self.replica.role == Role::Secondary && self.is_secondary_elsewhere()
+    }
+
+    /// Whether every other host that drbd.conf names is connected and Secondary. That counts only
+    /// if the kernel shows all peers and volumes of drbd.conf, and nothing that was not understood.
+    pub(crate) fn is_secondary_elsewhere(&self) -> bool {
+        let replica = &self.replica;
+        replica.is_connected()
+            && replica.peers.iter().all(|p| p.role == Role::Secondary)
+            && self
+                .configured
+                .describe_missing_in_kernel(replica)
+                .is_none()
+    }
+
+    /// The resource in one line: `r0 Primary/Secondary Connected UpToDate/UpToDate`.
+    pub fn describe(&self) -> String {
+        self.replica.describe()
+    }
+}
+
+impl DomuSnapshot {
+    /// The names of the domU's own resources.
+    pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
+        self.replicas.iter().map(|r| &r.replica.resource)
+    }
+
+    /// The replica of one of the domU's own resources.
+    pub fn replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
+        self.replicas
+            .iter()
+            .find(|r| &r.replica.resource == resource)
+    }
+
+    pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
+        let mut shared = self.shared_replicas.iter();
+        shared.find(|snapshot| snapshot.replica.resource == *resource)
+    }
+
+    /// The domU's own replica of this resource, or else a shared one.
+    pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
+        self.replica(resource).or(self.shared_replica(resource))
+    }
+
+    /// The domU's own replicas, and the shared ones.
+    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ResourceSnapshot> + Clone {
+        self.replicas.iter().chain(&self.shared_replicas)
+    }
+
+    /// The names of the shared resources below the domU's disks.
+    pub(crate) fn shared_resources(&self) -> Vec<&ResourceName> {
+        storage::shared_resources_of(&self.disks)
+    }
+
+    /// Whether the domU is on a shared resource, or may be, and writes to no resource of its own.
+    pub(crate) fn is_shared_only(&self) -> bool {
+        storage::is_shared_only(self.disks.iter().as_slice())
+    }
+
+    /// Why a running domU cannot leave this host although it is on DRBD: its disks lie on top of
+    /// DRBD in such a way that only one host at a time can use them. xen-drbd does not manage such
+    /// a domU. `None` for any other domU.
+    pub(crate) fn why_tied_to_this_host(&self) -> Option<Message> {
+        let disks = self.disks.iter().as_slice();
+        let runs_on_drbd =
+            self.running_domain().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
+        if !runs_on_drbd {
+            return None;
+        }
+        storage::why_unmanaged(disks)
+    }
+
+    /// The other hosts that have a replica of each of the disks, by drbd.conf.
+    pub(crate) fn hosts_with_all_disks(&self) -> Vec<HostName> {
+        let hosts_with_disk = |resource: &ResourceSnapshot| -> Vec<HostName> {
+            resource
+                .configured
+                .peers
+                .iter()
+                .filter(|peer| !peer.diskless)
+                .flat_map(|peer| &peer.hosts)
+                .filter_map(|name| name.parse().ok())
+                .collect()
+        };
+        let mut hosts_per_disk = self.all_replicas().map(hosts_with_disk);
+        let mut hosts = hosts_per_disk.next().unwrap_or_default();
+        for others in hosts_per_disk {
+            hosts.retain(|host| others.iter().any(|other| other.same_host(host)));
+        }
+        hosts
+    }
+
+    /// Whether one of its resources has a disk on three or more hosts.
+    pub(crate) fn has_three_or_more_replicas(&self) -> bool {
+        self.all_replicas()
+            .any(|resource| resource.configured.has_three_disks())
+    }
+
+    /// The connected hosts whose disks may disagree with those here although DRBD does not show it.
+    pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
+        unique(
+            self.all_replicas()
+                .flat_map(ResourceSnapshot::hosts_to_compare_with),
+        )
+    }
+
+    /// The advice "Did you mean …?", if `name` is no host of the disks in drbd.conf but is similar
+    /// to one.
+    pub(crate) fn suggest_similar_disk_host(&self, name: &HostName) -> Option<Advice> {
+        let configs = || self.all_replicas().map(|resource| &resource.configured);
+        let hosts: Vec<&String> = configs().flat_map(ResourceConfig::hosts).collect();
+        let is_known = configs().any(|config| config.has_host(name));
+        if is_known {
+            return None;
+        }
+        did_you_mean(name.as_str(), &hosts)
+    }
+}

@@ -1,0 +1,40 @@
+//! Which hosts may *fetch* a domU from this one: ask this host to migrate it to them, as `reverse`
+//! does.
+
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::StateEntry;
+
+impl DomuSnapshot {
+    /// Whether `host` may fetch the domU from here.
+    pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
+        let by_files =
+            may_fetch_by_files(self.table_hosts.as_deref(), self.state_entry.as_ref(), host);
+        if let Some(may_fetch) = by_files {
+            return may_fetch;
+        }
+        // No file here knows the domU, so it was started here by a failover or at boot. Any host
+        // that has all of its disks may be its home.
+        let hosts = self.hosts_with_all_disks();
+        !self.domains.is_empty() && hosts.iter().any(|other| other.same_host(host))
+    }
+}
+
+/// Whether `host` may fetch a domU, judging only by the domU's entries in this host's files. It may
+/// if the table entry names it, or if the domU is visiting from it. `None`: the domU has neither a
+/// table entry nor a state entry, so [`DomuSnapshot::may_be_fetched_by`] has to decide.
+pub(crate) fn may_fetch_by_files(
+    table_hosts: Option<&[HostName]>,
+    state_entry: Option<&StateEntry>,
+    host: &HostName,
+) -> Option<bool> {
+    if table_hosts.is_none() && state_entry.is_none() {
+        return None;
+    }
+    let is_in_table = table_hosts
+        .into_iter()
+        .flatten()
+        .any(|other| other.same_host(host));
+    let has_come_from = state_entry.is_some_and(|state_entry| state_entry.is_visiting_from(host));
+    Some(is_in_table || has_come_from)
+}
