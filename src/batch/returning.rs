@@ -6,10 +6,14 @@
 //! is planned, needs nothing done, or is listed with the objection that keeps it from returning.
 //! Such a domU is in one of two lists:
 //!
-//! * `no_route`, if the command has been asked for a migration that it cannot do. These become the
-//!   blocked domUs of the plan.
+//! * `blocked_domus`, if the command has been asked for a migration that it cannot do.
 //! * `skipped`, if the domU is not where the state file says, or may have been moved in another
 //!   way. These do not keep the other domUs from migrating.
+//!
+//! `reverse ALL` also looks for domUs that have left without a migration: see
+//! [`not_in_state_file`].
+
+mod not_in_state_file;
 
 use crate::batch::candidates::{Candidates, blocked_by};
 use crate::batch::run::BatchRun;
@@ -18,13 +22,12 @@ use crate::core::advice::Advice;
 use crate::core::batch::TargetOption;
 use crate::core::batch::planner::Planner;
 use crate::core::command::OwnCommand;
-use crate::core::fleet::{DomuOnHost, Trail, TrailSources};
+use crate::core::fleet::{Trail, TrailSources};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Check, Objection};
 use crate::core::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::status_file::{MigrationState, Moment};
-use crate::fleet;
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::Peers;
@@ -55,14 +58,6 @@ impl DomuSearch {
             candidates.skipped.push(blocked_by(domu, us, objection));
         }
     }
-}
-
-/// What is known of a domU of the table that is neither here nor in the state file.
-enum AbsentDomu {
-    RunsElsewhere,
-    RunsNowhere,
-    /// A host on which it may run cannot be reached.
-    Unknown,
 }
 
 impl BatchRun<'_> {
@@ -100,6 +95,7 @@ impl BatchRun<'_> {
                 }
                 // In the remaining cases the state file does not have it as away.
                 None if snapshot.running_domain().is_some() => {
+                    // The report prints this after the domU's name, untranslated.
                     let why = format!("is already running on {us}");
                     candidates.nothing_to_do.push((domu.clone(), why));
                 }
@@ -162,14 +158,17 @@ impl BatchRun<'_> {
         sources
     }
 
-    /// Checks the migration of each domU to this host. Returns the snapshot of its source, and this
-    /// host as its only choice.
+    /// Checks the migration of each domU to this host. `sources` has the host that runs each domU,
+    /// with its snapshot. Returns each snapshot with the domU's only choice of a target: this host,
+    /// and the objections to it.
     fn check_migrations_back(
         &self,
         sources: Vec<(HostName, DomuSnapshot)>,
         planner: &mut Planner,
     ) -> Result<Vec<(DomuSnapshot, TargetOption)>, InspectError> {
         let (system, us) = (self.context.system, &self.here.host);
+        // What the checks need beyond the snapshots, such as the CPUID, is collected first, so that
+        // each host is asked only once.
         let mut inquiries = Inquiries::default();
         let mut migrations = Vec::new();
         for (peer, source) in sources {
@@ -189,134 +188,16 @@ impl BatchRun<'_> {
             let is_reverse = true;
             let migration = Migration::planned(&source, us, is_reverse, transfer, now);
             let mut choice = planner.check_target(&source, &here, &migration);
-            // It is no drawback if this host was emptied: the command is typed here, so the domUs
-            // are wanted here.
+            // The planner avoids a target that was emptied for a reboot. That does not apply to
+            // this host: the command is typed here, so the domUs are wanted here.
             choice.drawbacks.may_go_down = false;
+            // The source may refuse to send the domU at the request of this host.
             choice
                 .objections
                 .extend(precheck::refusal_to_send(&source, us));
             checked.push((source, choice));
         }
         Ok(checked)
-    }
-
-    /// Adds the domUs of the table that run on another host although the state file does not say
-    /// so: a failover or a person has started them there, or the state file was lost. Those that
-    /// were taken over are planned. The others are listed as skipped, and so are those of which it
-    /// is unknown whether they run.
-    pub(crate) fn add_not_in_state_file(
-        &self,
-        candidates: &mut Candidates,
-    ) -> Result<(), InspectError> {
-        let (here, us) = (&self.here, &self.here.host);
-        let except = &self.request.selection().except;
-        let mut elsewhere: Vec<&DomuName> = Vec::new();
-        for entry in &here.table.entries {
-            let domu = &entry.domu;
-            let mut domains = here.domains.iter();
-            let is_here = domains.any(|domain| domain_name_kind(domu, &domain.name).is_some());
-            // An entry that names this host as a target was copied from the domU's real home, so
-            // the domU does not belong here.
-            let is_copied = entry.hosts.iter().any(|host| host.same_host(us));
-            let has_entry = here.status_file.state_entry(domu).is_some();
-            if is_here || is_copied || has_entry || except.contains(domu) {
-                continue;
-            }
-            let snapshot =
-                here.snapshot(self.context.system, domu, &[], SnapshotPurpose::General)?;
-            match self.whereabouts(&snapshot) {
-                AbsentDomu::RunsElsewhere => elsewhere.push(domu),
-                AbsentDomu::RunsNowhere => {}
-                AbsentDomu::Unknown => {
-                    let objection = peer_unreachable_objection(domu);
-                    candidates.skipped.push(blocked_by(domu, us, objection));
-                }
-            }
-        }
-        let taken_over = self.add_taken_over(&elsewhere, candidates)?;
-        elsewhere.retain(|domu| !taken_over.contains(domu));
-        // The rest were not taken over from this host, so a person decides whether to fetch them.
-        let condition = msg!("they should run at home");
-        let advice = match &elsewhere[..] {
-            [only] => reverse_advice(only),
-            _ => Advice::If(condition, OwnCommand::Rebalance.to_string()),
-        };
-        for domu in elsewhere {
-            let what = msg!("running elsewhere, but not migrated from here");
-            let objection = Objection::new(Check::Domu, what, advice.clone());
-            candidates.skipped.push(blocked_by(domu, us, objection));
-        }
-        Ok(())
-    }
-
-    /// Whether the domU of this snapshot, which has no domain here, runs on another host.
-    fn whereabouts(&self, snapshot: &DomuSnapshot) -> AbsentDomu {
-        // `replicas` are the domU's own resources. A host is Primary for them to run it.
-        if snapshot
-            .replicas
-            .iter()
-            .any(|r| r.replica.peer_is_primary())
-        {
-            return AbsentDomu::RunsElsewhere;
-        }
-        // A host that is not connected may be Primary without DRBD here showing it.
-        if !snapshot.all_replicas().all(|r| r.replica.is_connected()) {
-            return AbsentDomu::Unknown;
-        }
-        // It cannot run without its own resources, and no peer is Primary for them.
-        if !snapshot.is_shared_only() {
-            return AbsentDomu::RunsNowhere;
-        }
-        // The roles of a shared resource do not show where a domU runs, so ask the hosts.
-        let Ok(fleet) = fleet::ask_for_snapshots(self.context, &self.here, snapshot) else {
-            return AbsentDomu::Unknown;
-        };
-        let hosts = snapshot.hosts_with_all_disks();
-        if fleet.domu(&snapshot.domu).current_host().is_some() {
-            AbsentDomu::RunsElsewhere
-        } else if hosts.iter().all(|host| fleet.has_answered(host)) {
-            AbsentDomu::RunsNowhere
-        } else {
-            AbsentDomu::Unknown
-        }
-    }
-
-    /// Plans the way back for those of these domUs that another host has taken over from this one,
-    /// and returns their names. One that cannot come back yet is only skipped, so that it does not
-    /// hold up the domUs that have migrated from here.
-    fn add_taken_over(
-        &self,
-        domus: &[&DomuName],
-        candidates: &mut Candidates,
-    ) -> Result<Vec<DomuName>, InspectError> {
-        let us = &self.here.host;
-        let entries = domus.iter().filter_map(|domu| self.here.table.entry(domu));
-        let wanted: Vec<(&HostName, &DomuName)> = entries
-            .flat_map(|entry| entry.hosts.iter().map(|host| (host, &entry.domu)))
-            .collect();
-        if wanted.is_empty() {
-            return Ok(Vec::new());
-        }
-        let requests = wanted
-            .iter()
-            .map(|&(host, domu)| snapshot_request(host, domu));
-        let mut peers = Peers::new(self.context.system, us);
-        peers.ask_each(self.context.system, requests);
-        let (mut found, mut sources) = (Vec::new(), Vec::new());
-        for (host, domu) in wanted {
-            if let Some(there) = peers.snapshot(host, domu)
-                && DomuOnHost::of(there).runs_in_place_of(us)
-                && !found.contains(domu)
-            {
-                found.push(domu.clone());
-                sources.push((host.clone(), there.clone()));
-            }
-        }
-        for (source, choice) in self.check_migrations_back(sources, &mut candidates.planner)? {
-            let added = candidates.planner.add_if_it_fits(&source, vec![choice]);
-            candidates.skipped.extend(added.err());
-        }
-        Ok(found)
     }
 }
 
@@ -325,16 +206,12 @@ fn snapshot_request(host: &HostName, domu: &DomuName) -> (HostName, DomuAndResou
     (host.clone(), (domu.clone(), Vec::new()))
 }
 
-fn peer_unreachable_objection(domu: &DomuName) -> Objection {
-    let what = msg!("not here, and its peer is unreachable");
-    Objection::new(Check::Domu, what, where_advice(domu))
-}
-
 fn where_advice(domu: &DomuName) -> Advice {
     OwnCommand::Where(domu).as_see()
 }
 
-/// The advice to fetch a domU. A person decides, because this host need not be its only home.
+/// The advice to fetch a domU. A person decides, because the table of another host may have the
+/// domU as its own too.
 fn reverse_advice(domu: &DomuName) -> Advice {
     let command = OwnCommand::Reverse(domu).to_string();
     Advice::If(msg!("it should run here"), command)

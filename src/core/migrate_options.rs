@@ -26,8 +26,8 @@ pub(crate) struct CheckedOptions {
     pub leave_paused: bool,
     /// `xl -s`: the entry has its own transport, which must not be replaced.
     pub has_custom_transport: bool,
-    /// `xl -C`: the file that is sent as the domU's config, and the index of the word with its
-    /// name.
+    /// `xl -C`: the file that is sent as the domU's config, and the index of its name among the
+    /// words that were checked, our own options included.
     pub config: Option<(String, usize)>,
     /// The domU keeps running while its memory is copied: always with `xl`, on request with `xm`.
     pub live: bool,
@@ -54,7 +54,8 @@ struct OptionValue {
     is_valid: fn(&str) -> bool,
 }
 
-/// An option of `xl migrate` or `xm migrate`.
+/// One or more options of `xl migrate` or `xm migrate` that are checked alike. The names need not
+/// be synonyms.
 struct KnownOption {
     names: &'static [&'static str],
     value: Option<OptionValue>,
@@ -264,8 +265,8 @@ fn list_of_options(known_options: &[KnownOption]) -> Message {
     msg!("its options are {}, and ours {}", names.join(" "), own)
 }
 
-/// Matches a word against one of our own options. `None`: it is not that option. Otherwise the
-/// value after its `=`, if it has one.
+/// Matches a word against one of our own options. For `--ignore`, the word `--ignore=cpu` gives
+/// `Some(Some("cpu"))`, `--ignore` gives `Some(None)`, and another option gives `None`.
 fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
     match word.strip_prefix(name)? {
         "" => Some(None),
@@ -274,7 +275,7 @@ fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
 }
 
 /// The last value of `--max-pause` as it is written. It is found even if it is invalid, or another
-/// option is.
+/// option is: a snapshot has it unchecked, and `reverse` keeps it when it ignores the others.
 pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
     let mut written = None;
     for (place, word) in words.iter().enumerate() {
@@ -302,8 +303,10 @@ fn find(known_options: &'static [KnownOption], name: &str) -> Option<&'static Kn
 fn options_in(known_options: &'static [KnownOption], word: &str) -> Vec<(String, Option<String>)> {
     let letters = match word.strip_prefix('-') {
         Some(long) if long.starts_with('-') => {
-            let (name, value) = word.split_once('=').unzip();
-            return vec![(name.unwrap_or(word).to_string(), value.map(String::from))];
+            return match word.split_once('=') {
+                Some((name, value)) => vec![(name.to_string(), Some(value.to_string()))],
+                None => vec![(word.to_string(), None)],
+            };
         }
         Some(letters) if !letters.is_empty() => letters,
         _ => return vec![(word.to_string(), None)],

@@ -1,5 +1,5 @@
 //! Tests that the parsers of DRBD's output do not panic on damaged text, and do not take truncated
-//! text for complete.
+//! text for complete. A last test checks that no recording is unused or undocumented.
 //!
 //! The inputs are made from *recordings*: the outputs of DRBD's tools in `tests/recorded/drbd`. The
 //! file name of a recording tells which tool it is from. `check(n, inputs, test)` runs a test on
@@ -13,6 +13,9 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::path::Path;
 
+/// What the parsers of `drbdsetup show` are told: drbd.conf does not allow two Primaries.
+const TWO_PRIMARIES_IN_FILE: bool = false;
+
 /// Gives the text to every parser. The results are ignored: only a panic fails the test.
 fn read_by_all(text: &str) {
     Events2State::parse(text).replicas();
@@ -22,8 +25,9 @@ fn read_by_all(text: &str) {
     if let Ok(minors) = proc_drbd::minors(text) {
         proc_drbd::replicas(&minors, &[]);
     }
-    let _ = show::ShowOutput::parse(text).map(|shown| shown.resource_options("r0", false));
-    let _ = show::options_of_minors(&[text.to_string()], false);
+    let _ = show::ShowOutput::parse(text)
+        .map(|shown| shown.resource_options("r0", TWO_PRIMARIES_IN_FILE));
+    let _ = show::options_of_minors(&[text.to_string()], TWO_PRIMARIES_IN_FILE);
     read_as_a_command(text);
 }
 
@@ -42,8 +46,9 @@ fn read_as_a_command(text: &str) {
     }
 }
 
-/// Cuts each recording off at every byte, and gives it to its own parser, which must not take it
-/// for complete. To save time, only every 13th cut is given to all parsers.
+/// Cuts each recording off at every byte, or a long one at every 23rd, and gives it to its own
+/// parser, which must not take it for complete. To save time, only every 13th cut is given to all
+/// parsers.
 #[test]
 fn every_recording_cut_off_at_every_byte() {
     for (name, text) in all_recorded() {
@@ -68,12 +73,13 @@ fn every_recording_cut_off_at_every_byte() {
                 );
             } else if name.contains("-show-") {
                 let answer = show::ShowOutput::parse(&cut)
-                    .and_then(|shown| shown.resource_options("r0", false));
+                    .and_then(|shown| shown.resource_options("r0", TWO_PRIMARIES_IN_FILE));
                 assert!(
                     is_whole || answer.is_none(),
                     "{name} cut off at {end}: {answer:?}"
                 );
             } else if let Ok(minors) = proc_drbd::minors(&cut) {
+                // `/proc/drbd` has no end mark. So this only checks that no minor is invented.
                 assert!(
                     minors.len() <= text.matches("cs:").count(),
                     "{name} cut off at {end}"

@@ -33,15 +33,18 @@ pub(crate) fn answer(
     // `locked` keeps the lock until the request is carried out.
     let (unlocked, locked);
     let here = match request {
-        // These two are saved without the domU's lock. A daemon that is about to start the domU
-        // holds it, and must see the mark. A takeover comes while the source cleans up, and a
-        // `reverse` or a `recover` here holds the lock during that time.
+        // These two cannot take the domU's lock, because they come while it may be held:
+        //
+        // * `xen-drbd-auto` holds it when it is about to start the domU, and must still see the
+        //   mark of a `stop` that comes then.
+        // * When a domU that was taken over migrates here, the source passes the takeover on before
+        //   it cleans up. A `reverse` or a `recover` here holds the lock during that time.
         LifecycleRequest::Mark(_) | LifecycleRequest::TakeOver(_) => {
             unlocked = inspect(context, domu).map_err(failure_text)?;
             &unlocked
         }
-        // The guest is down by now, so it is too late to refuse a domU of Pacemaker. The target of
-        // a live migration does not check for that either.
+        // Unlike the others, this one is not refused for a domU that Pacemaker manages: the source
+        // has shut the guest down by now. The target of a live migration does not refuse it either.
         LifecycleRequest::BootForColdMove(_) => {
             locked = LockedDomu::lock_even_if_externally_managed(context, domu, "migrate2")
                 .map_err(failure_text)?;
@@ -52,12 +55,19 @@ pub(crate) fn answer(
             &locked.here
         }
     };
+    // Such a mark is not saved, so it needs no permission.
     if matches!(request, LifecycleRequest::Mark(_)) && !could_start(here) {
-        return Ok(Answer::done(vec![], None));
+        return Ok(answer_of(Ok(())));
     }
     permit(request, here, peer)?;
-    let result = act(context, here, peer, request);
-    Ok(Answer::done(vec![], result.err()))
+    Ok(answer_of(act(context, here, peer, request)))
+}
+
+/// The answer to a request that was not refused. Its form is that for a list of actions, of which
+/// these requests have none.
+fn answer_of(result: Result<(), Message>) -> Answer {
+    let actions_done = Vec::new();
+    Answer::done(actions_done, result.err())
 }
 
 /// Whether this host has anything from which it could start the domU. If not, it needs no mark to
@@ -69,7 +79,7 @@ fn could_start(here: &DomuSnapshot) -> bool {
         || !here.domains.is_empty()
 }
 
-/// Carries out a request that was permitted.
+/// Carries out a request that was permitted. Some also get an entry in `xen-migrate history`.
 fn act(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -79,6 +89,7 @@ fn act(
     let system = context.system;
     let begin_history_entry = |operation| HistoryRecorder::begin(context, operation, &here.domu);
     match request {
+        // The steps of `stop`, `start`, `forget` and a failover.
         LifecycleRequest::Mark(mark) => {
             placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
         }
@@ -102,8 +113,10 @@ fn act(
         }
         LifecycleRequest::AcceptOldData => domu_notes::accept_old_data(system, &here.domu),
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
-        LifecycleRequest::HaltForColdMove(timeout, with_absent_thirds) => {
-            cold_steps::shut_down_for_move(context, here, peer, *timeout, with_absent_thirds)
+        // The steps of a cold move: the source shuts the domU down, the target starts it, and the
+        // source records that it has left.
+        LifecycleRequest::HaltForColdMove(timeout, resources_to_disconnect) => {
+            cold_steps::shut_down_for_move(context, here, peer, *timeout, resources_to_disconnect)
         }
         LifecycleRequest::BootForColdMove(used_resources) => {
             // This host is the target, or else the source, which starts it again after a failure.

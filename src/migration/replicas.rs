@@ -1,5 +1,5 @@
-//! Compares the connected replicas of a domU that has three or more, and repairs what
-//! [`crate::core::drbd::mismatch`] permits.
+//! Compares the connected replicas of a domU that has three or more, and resyncs those that
+//! disagree. [`crate::core::drbd::mismatch`] decides which replica may be resynced from which.
 //!
 //! With three or more disks, DRBD 9 can show two connected replicas as being in order although they
 //! disagree. Such a *mismatch* is of two kinds: the replicas have different data generations (the
@@ -27,8 +27,8 @@ use std::time::Duration;
 /// How long a command waits for resyncs.
 pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
 
-/// How often the same resync is tried. One that passes on the data generation of a forced promotion
-/// leaves blocks marked as out of sync, which a second one clears.
+/// How often the same resync is tried. After a forced promotion, the first resync passes on the new
+/// data generation, but leaves blocks marked as out of sync. A second one clears them.
 const ATTEMPTS: usize = 2;
 
 /// What is repaired.
@@ -62,8 +62,8 @@ pub(crate) fn repair(
     })
 }
 
-/// [`repair`] for the generations of the domUs on these disks. The hosts are asked about all of
-/// them at once.
+/// Runs [`repair`] for each domU on these disks whose replicas have different data generations. To
+/// find these domUs, each host is asked once about all of them.
 pub(crate) fn repair_generations(
     context: Context<'_>,
     us: &HostName,
@@ -82,11 +82,8 @@ pub(crate) fn repair_generations(
         if !disks.iter().any(|name| domu.here().disk(name).is_some()) {
             continue;
         }
-        if domu
-            .mismatches()
-            .iter()
-            .any(ReplicaMismatch::generations_differ)
-        {
+        let mismatches = domu.mismatches();
+        if mismatches.iter().any(ReplicaMismatch::generations_differ) {
             exit = exit.max(repair(context, us, &domu.name, RepairScope::Generations));
         } else {
             exit = exit.max(report_uncompared(context, &domu));
@@ -104,6 +101,7 @@ pub(super) fn survey_connected_hosts(
     let drbd = inspect::drbd_state(context.system, us);
     let mut hosts = Vec::new();
     for replica in &drbd.replicas {
+        // This adds the resource's part of drbd.conf, which tells how many disks it has.
         if let Some(resource) = drbd.replica_without_options(&replica.resource) {
             hosts.extend(resource.hosts_to_compare_with());
         }
@@ -111,7 +109,9 @@ pub(super) fn survey_connected_hosts(
     if hosts.is_empty() {
         return Ok(None);
     }
-    let here = fleet::full_inventory(context, &InventoryScope::default(), None)?;
+    let asking_peer = None;
+    let here = fleet::full_inventory(context, &InventoryScope::default(), asking_peer)?;
+    // A request that names no domU is about all. Without a migration key, no host is asked.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let no_further_hosts = |_: &Inventory| Vec::new();
     let answers = fleet::ask_transitively(
@@ -131,7 +131,7 @@ fn try_repair(
     domu: &DomuName,
     scope: RepairScope,
 ) -> CommandResult {
-    let until = context.system.clock() + LONGEST_RESYNC;
+    let deadline = context.system.clock() + LONGEST_RESYNC;
     let mut begun: Vec<Resync> = Vec::new();
     loop {
         // The session holds the domU's lock. It is dropped while a resync runs, because the domU
@@ -148,13 +148,8 @@ fn try_repair(
                 || mismatch.generations_differ()
                 || begun.contains(&Resync::of(mismatch))
         });
-        let next = mismatches.iter().find(|mismatch| {
-            let tried = begun
-                .iter()
-                .filter(|resync| **resync == Resync::of(mismatch));
-            mismatch.is_repairable() && tried.count() < ATTEMPTS
-        });
-        let Some(mismatch) = next else {
+        let Some(mismatch) = next_to_repair(&mismatches, &begun) else {
+            // A resync may have rewritten what shows that a dead host has not been back.
             renew_absence_proofs(context.system, &here);
             let exit = report_uncompared(context, &on_all_hosts);
             return Ok(exit.max(report_mismatches(context, &here, &mismatches)));
@@ -165,9 +160,21 @@ fn try_repair(
                 .with_advice(Advice::recover(&here.domu).when(msg!("that is resolved")))
         })?;
         drop(session);
-        wait_for_resync(context, &here, &resync.resource, until)?;
+        wait_for_resync(context, &here, &resync.resource, deadline)?;
         begun.push(resync);
     }
+}
+
+/// The first mismatch that a resync may repair, and for which one has not been tried too often.
+fn next_to_repair<'m, 'a>(
+    mismatches: &'m [ReplicaMismatch<'a>],
+    begun: &[Resync],
+) -> Option<&'m ReplicaMismatch<'a>> {
+    mismatches.iter().find(|mismatch| {
+        let resync = Resync::of(mismatch);
+        let attempts = begun.iter().filter(|earlier| **earlier == resync).count();
+        mismatch.is_repairable() && attempts < ATTEMPTS
+    })
 }
 
 /// Whether [`repair`] would find something.
@@ -182,8 +189,9 @@ pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
 pub(super) fn renew_absence_proofs(system: &dyn System, here: &DomuSnapshot) {
     let mut degraded = Vec::new();
     for resource in here.all_replicas() {
-        if resource.configured.has_three_disks() && !resource.replica.is_connected() {
-            degraded.push(&resource.replica.resource);
+        let replica = &resource.replica;
+        if resource.configured.has_three_disks() && !replica.is_connected() {
+            degraded.push(&replica.resource);
         }
     }
     if !degraded.is_empty() {
@@ -214,6 +222,7 @@ impl Resync {
         }
     }
 
+    /// Has the source begin the resync, whether that is this host or a peer.
     fn begin(&self, session: &mut Session<'_>) -> Result<(), Message> {
         session.context.out(msg!(
             "DRBD {}: resyncing {} from {} ...",
@@ -232,15 +241,16 @@ impl Resync {
     }
 }
 
-/// Waits until no connected disk of the resource is being resynced.
+/// Waits until no connected disk of the resource is being resynced. It fails if the wait is cut
+/// short, or the clock reaches `deadline`.
 fn wait_for_resync(
     context: Context<'_>,
     here: &DomuSnapshot,
     resource: &ResourceName,
-    until: Duration,
+    deadline: Duration,
 ) -> CommandResult<()> {
     let system = context.system;
-    while system.clock() < until && context.sleep(Duration::from_secs(2)) == SleepEnd::Elapsed {
+    while system.clock() < deadline && context.sleep(Duration::from_secs(2)) == SleepEnd::Elapsed {
         let drbd = inspect::drbd_state(system, &here.host);
         if !drbd.kernel_replica(resource).is_some_and(shows_a_resync) {
             return Ok(());
@@ -263,8 +273,12 @@ fn shows_a_resync(replica: &Replica) -> bool {
 /// Warns of each connected disk whose data generation is unknown. That is a failure, unless the
 /// reason is that the disk's host has an older release or does not answer.
 fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
-    let mut exit = Exit::Done;
-    for (resource, host) in domu.uncompared_disks() {
+    const INDENT: usize = 2;
+    let uncompared = domu.uncompared_disks();
+    if uncompared.is_empty() {
+        return Exit::Done;
+    }
+    for (resource, host) in uncompared {
         let text = msg!(
             "Warning: the data generation of DRBD {} could not be compared with {}.",
             resource,
@@ -273,14 +287,17 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
         let see = Advice::See(format!("drbdadm get-gi {resource}")).on(&host);
         context
             .console
-            .print_with_advice(To::Warning, &text, &[see], 2);
-        if domu.has_unread_generation() {
-            exit = Exit::Failed;
-        }
+            .print_with_advice(To::Warning, &text, &[see], INDENT);
     }
-    exit
+    // This counts only the hosts that have answered, and whose release reports generations.
+    if domu.has_unread_generation() {
+        Exit::Failed
+    } else {
+        Exit::Done
+    }
 }
 
+/// Prints each mismatch with its advice. Any mismatch is a failure.
 fn report_mismatches(
     context: Context<'_>,
     here: &DomuSnapshot,

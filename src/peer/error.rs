@@ -51,12 +51,12 @@ impl From<PeerError> for Message {
 }
 
 impl PeerError {
-    /// The error without the advice, for logs, files and other hosts.
+    /// [`PeerError::message`] in English, for logs, files and other hosts.
     pub fn reason(&self) -> String {
         self.message().english()
     }
 
-    /// The error without the advice, for a person.
+    /// The error for a person, without the advice. `to_message` has both.
     pub fn message(&self) -> Message {
         let PeerError { host, detail, .. } = self;
         match self.fault {
@@ -123,7 +123,8 @@ impl From<PeerError> for Failure {
             PeerFault::Failed => Exit::Failed,
             PeerFault::Unreachable(_) => Exit::Unreachable,
             // This exit code promises that nothing was changed. After these two faults that is only
-            // certain for a request that just reads: see `has_changed_nothing`.
+            // certain for a request that just reads. So the caller of any other request has to ask
+            // `has_changed_nothing` before it converts the error.
             PeerFault::Invalid | PeerFault::Lost => Exit::Unreachable,
         };
         Failure::of_note(exit, Note::new(error.message(), error.advice))

@@ -1,11 +1,13 @@
 //! Where a domU belongs, and whether it should run. This is only what the files say: before a
 //! start, DRBD must still prove that no other host runs the domU.
 //!
-//! The files of one host are its [`HostRecords`]: the table, the state file, the config, the mark,
-//! the takeover, and the lists that hosts send to their standbys. [`Placement::resolve`] derives
-//! the placement from the records of one or more hosts. [`events::changes`] says what an event
-//! changes in the files, and `host/placement` writes these changes.
+//! The files of one host are its [`HostRecords`]: the table, the state file, the config, the stop
+//! mark, the takeover, and the lists that hosts send to their standbys. [`Placement::resolve`]
+//! derives the placement from the records of one or more hosts, and [`boot`] the part of it that
+//! concerns the start at boot. [`events::changes`] says what an event changes in the files, and
+//! `host/placement` writes these changes.
 
+mod boot;
 pub(crate) mod events;
 mod records;
 mod takeover;
@@ -22,23 +24,28 @@ use crate::core::status_file::MigrationState;
 /// What the files of the hosts that were asked say about a domU. "Here" is the host that has asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placement {
+    // Where it belongs.
     pub home: Home,
     pub keeper: Keeper,
+    pub whereabouts: Whereabouts,
+    /// The list of another host shows that it keeps the domU, or once did. A visit that is over
+    /// does not count.
+    pub is_known_elsewhere: bool,
+
+    // Whether it should run.
     pub desired_state: DesiredState,
     /// The last `stop` or `start` that a host knows of.
     pub mark: Option<StopMark>,
-    pub whereabouts: Whereabouts,
     pub at_boot: AtBoot,
+    /// The name of its config file at its home.
+    pub config_file_name: Option<String>,
+
+    // Its disks outside DRBD.
     /// A failover has started the domU on the disks that this host has outside DRBD.
     pub has_accepted_local_disks: bool,
     /// The domU's entry has `--ignore disks`: its hosts see the same data on its disks outside
     /// DRBD.
     pub ignores_disks: bool,
-    /// The list of another host shows that it keeps the domU, or once did. A visit that is over
-    /// does not count.
-    pub is_known_elsewhere: bool,
-    /// The name of its config file at its home.
-    pub config_file_name: Option<String>,
 }
 
 /// Which host is a domU's home: by a state file, else the only one whose table has it as its own.
@@ -53,7 +60,7 @@ pub enum Home {
     Unknown,
 }
 
-/// Which host keeps a domU now.
+/// Which host keeps a domU now, that is, runs it or is the one to start it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Keeper {
     Home,
@@ -91,7 +98,8 @@ pub enum AtBoot {
 pub enum Whereabouts {
     /// The state file does not have it.
     Unmoved,
-    /// The domU has left its home, which is this host, or is on its way back.
+    /// This host is the domU's home, and has a state entry for it. The domU is leaving, is away or
+    /// is on its way back, or only a cleanup is still pending.
     Away,
     /// The domU has come here from its home.
     Visitor,
@@ -121,35 +129,27 @@ impl Placement {
         }
     }
 
-    /// Derives the placement from the records of this host, and of any others after it.
+    /// Derives the placement from the records of these hosts. The first is this host.
     pub(crate) fn resolve(hosts: &[HostRecords<'_>]) -> Placement {
         let Some(here) = hosts.first() else {
             return Placement::UNKNOWN;
         };
         let mark = notes::newest(hosts.iter().filter_map(|records| records.stop_mark));
         let whereabouts = whereabouts_of(here);
-        // The list of the domU's home, or of its former home, tells how the domU boots there.
-        let listed = match whereabouts {
-            Whereabouts::Visitor => listed_by_home(here),
-            _ => listed_by_former_home(here),
-        };
-        let config_file_name = match listed {
-            Some(listed) => Some(listed.config_file_name.as_str()),
-            None => here.config_path.and_then(|path| path.rsplit('/').next()),
-        };
-        let is_past_visit = |listed: &&ListedDomu| listed.is_visitor && listed.is_removed;
+        let boot = boot::settings(here, whereabouts);
+        let mut in_other_lists = here.in_received_lists.iter();
         Placement {
             home: home_of(here, hosts),
             keeper: keeper_of(hosts),
             desired_state: desired_state_of(mark, hosts),
             mark: mark.cloned(),
             whereabouts,
-            at_boot: at_boot(here, whereabouts, listed),
+            at_boot: boot.at_boot,
             // The disks are accepted only for as long as the takeover lasts.
             has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
             ignores_disks: here.ignores_disks,
-            is_known_elsewhere: !here.in_received_lists.iter().all(is_past_visit),
-            config_file_name: config_file_name.map(str::to_string),
+            is_known_elsewhere: in_other_lists.any(|listed| !is_past_visit(listed)),
+            config_file_name: boot.config_file_name,
         }
     }
 
@@ -184,8 +184,14 @@ impl Placement {
     }
 }
 
+/// Whether a list has the domU only because it once visited the sender of that list.
+fn is_past_visit(listed: &ListedDomu) -> bool {
+    listed.is_visitor && listed.is_removed
+}
+
 fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
-    // The first host with an entry in its state file decides. Without one, the tables do.
+    // A state entry tells the home, so the first host that has one decides. Without any, each host
+    // whose table has the domU as its own claims to be the home.
     let homes: Vec<&HostName> = match hosts.iter().find(|records| records.state_entry.is_some()) {
         Some(with_state_entry) => with_state_entry.home().into_iter().collect(),
         None => hosts
@@ -197,6 +203,7 @@ fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     match homes[..] {
         [home] if home.same_host(here.host) => Home::Here,
         [home] => Home::On(home.clone()),
+        // Nobody claims it, but this host has a table entry or a config that is a copy.
         [] if here.table_hosts.is_some() || here.has_received_config() => Home::Unnamed,
         [] | [_, _, ..] => Home::Unknown,
     }
@@ -214,12 +221,13 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
         };
         match entry.state {
             // This entry names the host that got the domU. That host may have forwarded it since,
-            // so the search goes on.
+            // so the search goes on. The last such entry counts only if no host shows a visit.
             MigrationState::Away | MigrationState::Passed | MigrationState::Returning => {
                 keeper = Keeper::VisitedHost(entry.host.clone());
             }
-            // The domU counts as on the host with this entry, also while it leaves or arrives.
-            // With `Here` that is not certain: a host without the domU can have such an entry.
+            // A host other than the home that has such an entry is being visited, also while the
+            // domU leaves or arrives. `Here` is treated alike, although it only shows a pending
+            // cleanup, which a host without the domU can have too.
             MigrationState::Leaving
             | MigrationState::Arriving
             | MigrationState::Visiting
@@ -233,6 +241,8 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
     keeper
 }
 
+/// `newest` is the newest stop mark of all hosts. If it is that of a `stop`, it counts even though
+/// another host cannot read its own.
 fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> DesiredState {
     if let Some(mark) = newest.filter(|mark| mark.off) {
         return DesiredState::Off(mark.clone());
@@ -255,82 +265,4 @@ fn whereabouts_of(here: &HostRecords<'_>) -> Whereabouts {
         Some(_) if here.is_home() => Whereabouts::Away,
         Some(_) => Whereabouts::PassingThrough,
     }
-}
-
-/// Whether this host starts the domU at boot. `listed` is the domU in the list of its home, or of
-/// its former home.
-fn at_boot(
-    here: &HostRecords<'_>,
-    whereabouts: Whereabouts,
-    listed: Option<&ListedDomu>,
-) -> AtBoot {
-    // This host's own files come first. A domU that it has taken over is started in place of the
-    // home, wherever its config is.
-    if here.takeover.is_some() || here.has_config_in_boot_folder() {
-        return AtBoot::Yes;
-    }
-    // Otherwise the domU starts here only if that list says that it starts at boot.
-    if !listed.is_some_and(|listed| listed.starts_at_boot) {
-        return AtBoot::No;
-    }
-    if whereabouts == Whereabouts::Visitor {
-        AtBoot::IfStillVisiting
-    } else {
-        // The list is that of the former home, and this host is the new one.
-        AtBoot::Yes
-    }
-}
-
-/// The domU in the list that its home has sent. A list shows its sender to be the home by having a
-/// table entry for the domU.
-fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    let mut listed = here.in_received_lists.iter().copied();
-    listed.find(|listed| !listed.is_removed && listed.entry.is_some())
-}
-
-/// This host's own record of the domU, if the operator has made this host its home. A table entry
-/// here does not prove that, because it may only serve to forward a visitor. So the domU must also
-/// have run here, and no other host may list an entry for it.
-fn own_record_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    if !here.has_own_table_entry() || listed_by_home(here).is_some() {
-        return None;
-    }
-    let own = here.in_own_list.filter(|own| own.entry.is_some())?;
-    // The disks in use are forgotten once the domU has run elsewhere. That this host starts it at
-    // boot counts as well.
-    let has_run_here = own.starts_at_boot || !own.resources_in_use.is_empty();
-    has_run_here.then_some(own)
-}
-
-/// The domU in the list of its former home, if this host is its new home and still follows that
-/// list in whether the domU starts at boot.
-fn listed_by_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
-    // A config in the boot folder here decides that by itself.
-    if here.has_config_in_boot_folder() {
-        return None;
-    }
-    let own = own_record_as_home(here)?;
-    let in_lists = here.in_received_lists.iter().copied();
-    // If the config here is a copy, or there is none, only the lists tell how the domU boots. One
-    // with a config is preferred.
-    if here.config_path.is_none() || here.has_received_config() {
-        return in_lists.max_by_key(|listed| listed.config.is_some());
-    }
-    // Otherwise the config is the operator's own, outside the boot folder. If it has been in there,
-    // the operator has moved it so that the domU no longer starts at boot.
-    if own.was_in_boot_folder {
-        return None;
-    }
-    // A former home kept the domU as its own, and either still lists it or gave it up while it ran
-    // here.
-    let is_former_home = |listed: &&ListedDomu| {
-        !listed.is_visitor && !listed.is_taken_over && (listed.is_handed_over || !listed.is_removed)
-    };
-    // It is unknown which of several former homes was the last. So the domU starts at boot only if
-    // all of them say so.
-    let most_cautious = in_lists
-        .filter(is_former_home)
-        .min_by_key(|listed| listed.starts_at_boot);
-    // If the domU does not start at boot, no list is followed, not even for the config's file name.
-    most_cautious.filter(|listed| listed.starts_at_boot)
 }

@@ -56,21 +56,25 @@ pub(super) fn inspect(
         .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica_with_options(system, name)))
         .collect();
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
-    // If no `on` section of drbd.conf names this host, it was perhaps renamed.
+    // `conf.resources` has only the resources that are defined for this host. If there is none, the
+    // host was perhaps renamed, so that no `on` section of drbd.conf names it.
     let other_hosts_in_drbd_conf = if drbd.conf.resources.is_empty() && drbd.read_errors.is_empty()
     {
         drbd.conf.hosts.clone()
     } else {
         vec![]
     };
+    // `None` if there is no `block-drbd` at all.
     let block_drbd_is_ours = hotplug_script::is_from_xen_drbd(system);
     let reverse_ssh_error =
         asker.and_then(|asker| why_asker_is_unreachable(system, host_state, asker));
     Ok(Health {
         is_etc_xen_read_only: is_read_only(system, "/etc/xen"),
         is_etc_xen_full: is_full(system, "/etc/xen"),
+        // Pacemaker and LINSTOR count too, because they bring up the resources themselves.
         drbd_disabled: conflicts::starts_at_boot(system, &conflicts::DRBD_BOOT_SERVICES)
             == Some(false),
+        // Only DRBD's own service makes the boot wait for the peers.
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.conf.waits_at_boot,
         xendomains: Some(Xendomains::inspect(system).snapshot(system, configs)),
@@ -152,8 +156,10 @@ fn is_full(system: &dyn System, path: &str) -> bool {
     output.is_ok_and(|output| shows_no_space(&output.stdout))
 }
 
-/// Whether no space is left even for root, who may use more than `df` calls available. ext4 keeps
-/// 2 % of its blocks from root too, up to 16 MiB.
+/// Whether no space is left even for root, who may use more than `df` calls available.
+///
+/// ext4 keeps 2 % of its blocks from root too, up to 16 MiB. The limits here are a little above
+/// that: 3 %, up to 17 MiB.
 fn shows_no_space(df: &str) -> bool {
     const MOST_KEPT_KIB: u64 = 17 * 1024;
     let columns = df.lines().nth(1).unwrap_or_default().split_whitespace();
@@ -162,7 +168,6 @@ fn shows_no_space(df: &str) -> bool {
     let [size, used, 0] = numbers[..] else {
         return false;
     };
-    // Both limits are a little above what ext4 keeps: 17 MiB, and 3 %.
     size > 0 && size.saturating_sub(used) <= MOST_KEPT_KIB.min(size / 100 * 3)
 }
 

@@ -19,7 +19,8 @@ use std::time::{Duration, SystemTime};
 const PATH: &str = "/var/lib/xen-migrate/maintenance";
 
 /// Describes the maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new
-/// fan)`. If the file cannot be read, the host counts as in maintenance.
+/// fan)`. If the file or the time in it cannot be read, the host counts as in maintenance, without
+/// an end.
 pub(crate) fn description(system: &dyn System) -> Option<String> {
     let text = match system.read(Path::new(PATH)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return None,
@@ -33,7 +34,8 @@ pub(crate) fn description(system: &dyn System) -> Option<String> {
     (!text.is_empty() && !is_over).then(|| format!("in maintenance until {until} ({reason})"))
 }
 
-/// Whether the maintenance lasts longer than this time from now.
+/// Whether the maintenance is known to last longer than this time from now. This only serves a
+/// warning, so it is false if the end cannot be read.
 pub(crate) fn lasts_longer_than(system: &dyn System, time: Duration) -> bool {
     let text = system.read(Path::new(PATH)).unwrap_or_default();
     parse_end_time(&String::from_utf8_lossy(&text)).is_some_and(|until| until > system.now() + time)
@@ -48,6 +50,7 @@ pub(crate) fn begin(system: &dyn System, until: Moment, reason: &str) -> io::Res
     system.replace(Path::new(PATH), format!("{until} {reason}\n").as_bytes())
 }
 
+/// Ends the maintenance. An empty file means the same as none.
 pub(crate) fn end(system: &dyn System) -> io::Result<()> {
     system.replace(Path::new(PATH), b"")
 }

@@ -68,6 +68,9 @@ impl ReturnPath {
 
     /// Closes the path, unless xl may have heard that the target is ready: then it is too late to
     /// end the stream. Returns whether this call has closed it.
+    ///
+    /// If the target sends no receipts, its answers do not go through the filter. That it is ready
+    /// is then not noticed, and the path is always closed.
     pub(super) fn close_unless_target_ready(&self) -> bool {
         let given_up = self
             .lock()
@@ -92,13 +95,14 @@ impl OpenPath {
             let Some(bytes) = read_some(&mut self.from_ssh, &mut buffer) else {
                 return false;
             };
-            let (answers, confirmed) = match &self.receipt_sender {
+            let (answers, newly_confirmed) = match &self.receipt_sender {
                 Some(_) => self.filter.split(bytes),
                 None => (bytes.to_vec(), 0),
             };
-            self.confirmed += confirmed;
+            self.confirmed += newly_confirmed;
+            // This is zero if the bytes had no receipt, which the sending thread ignores.
             if let Some(sender) = &self.receipt_sender {
-                let _ = sender.send(confirmed);
+                let _ = sender.send(newly_confirmed);
             }
             if self.filter == ReceiptFilter::PastReceipts {
                 self.receipt_sender = None;

@@ -33,11 +33,12 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
     let pool = config["c_info"]["pool_name"].as_str();
     // For each MiB of the guest, Xen needs one page for the P2M map and one for shadow page tables.
     // A PV guest has no P2M map, and a guest with hardware-assisted paging (HAP) has no shadow, so
-    // these need one page. Up to Xen 4.16, two are counted for every guest.
+    // these need one page.
     let has_p2m_and_shadow = kind != Some("pv") && config["c_info"]["hap"] == "False";
     let pages_per_mib = if has_p2m_and_shadow { 2 } else { 1 };
     Needs {
         overhead: overhead(build, has_stub_domain, pages_per_mib),
+        // Up to Xen 4.16, two pages are counted for every guest.
         overhead_up_to_4_16: Some(overhead(build, has_stub_domain, 2)),
         files,
         boot_files: boot_files(build),
@@ -49,6 +50,7 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         vnuma: items(&build["vnuma_nodes"]).next().is_some(),
         cached_disks: Some(cached_disks(config, kind, disks)),
         macs: items(&config["nics"]).map(mac).collect(),
+        // The CPUID is not in the config, and is only read for an inquiry.
         cpuid: None,
     }
 }
@@ -77,6 +79,7 @@ fn cached_disks(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) -> Vec
     if kind == Some("hvm") {
         return Vec::new();
     }
+    // `disks` was read from this list, and has the same order.
     items(&config["disks"])
         .zip(disks)
         .filter(|(stored, disk)| disk.writable && !disk.cdrom && is_cached_by_qemu(stored))
@@ -106,7 +109,9 @@ fn overhead(build: &Value, has_stub_domain: bool, pages_per_mib: u64) -> u64 {
     // A huge number is libxl's marker for a value that is not set.
     let number = |key: &str| build[key].as_u64().filter(|n| *n < u64::from(u32::MAX));
     let vcpus = number("max_vcpus").unwrap_or(1).max(1);
+    // Not read with `number`, which would drop a size of 4 TiB or more.
     let max_memory_mib = build["max_memkb"].as_u64().unwrap_or(0) / KIB_IN_MIB;
+    // libxl's default is 1 MiB for each vCPU, and the pages for the guest's memory.
     let default_page_tables = vcpus * KIB_IN_MIB + KIB_IN_PAGE * pages_per_mib * max_memory_mib;
     let page_tables = number("shadow_memkb")
         .filter(|kib| *kib > 0)
@@ -198,6 +203,8 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
+/// Reads a setting of libxl's type `defbool`, which is printed as a string. A plain boolean, such
+/// as `direct_io_safe`, is printed as a JSON boolean.
 fn is_true(flag: &Value) -> bool {
     flag == "True"
 }

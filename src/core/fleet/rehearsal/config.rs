@@ -1,0 +1,185 @@
+//! Checks whether a guest would come up from the config that a standby has for it, with its data
+//! and its network.
+//!
+//! Each host has checked its own configs for its inventory, with the result [`DomuStartNeeds`].
+//! This file reads those results, and compares the standby's config with the running domU.
+
+use super::guest::RehearsedGuest;
+use crate::core::capacity::DomuStartNeeds;
+use crate::core::fleet::failover_risk::FailoverObstacle;
+use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::inventory::ConfigSummary;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName, has_host};
+use crate::core::network::{LostUplink, Uplink, lost_uplinks};
+use crate::core::standby::list::ListedDomu;
+use crate::core::standby::selection::missing_disks;
+use crate::core::standby::volumes::{self, SharedVolume, first_not_in};
+use crate::core::xen::{DEFAULT_BRIDGE, Toolstack};
+
+impl RehearsedGuest<'_, '_> {
+    /// Why the domU would not come up from the config on that host, or not with its data.
+    pub(super) fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
+        let needs = self.start_needs(host);
+        if let Some(why) = needs.and_then(|needs| needs.obstacle.clone()) {
+            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        }
+        if let Some(why) = needs.and_then(|needs| needs.local_disk_refusal.clone()) {
+            return Some(self.local_disk_obstacle(host, why));
+        }
+        // If qemu is not found where the domU runs either, it is in a place that we do not know.
+        let has_qemu = |host| self.start_needs(host).and_then(|needs| needs.has_qemu);
+        if has_qemu(host) == Some(false) && has_qemu(self.dead) != Some(false) {
+            return Some(FailoverObstacle::NoQemu(host.clone()));
+        }
+        let missing = self.disks_missing_in_config(host);
+        if !missing.is_empty() {
+            return Some(FailoverObstacle::ConfigLacksResources(
+                host.clone(),
+                missing,
+            ));
+        }
+        if let Some(volume) = self.differing_volume(host) {
+            return Some(FailoverObstacle::ConfigVolumeDiffers(
+                host.clone(),
+                volume.path.clone(),
+            ));
+        }
+        self.network_obstacle(host, &needs?.bridges)
+    }
+
+    /// The obstacle for a domU that writes to a disk outside DRBD, which the standby refuses for
+    /// the reason `why`.
+    ///
+    /// With `--ignore disks` in the domU's table entry, the operator vouches that the hosts of that
+    /// entry see the same data on such a disk. A standby learns of this from the list that the host
+    /// with the entry sends. If it is one of those hosts and still refuses, it lacks that list.
+    fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
+        match self.host_whose_entry_ignores_disks() {
+            Some(with_entry) if entry_names_standby(with_entry, standby) => {
+                let can_send_list = with_entry.toolstack == Toolstack::Xl;
+                FailoverObstacle::IgnoreDisksUnknown {
+                    standby: standby.clone(),
+                    sender: can_send_list.then(|| with_entry.host.clone()),
+                }
+            }
+            _ => FailoverObstacle::LocalDisk(why),
+        }
+    }
+
+    /// Whether `failover ALL` on this standby leaves the domU to other hosts. It does so if it
+    /// refuses a disk outside DRBD, and an entry with `--ignore disks` names only other hosts.
+    pub(super) fn is_reserved_for_other_hosts(&self, standby: &HostName) -> bool {
+        let refuses_local_disk = self
+            .start_needs(standby)
+            .is_some_and(|needs| needs.local_disk_refusal.is_some());
+        refuses_local_disk
+            && self
+                .host_whose_entry_ignores_disks()
+                .is_some_and(|with_entry| !entry_names_standby(with_entry, standby))
+    }
+
+    /// The host whose table entry for the domU has `--ignore disks`.
+    fn host_whose_entry_ignores_disks(&self) -> Option<&DomuOnHost<'_>> {
+        self.domu.hosts.iter().find(|on_host| {
+            self.start_needs(on_host.host)
+                .is_some_and(|needs| needs.ignores_disks)
+        })
+    }
+
+    /// A volume on a shared resource that the config on that host gets wrong.
+    fn differing_volume(&self, host: &HostName) -> Option<&SharedVolume> {
+        let standby_volumes = &self.start_needs(host)?.volumes;
+        let lists = &self.hosts.inventory(host)?.received_lists;
+        // The lists that the host has received show a volume in use, and its config lacks that one.
+        let missing = volumes::volume_missing_from_config(lists, &self.domu.name, standby_volumes);
+        if missing.is_some() {
+            return missing;
+        }
+        // Otherwise, a volume that is only in this config, or only in that on the domU's host.
+        let running = &self.start_needs(self.dead)?.volumes;
+        first_not_in(running, standby_volumes).or(first_not_in(standby_volumes, running))
+    }
+
+    /// The resources that the domU uses, and that the config on that host lacks.
+    ///
+    /// A real failover takes those in use from the dead host's list. Here they come from the
+    /// running domU, because the list would show a change only a minute later, and with `xm` there
+    /// is no list.
+    fn disks_missing_in_config(&self, host: &HostName) -> Vec<ResourceName> {
+        let (Some(on_current_host), Some(config)) = (self.domu.on(self.dead), self.config(host))
+        else {
+            return Vec::new();
+        };
+        let in_use = on_current_host
+            .disks
+            .iter()
+            .filter(|disk| disk.is_primary());
+        let configured = self
+            .config(on_current_host.host)
+            .map(ConfigSummary::all_resources);
+        // `missing_disks` has the failover's rule: a disk that was only attached by hand usually
+        // does not count. It takes a record of a list, so one is made up for the running domU.
+        let running = ListedDomu {
+            resources_in_use: in_use.map(|disk| disk.name().clone()).collect(),
+            resources: configured.into_iter().flatten().cloned().collect(),
+            ..ListedDomu::default()
+        };
+        missing_disks(&running, &Vec::from_iter(config.all_resources().cloned()))
+    }
+
+    /// A bridge of the domU that is missing on that host, or has no uplink there.
+    fn network_obstacle(&self, host: &HostName, bridges: &[String]) -> Option<FailoverObstacle> {
+        let has_bridge = |host: &HostName, bridge: &String| {
+            let capacity = self.hosts.capacity(host);
+            capacity.is_some_and(|capacity| capacity.interfaces.contains(bridge))
+        };
+        for bridge in bridges {
+            // A card without `bridge=` is listed with the default bridge. If the domU's present
+            // host does not have that one, the card must be on another.
+            let is_unused = bridge == DEFAULT_BRIDGE && !has_bridge(self.dead, bridge);
+            if !is_unused && !has_bridge(host, bridge) {
+                return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
+            }
+        }
+        let lost = self.first_lost_uplink(host, bridges)?;
+        Some(FailoverObstacle::NoUplink(host.clone(), lost))
+    }
+
+    /// The first of the domU's bridges that would not reach other machines on that host.
+    fn first_lost_uplink(&self, host: &HostName, bridges: &[String]) -> Option<LostUplink> {
+        let standby_bridges = &self.hosts.inventory(host)?.bridges;
+        let Some(running) = self.hosts.inventory(self.dead) else {
+            // The domU's host has not answered, so there are no bridges to compare with. Each
+            // uplink that is down counts: nothing shows that the domU does without it now.
+            return lost_uplinks(bridges, standby_bridges, &[])
+                .into_iter()
+                .next();
+        };
+        // Given the bridges to compare with, this also finds one that has no network card on the
+        // standby, but a live uplink on the domU's host.
+        let current_bridges = &running.bridges;
+        let mut lost = lost_uplinks(bridges, standby_bridges, &[current_bridges]);
+        // It finds every uplink that is down, too. One that the domU lacks already is no loss.
+        lost.retain(|lost| {
+            current_bridges
+                .get(&lost.bridge)
+                .is_some_and(|bridge| bridge.uplink == Uplink::Live)
+        });
+        lost.into_iter().next()
+    }
+
+    pub(super) fn config(&self, host: &HostName) -> Option<&ConfigSummary> {
+        self.hosts.configs.get(&(host, &self.domu.name)).copied()
+    }
+
+    /// What the domU needs for a start from its config on that host, and what would prevent it.
+    pub(super) fn start_needs(&self, host: &HostName) -> Option<&DomuStartNeeds> {
+        self.hosts.capacity(host)?.configs.get(&self.domu.name)
+    }
+}
+
+/// Whether the domU's table entry on that host names the standby.
+fn entry_names_standby(with_entry: &DomuOnHost<'_>, standby: &HostName) -> bool {
+    has_host(with_entry.table_hosts.unwrap_or_default(), standby)
+}

@@ -1,0 +1,42 @@
+//! Finds the disks that would stop working on a host when another host dies.
+
+use crate::core::fleet::failover_risk::FailoverObstacle;
+use crate::core::fleet::links::DrbdLink;
+use crate::core::fleet::on_host::DiskOnHost;
+use crate::core::names::HostName;
+
+/// The first of these disks of `host` that needs `dead` for its quorum.
+pub(super) fn lost_quorum<'d, 'a: 'd>(
+    host: &HostName,
+    mut disks: impl Iterator<Item = &'d DiskOnHost<'a>>,
+    dead: &HostName,
+) -> Option<FailoverObstacle> {
+    let disk = disks.find(|disk| disk.needs_for_quorum(dead))?;
+    let is_absent = |link: &&DrbdLink<'_>| !link.is_connected() && !link.leads_to(dead);
+    let absent = disk.links.iter().filter(is_absent);
+    Some(FailoverObstacle::NoQuorum {
+        host: host.clone(),
+        resource: disk.name().clone(),
+        absent: absent.filter_map(DrbdLink::host).cloned().collect(),
+    })
+}
+
+/// The first of these disks of `host` that is diskless there, and has its data only on `dead`.
+pub(super) fn lost_disk<'d, 'a: 'd>(
+    host: &HostName,
+    mut disks: impl Iterator<Item = &'d DiskOnHost<'a>>,
+    dead: &HostName,
+) -> Option<FailoverObstacle> {
+    let disk = disks.find(|disk| {
+        let mut good = disk
+            .links
+            .iter()
+            .filter(|link| link.is_up_to_date())
+            .peekable();
+        disk.is_diskless() && good.peek().is_some() && good.all(|link| link.leads_to(dead))
+    })?;
+    Some(FailoverObstacle::NoDiskOfItsOwn(
+        host.clone(),
+        disk.name().clone(),
+    ))
+}

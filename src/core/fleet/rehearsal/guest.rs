@@ -1,0 +1,139 @@
+//! What would become of one domU after the death of its host.
+//!
+//! The real planner of `failover ALL`, [`Orphans::of`], is run for this domU alone, once as each
+//! survivor would run it. The *orphan* is the domU as the survivors would see it after the death.
+
+use super::disks::lost_quorum;
+use super::hosts::RehearsedHosts;
+use crate::core::fleet::failover_risk::FailoverObstacle;
+use crate::core::fleet::location::Domu;
+use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::fleet::orphans::Orphans;
+use crate::core::names::HostName;
+use std::slice;
+
+/// A domU whose host is about to die.
+#[derive(Clone, Copy)]
+pub(super) struct RehearsedGuest<'r, 'a> {
+    pub hosts: &'r RehearsedHosts<'r>,
+    /// The domU as it is now.
+    pub domu: &'r Domu<'a>,
+    /// The host that runs it now.
+    pub dead: &'r HostName,
+}
+
+/// What would become of a guest, if memory is left aside.
+pub(super) enum GuestFate {
+    /// Each of these survivors would start it. There is at least one.
+    StartsOn(Vec<HostName>),
+    /// Only a host that was not asked may start it. Nothing is known of that host, so the guest
+    /// does not count as at risk.
+    LeftToUnaskedHost,
+    StaysDown(FailoverObstacle),
+}
+
+/// What `failover ALL` on one survivor would do with a guest.
+enum SurvivorOutcome {
+    Starts,
+    /// It does not try, and another survivor may.
+    LeavesAlone,
+    Fails(FailoverObstacle),
+}
+
+impl RehearsedGuest<'_, '_> {
+    /// Plans the failover on each survivor. `orphan` is `None` if no survivor has anything of the
+    /// dead host's guests.
+    pub(super) fn fate(&self, orphan: Option<&Domu<'_>>) -> GuestFate {
+        let Some(orphan) = orphan else {
+            return self.fate_if_no_survivor_tries();
+        };
+        let mut starting_hosts = Vec::new();
+        for (position, survivor) in orphan.hosts.iter().enumerate() {
+            // A host without a disk, a config, a domain or a state entry of it takes no part.
+            if !survivor.has_more_than_table_entry() {
+                continue;
+            }
+            match self.outcome_on_survivor(&as_seen_from_host_at(orphan, position)) {
+                SurvivorOutcome::Starts => starting_hosts.push(survivor.host.clone()),
+                SurvivorOutcome::LeavesAlone => {}
+                // One failure is enough, because the operator may choose this very survivor.
+                SurvivorOutcome::Fails(obstacle) => return GuestFate::StaysDown(obstacle),
+            }
+        }
+        if starting_hosts.is_empty() {
+            return self.fate_if_no_survivor_tries();
+        }
+        GuestFate::StartsOn(starting_hosts)
+    }
+
+    /// Plans `failover ALL` on the survivor from which `orphan` is seen.
+    fn outcome_on_survivor(&self, orphan: &Domu<'_>) -> SurvivorOutcome {
+        let (survivor, dead) = (orphan.here(), slice::from_ref(self.dead));
+        if self.is_reserved_for_other_hosts(survivor.host) {
+            return SurvivorOutcome::LeavesAlone;
+        }
+        let plan = Orphans::of([orphan], dead);
+        let mut to_start = plan.to_start.iter();
+        let is_planned = to_start.any(|planned| planned.is_ready_on(survivor.host));
+        // With a `floating` resource, drbd.conf does not say that the lost peer is the dead host.
+        // `failover ALL` then does not start the domU, but advises a failover of it by name. That
+        // counts as a start.
+        let is_advised = orphan.may_be_orphan_of(dead)
+            && survivor.can_start()
+            && survivor
+                .disks
+                .iter()
+                .all(|disk| disk.replica.is_up_to_date());
+        if is_planned || is_advised {
+            self.outcome_of_start(survivor)
+        } else {
+            self.outcome_without_start(plan, survivor)
+        }
+    }
+
+    /// Whether the domU would come up on a survivor that tries to start it.
+    fn outcome_of_start(&self, survivor: &DomuOnHost<'_>) -> SurvivorOutcome {
+        // A failover overrules the quorum of a domU's own resources, but not that of a shared one.
+        let shared = survivor.disks.iter().filter(|disk| disk.is_shared());
+        let obstacle = lost_quorum(survivor.host, shared, self.dead)
+            .or_else(|| self.config_obstacle(survivor.host));
+        obstacle.map_or(SurvivorOutcome::Starts, SurvivorOutcome::Fails)
+    }
+
+    /// Whether it is a failure that a survivor's `plan` does not start the domU there. The plan is
+    /// for this domU alone, so the field that is not empty tells the planner's reason.
+    fn outcome_without_start(&self, plan: Orphans, survivor: &DomuOnHost<'_>) -> SurvivorOutcome {
+        let host = survivor.host;
+        // The planner skips the domU, as when the list that the dead host has sent speaks against
+        // a start. That counts only on a host that could otherwise have started it: one that has a
+        // config, while the plan prefers no other host.
+        for (skipped, reason) in plan.skipped {
+            let is_for_this_host = skipped.start_on.as_ref().is_none_or(|other| other == host);
+            if is_for_this_host && survivor.has_config {
+                let skip = FailoverObstacle::Skipped(host.clone(), reason);
+                // If the config has a fault too, that is reported instead.
+                return SurvivorOutcome::Fails(self.config_obstacle(host).unwrap_or(skip));
+            }
+        }
+        // A survivor has the mark of a `stop`, or cannot read its mark.
+        if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
+            return SurvivorOutcome::Fails(FailoverObstacle::MarkedAsOff);
+        }
+        // The domU's home survives, but nothing there shows that the domU ran on the dead host, and
+        // `xen-drbd-auto` is not waiting to start it. So the planner takes it for stopped on
+        // purpose.
+        let mut stopped_at_home = plan.stopped_at_home.iter();
+        if stopped_at_home.any(|stopped| stopped.is_ready_on(host)) {
+            return SurvivorOutcome::Fails(FailoverObstacle::UnknownAtHome(host.clone()));
+        }
+        SurvivorOutcome::LeavesAlone
+    }
+}
+
+/// The domU as the host at this position of its `hosts` sees it. A [`Domu`] is seen from its first
+/// host, so that host is moved to the front.
+fn as_seen_from_host_at<'a>(domu: &Domu<'a>, position: usize) -> Domu<'a> {
+    let mut seen = domu.clone();
+    seen.hosts[..=position].rotate_right(1);
+    seen
+}

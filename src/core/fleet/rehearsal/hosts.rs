@@ -1,0 +1,150 @@
+//! The hosts of a rehearsal, and the fleet as it would be after the death of one of them.
+
+use crate::core::capacity::StartCapacity;
+use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
+use crate::core::fleet::hosts::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
+use crate::core::fleet::links::DrbdLink;
+use crate::core::fleet::location::Domu;
+use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::inventory::{ConfigSummary, Inventory};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use std::collections::{BTreeMap, HashMap};
+
+/// The hosts that have answered.
+pub(super) struct RehearsedHosts<'a> {
+    fleet: &'a Fleet,
+    /// Their inventories, sorted by name so that every host comes to the same result.
+    pub inventories: Vec<Inventory>,
+    /// The config of each domU on each host.
+    pub configs: HashMap<(&'a HostName, &'a DomuName), &'a ConfigSummary>,
+}
+
+impl<'a> RehearsedHosts<'a> {
+    pub(super) fn new(fleet: &'a Fleet) -> RehearsedHosts<'a> {
+        let mut inventories = Vec::new();
+        let mut configs = HashMap::new();
+        for inventory in fleet.inventories() {
+            for config in &inventory.configs {
+                configs.insert((&inventory.host, &config.domu), config);
+            }
+            // The snapshots, of which `health` has some too, and the refusals of the gate are left
+            // out. They would still show the domUs running on the dead host.
+            inventories.push(Inventory {
+                snapshots: Vec::new(),
+                health: None,
+                failover_refusals: BTreeMap::new(),
+                ..inventory.clone()
+            });
+        }
+        inventories.sort_by(|one, other| one.host.cmp(&other.host));
+        RehearsedHosts {
+            fleet,
+            inventories,
+            configs,
+        }
+    }
+
+    /// The fleet after the death of a host. It has the survivors that have a disk, a config, a
+    /// domain or a state entry of one of these domUs. `None`: there is no such survivor.
+    pub(super) fn fleet_without(&self, dead: &HostName, guests: &[&Domu<'_>]) -> Option<Fleet> {
+        let mut survivors = Vec::new();
+        for inventory in &self.inventories {
+            let host = &inventory.host;
+            let has_part = |domu: &&Domu<'_>| {
+                domu.on(host)
+                    .is_some_and(DomuOnHost::has_more_than_table_entry)
+            };
+            if !host.same_host(dead) && guests.iter().any(has_part) {
+                survivors.push(cut_off_from(inventory, dead));
+            }
+        }
+        // A fleet is seen from one host. Any survivor will do, and the dead host gives no answer.
+        let mut survivors = survivors.into_iter();
+        let here = survivors.next()?;
+        let mut answers = vec![HostAnswer {
+            host: dead.clone(),
+            answer: Err(NoAnswer {
+                kind: NoAnswerKind::NoReaction,
+                detail: String::new(),
+                advice: None,
+            }),
+        }];
+        for inventory in survivors {
+            answers.push(HostAnswer {
+                host: self.fleet.address_of(&inventory.host).clone(),
+                answer: Ok(inventory),
+            });
+        }
+        Some(Fleet::new(here, answers))
+    }
+
+    /// Whether the domU is meant to stay on its host, as one without DRBD is.
+    pub(super) fn stays_on_its_host(&self, domu: &Domu<'_>, host: &HostName) -> bool {
+        let needs = self
+            .capacity(host)
+            .and_then(|capacity| capacity.configs.get(&domu.name));
+        let has_primary =
+            |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
+        let has_no_drbd_disk = domu.disks().next().is_none();
+        // The config may differ from the running domU. A domU that uses a resource of its own is
+        // rehearsed, whatever its config says.
+        let stays_by_config = needs.is_some_and(|needs| needs.stays_on_its_host);
+        has_no_drbd_disk || (stays_by_config && !domu.on(host).is_some_and(has_primary))
+    }
+
+    pub(super) fn inventory(&self, host: &HostName) -> Option<&Inventory> {
+        self.inventories
+            .iter()
+            .find(|inventory| inventory.host == *host)
+    }
+
+    /// What a host has for starting domUs. `None`: it has not answered, or has a release before
+    /// 0.4.0.
+    pub(super) fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
+        self.inventory(host)?.capacity.as_ref()
+    }
+}
+
+/// The inventory as it will be when DRBD has noticed the death of a host.
+fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
+    let files: HashMap<&ResourceName, &ResourceConfig> = inventory
+        .configured
+        .iter()
+        .map(|file| (&file.resource, file))
+        .collect();
+    let mut after = inventory.clone();
+    for replica in &mut after.replicas {
+        let file = files.get(&replica.resource).copied();
+        disconnect(replica, file, dead);
+    }
+    after
+}
+
+/// Cuts a replica's connection to the dead host. `file` is its resource in drbd.conf, which tells
+/// to which host a connection leads.
+///
+/// A disk that does not get the host's writes now would lack the last ones. So it becomes Outdated,
+/// even where DRBD would still call it UpToDate.
+fn disconnect(replica: &mut Replica, file: Option<&ResourceConfig>, dead: &HostName) {
+    for peer in &mut replica.peers {
+        if !DrbdLink::of(peer, file).may_lead_to(dead) {
+            continue;
+        }
+        let gets_writes = peer.connection == Connection::Connected
+            && peer
+                .volumes
+                .iter()
+                .all(|volume| volume.replication != Replication::Behind);
+        for volume in &mut replica.volumes {
+            if !gets_writes && volume.disk.may_be_newest() {
+                volume.disk = Disk::Outdated;
+            }
+        }
+        peer.connection = Connection::Connecting;
+        peer.role = Role::Unknown;
+        for volume in &mut peer.volumes {
+            volume.disk = Disk::Unknown;
+            volume.replication = Replication::Off;
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Finds the reason why no survivor even tries to start a guest.
+//!
+//! The plans of the survivors have given none. So it is looked for in what the hosts show now,
+//! before the death. A *standby* is a survivor that has a disk for each resource that it shows of
+//! the guest.
+
+use super::guest::{GuestFate, RehearsedGuest};
+use crate::core::fleet::failover_risk::FailoverObstacle;
+use crate::core::fleet::hosts::AnswerStatus;
+use crate::core::fleet::links::DrbdLink;
+use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::names::HostName;
+use crate::core::xen::Toolstack;
+
+/// A host with a disk of the guest that was not asked, or has not answered. Only DRBD on the
+/// guest's host tells anything about it.
+struct HostWithoutInventory {
+    host: HostName,
+    is_up_to_date: bool,
+}
+
+impl RehearsedGuest<'_, '_> {
+    /// What would become of a guest that none of the hosts that have answered tries to start.
+    pub(super) fn fate_if_no_survivor_tries(&self) -> GuestFate {
+        let without_inventory = self.hosts_without_inventory();
+        // With an UpToDate disk, such a host may be the one that starts the domU.
+        if let Some(other) = without_inventory.iter().find(|other| other.is_up_to_date) {
+            if self.domu.answer_status(&other.host) == AnswerStatus::NotAsked {
+                return GuestFate::LeftToUnaskedHost;
+            }
+            return GuestFate::StaysDown(FailoverObstacle::NoAnswer(other.host.clone()));
+        }
+        if let Some(obstacle) = self.obstacle_on_best_standby() {
+            return GuestFate::StaysDown(obstacle);
+        }
+        // No standby has answered, and no other host has an UpToDate disk.
+        GuestFate::StaysDown(match without_inventory.first() {
+            Some(other) => FailoverObstacle::NotReplicated(other.host.clone()),
+            None => FailoverObstacle::NoStandby,
+        })
+    }
+
+    /// The hosts without an inventory, each once for every disk of the guest that it has.
+    fn hosts_without_inventory(&self) -> Vec<HostWithoutInventory> {
+        let on_current_host = self.domu.on(self.dead);
+        let links = on_current_host.into_iter().flat_map(DomuOnHost::links);
+        let mut found = Vec::new();
+        for link in links.filter(|link| !link.is_diskless) {
+            if let Some(host) = link.host()
+                && self.domu.answer_status(host) != AnswerStatus::Answered
+            {
+                found.push(HostWithoutInventory {
+                    host: host.clone(),
+                    is_up_to_date: link.is_up_to_date(),
+                });
+            }
+        }
+        found
+    }
+
+    /// The obstacle on the standby that is nearest to starting the domU: one whose disks are ready,
+    /// if there is any. `None`: no standby has answered.
+    fn obstacle_on_best_standby(&self) -> Option<FailoverObstacle> {
+        let is_standby = |on_host: &&DomuOnHost<'_>| {
+            !on_host.host.same_host(self.dead)
+                && !on_host.disks.is_empty()
+                && !on_host.disks.iter().any(DiskOnHost::is_diskless)
+        };
+        let standbys = self.domu.hosts.iter().filter(is_standby);
+        let obstacles = standbys.map(|standby| (standby.host, self.obstacle_on_standby(standby)));
+        let (_, obstacle) = obstacles.min_by_key(|(host, obstacle)| {
+            // Of a standby's obstacles, only `NotReplicated` and `NotPromoted` follow from another
+            // problem. `false` sorts first.
+            let has_unready_disks = obstacle.follows_from_other_problem();
+            (has_unready_disks, *host)
+        })?;
+        Some(obstacle)
+    }
+
+    /// Why a standby cannot start the domU. Its disks are checked first, and then its config.
+    fn obstacle_on_standby(&self, standby: &DomuOnHost<'_>) -> FailoverObstacle {
+        let host = standby.host.clone();
+        let gets_all_writes = |disk: &DiskOnHost<'_>| {
+            let mut to_dead_host = disk.links.iter().filter(|link| link.may_lead_to(self.dead));
+            disk.replica.is_up_to_date() && to_dead_host.all(DrbdLink::is_connected)
+        };
+        if !standby.disks.iter().all(gets_all_writes) {
+            return FailoverObstacle::NotReplicated(host);
+        }
+        // A start does not promote a shared resource.
+        let mut shared = standby.disks.iter().filter(|disk| disk.is_shared());
+        if let Some(disk) = shared.find(|disk| !disk.is_primary()) {
+            return FailoverObstacle::NotPromoted(host, disk.name().clone());
+        }
+        if let Some(disk) = standby.missing_disk {
+            return FailoverObstacle::DiskMissing(host, Box::new(disk.clone()));
+        }
+        if let Some(obstacle) = self.config_obstacle(&host) {
+            return obstacle;
+        }
+        if !standby.has_config {
+            return FailoverObstacle::NoConfig {
+                standby: host,
+                sender: self.host_that_can_send_config(standby),
+            };
+        }
+        // All seems in order now, and yet the plan has no start. That is put down to the disks:
+        // one that DRBD shows as Behind, for example, is connected now, but Outdated in the plan.
+        FailoverObstacle::NotReplicated(host)
+    }
+
+    /// A host that can send the domU's config to the standby. Both need `xl`: `xm` runs a config as
+    /// a program, so with it none is sent or taken.
+    fn host_that_can_send_config(&self, standby: &DomuOnHost<'_>) -> Option<HostName> {
+        let senders = self.domu.hosts.iter().filter(|on_host| {
+            on_host.has_config
+                && on_host.toolstack == Toolstack::Xl
+                && standby.toolstack == Toolstack::Xl
+        });
+        // Prefer the domU's home, and then the host that runs it.
+        let sender = senders.min_by_key(|on_host| (!on_host.is_home(), on_host.domains.is_empty()));
+        sender.map(|on_host| on_host.host.clone())
+    }
+}

@@ -1,0 +1,132 @@
+//! Whether this host starts a domU at boot, and under which name of its config file. That name
+//! gives the order of the starts.
+//!
+//! A host starts the domUs whose configs are in its *boot folder*, `/etc/xen/drbd-auto`, and those
+//! that it has taken over. In two more cases it follows the list that another host has sent it:
+//!
+//! * A visitor starts at boot if it does so at its home.
+//! * The operator gives a domU a new home by moving its table entry to another host, and need not
+//!   move the config. The new home then *inherits* the start at boot from the former home.
+//!
+//! What one list says about the domU is a [`ListedDomu`]. It stays in the list, marked
+//! `is_removed`, when the sender no longer keeps the domU.
+
+use super::{AtBoot, HostRecords, Whereabouts};
+use crate::core::standby::list::ListedDomu;
+
+/// How a domU starts at boot on this host.
+pub(super) struct StartAtBoot {
+    pub at_boot: AtBoot,
+    /// The name in the list that is followed, or else that of the config here.
+    pub config_file_name: Option<String>,
+}
+
+pub(super) fn settings(here: &HostRecords<'_>, whereabouts: Whereabouts) -> StartAtBoot {
+    let followed = match whereabouts {
+        Whereabouts::Visitor => listed_by_home(here),
+        _ => inherited_from_former_home(here),
+    };
+    let config_file_name = match followed {
+        Some(listed) => Some(listed.config_file_name.as_str()),
+        None => here.config_path.and_then(|path| path.rsplit('/').next()),
+    };
+    StartAtBoot {
+        at_boot: at_boot(here, whereabouts, followed),
+        config_file_name: config_file_name.map(str::to_string),
+    }
+}
+
+/// `followed` is the domU in the list that this host follows, if there is one.
+fn at_boot(
+    here: &HostRecords<'_>,
+    whereabouts: Whereabouts,
+    followed: Option<&ListedDomu>,
+) -> AtBoot {
+    // This host's own files come first. A domU that it has taken over is started in place of the
+    // home, wherever its config is.
+    if here.takeover.is_some() || here.has_config_in_boot_folder() {
+        return AtBoot::Yes;
+    }
+    // Otherwise the domU starts here only if that list says that it starts at boot.
+    if !followed.is_some_and(|listed| listed.starts_at_boot) {
+        return AtBoot::No;
+    }
+    if whereabouts == Whereabouts::Visitor {
+        AtBoot::IfStillVisiting
+    } else {
+        // The list is that of the former home, and this host is the new one.
+        AtBoot::Yes
+    }
+}
+
+/// The domU in the list that its home has sent. A list shows its sender to be the home by having a
+/// table entry for the domU.
+fn listed_by_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    let mut listed = here.in_received_lists.iter().copied();
+    listed.find(|listed| !listed.is_removed && listed.entry.is_some())
+}
+
+/// The domU in the list of its former home. `None` if this host is not its new home, or if the
+/// config here decides by itself.
+fn inherited_from_former_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    if here.has_config_in_boot_folder() {
+        return None;
+    }
+    let in_own_list = in_own_list_as_home(here)?;
+    let has_operators_config = here.config_path.is_some() && !here.has_received_config();
+    if !has_operators_config {
+        return listed_with_config(here);
+    }
+    // The operator's config is outside the boot folder. If it was in there earlier, the operator
+    // has taken it out so that the domU no longer starts at boot.
+    if in_own_list.was_in_boot_folder {
+        return None;
+    }
+    listed_if_all_former_homes_start_it(here)
+}
+
+/// The domU in the list that this host itself sends, if the operator has made this host its home.
+///
+/// A table entry here does not prove that, because it may only serve to forward a visitor. So no
+/// other host may list an entry for the domU, and this host must have been keeping it.
+fn in_own_list_as_home<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    if !here.has_own_table_entry() || listed_by_home(here).is_some() {
+        return None;
+    }
+    let own = here.in_own_list.filter(|own| own.entry.is_some())?;
+    // The list has disks in use if the domU last ran here. They are forgotten when it runs
+    // elsewhere, so it is also enough that the last sync has listed it as starting at boot here.
+    let last_ran_here = !own.resources_in_use.is_empty();
+    (last_ran_here || own.starts_at_boot).then_some(own)
+}
+
+/// What a new home follows if it has only a copy of the config, or none. Then nothing but the lists
+/// tells how the domU boots, so any of them will do, even one that has removed the domU. One that
+/// came with a config is preferred.
+fn listed_with_config<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    let in_lists = here.in_received_lists.iter().copied();
+    in_lists.max_by_key(|listed| listed.config.is_some())
+}
+
+/// What a new home follows if it has a config of the operator's that was never in the boot folder.
+///
+/// It is unknown which of several former homes was the last, so all must have started the domU at
+/// boot. Otherwise nothing is inherited, and the config keeps its own file name.
+fn listed_if_all_former_homes_start_it<'a>(here: &HostRecords<'a>) -> Option<&'a ListedDomu> {
+    let in_lists = here.in_received_lists.iter().copied();
+    let mut by_former_homes = in_lists.filter(|listed| is_from_former_home(listed));
+    let first = by_former_homes.next()?;
+    let all_start_it = first.starts_at_boot && by_former_homes.all(|listed| listed.starts_at_boot);
+    all_start_it.then_some(first)
+}
+
+/// Whether the sender of a list was the domU's home before this host.
+fn is_from_former_home(listed: &ListedDomu) -> bool {
+    // Such a sender has only run the domU for another host.
+    if listed.is_visitor || listed.is_taken_over {
+        return false;
+    }
+    // The sender still lists the domU, or has handed it over: the domU was running here when this
+    // host learned that the sender had removed it.
+    !listed.is_removed || listed.is_handed_over
+}
