@@ -1,4 +1,4 @@
-//! Shows the progress of a command that migrates several domUs, and collects how each has ended.
+//! Shows the progress of a command that migrates several domUs, and keeps what its summary needs.
 //!
 //! Each migration runs in a process of its own, a *worker*, which prints [`Event`]s as lines of
 //! JSON. With `--json` (`context.events` is set) these are passed on. Otherwise they move the
@@ -28,6 +28,7 @@ pub(super) struct BatchProgress<'a> {
     running: Vec<Worker>,
     /// The memory of the domUs that have migrated, in MiB.
     moved_mib: u64,
+    /// How each migration has ended. The callers fill this in.
     pub result: BatchResult,
     /// What the failed migrations have printed, for the summary.
     pub failure_lines: Vec<(DomuName, String)>,
@@ -71,7 +72,8 @@ impl<'a> BatchProgress<'a> {
         }
     }
 
-    pub(crate) fn expect_more(&mut self, count: usize) {
+    /// Adds the migrations of a further plan to the total.
+    pub(super) fn expect_more(&mut self, count: usize) {
         self.planned_count += count;
     }
 
@@ -94,7 +96,7 @@ impl<'a> BatchProgress<'a> {
 
     /// Takes a line that the process of a migration has printed. With `--json` it is passed on.
     /// Otherwise it moves the bar, or is kept until the migration ends.
-    pub(super) fn on_worker_line(&mut self, planned: &PlannedMigration, to: To, line: &str) {
+    pub(super) fn on_worker_line(&mut self, planned: &PlannedMigration, stream: To, line: &str) {
         let event = Event::parse_line(line);
         // Drop the worker's events about its plan, begin and end: this run reports those itself.
         if let Some(
@@ -104,7 +106,7 @@ impl<'a> BatchProgress<'a> {
             return;
         }
         // A line that is no event, such as the output of a crash, is wrapped in one.
-        let event = event.unwrap_or_else(|| json::line_event(Some(&planned.domu), to, line));
+        let event = event.unwrap_or_else(|| json::line_event(Some(&planned.domu), stream, line));
         if let Some(events) = self.context.events {
             return events(&event);
         }
@@ -132,6 +134,7 @@ impl<'a> BatchProgress<'a> {
     ) {
         self.ended_count += 1;
         let domu = &planned.domu;
+        // With `--json` this event is the whole report. No bar is drawn, and no line was kept.
         if let Some(events) = self.context.events {
             return events(&Event::End {
                 domu: domu.clone(),
@@ -172,8 +175,8 @@ impl<'a> BatchProgress<'a> {
     /// succeeded. The other lines of one that has not succeeded are kept for the summary.
     fn print_or_keep_lines(&mut self, domu: &DomuName, lines: Vec<(To, String)>, exit: Exit) {
         let mut failure = Vec::new();
-        for (to, line) in lines {
-            match to {
+        for (stream, line) in lines {
+            match stream {
                 To::Step => self.say(To::Step, &line),
                 To::Warning => self.say(To::Warning, &format!("{domu}: {line}")),
                 To::Out if exit == Exit::Done => self.say(To::Out, &line),
@@ -224,6 +227,7 @@ impl<'a> BatchProgress<'a> {
             sent_bytes += worker.sent.min(worker.memory);
             begun_bytes += worker.memory;
         }
+        // A migration that has failed counts here too, as one of size zero.
         let begun_count = (self.ended_count + self.running.len()).max(1) as u64;
         let total_bytes = (begun_bytes / begun_count * self.planned_count as u64).max(1);
         (sent_bytes.saturating_mul(TOTAL_BAR_LENGTH) / total_bytes).min(TOTAL_BAR_LENGTH)

@@ -3,6 +3,9 @@
 //! A host is declared dead disk by disk, and `failover DOMU` does so for the disks of that domU.
 //! Other domUs with a replica on the dead host may be running on a survivor. They need no failover,
 //! but without a declaration of their own they would wait for the dead host at their next start.
+//!
+//! [`declare_dead_for_other_domus`] adds them after the failover has started its domU. If that domU
+//! was running already, `whole_host` makes one declaration for all [`named_and_running_domus`].
 
 use super::declare::save_declaration;
 use super::whole_host;
@@ -23,6 +26,7 @@ pub(super) fn declare_dead_for_other_domus(
     started: &DomuName,
     dead: &[HostName],
 ) {
+    // Usually no domU would wait. This host can tell that alone, which saves asking the others.
     let hosts = hosts_still_waited_for(context, started, dead);
     if hosts.is_empty() {
         return;
@@ -30,11 +34,13 @@ pub(super) fn declare_dead_for_other_domus(
     let Ok(fleet) = whole_host::ask_fleet_about_dead_hosts(context, &hosts) else {
         return;
     };
+    // The answers show which domUs really run.
     let mut domus = running_domus(context, &fleet);
     domus.retain(|domu| domu.name != *started && would_wait_for_any(domu, &hosts));
     // The hosts were asked again just now, and one may have come back since the failover.
     if !domus.is_empty() && hosts.iter().all(|host| fleet.may_be_dead(host)) {
-        // These domUs run already, so there is nothing to start.
+        // This is the declaration that `failover ALL` would make for just these domUs. They run
+        // already, so none is an orphan.
         let no_orphans = Orphans::default();
         let declaration =
             Declaration::for_failover_all(&fleet, hosts, &Vec::from_iter(&domus), &no_orphans);
@@ -47,37 +53,9 @@ pub(super) fn declare_dead_for_other_domus(
     }
 }
 
-/// The domUs that run on a host that answers, without those that Pacemaker manages. It has its own
-/// rules for absent hosts, and needs no declaration.
-fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
-    let cluster = ExternallyManagedDomus::started_after_fencing(context.system);
-    let mut domus = fleet.domus();
-    domus.retain(|domu| domu.current_host().is_some() && !cluster.contains(&domu.name));
-    domus
-}
-
-/// The domUs for which [`whole_host::declare_dead_for_running_domu`] declares a host dead: first
-/// the `named` one, in any case, and then the other running domUs.
-pub(super) fn named_and_running_domus<'a>(
-    context: Context<'_>,
-    fleet: &'a Fleet,
-    named: &DomuName,
-) -> Vec<Domu<'a>> {
-    let mut domus = running_domus(context, fleet);
-    domus.retain(|domu| domu.name != *named);
-    domus.insert(0, fleet.domu(named));
-    domus
-}
-
-/// Whether a start of the domU here would wait for one of these hosts.
-fn would_wait_for_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
-    let absent = domu.here().absent_hosts_not_declared_dead();
-    absent.iter().any(|host| has_host(hosts, host))
-}
-
-/// Those of the `dead` hosts for which a domU that may be running would still wait at its next
-/// start. Only hosts with a saved declaration count. This inspects no other host, so in the usual
-/// case that nothing waits, none has to be asked.
+/// Those of the `dead` hosts that another domU than `started` would still wait for at its next
+/// start, judging by this host alone. Only hosts with a saved declaration count, and only domUs
+/// that may be running.
 fn hosts_still_waited_for(
     context: Context<'_>,
     started: &DomuName,
@@ -111,4 +89,32 @@ fn hosts_still_waited_for(
         }
     }
     hosts
+}
+
+/// Whether a start of the domU here would wait for one of these hosts.
+fn would_wait_for_any(domu: &Domu<'_>, hosts: &[HostName]) -> bool {
+    let absent = domu.here().absent_hosts_not_declared_dead();
+    absent.iter().any(|host| has_host(hosts, host))
+}
+
+/// The domUs that run on a host that answers. Those that a running Pacemaker manages are left out:
+/// it has its own rules for absent hosts, and needs no declaration.
+fn running_domus<'a>(context: Context<'_>, fleet: &'a Fleet) -> Vec<Domu<'a>> {
+    let pacemaker_domus = ExternallyManagedDomus::started_after_fencing(context.system);
+    let mut domus = fleet.domus();
+    domus.retain(|domu| domu.current_host().is_some() && !pacemaker_domus.contains(&domu.name));
+    domus
+}
+
+/// The `named` domU, followed by the other running domUs. The named one is included even if
+/// [`running_domus`] leaves it out.
+pub(super) fn named_and_running_domus<'a>(
+    context: Context<'_>,
+    fleet: &'a Fleet,
+    named: &DomuName,
+) -> Vec<Domu<'a>> {
+    let mut domus = running_domus(context, fleet);
+    domus.retain(|domu| domu.name != *named);
+    domus.insert(0, fleet.domu(named));
+    domus
 }

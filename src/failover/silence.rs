@@ -1,15 +1,19 @@
-//! Makes sure that the dead hosts are still silent, for a failover that has waited for its turn.
+//! Makes sure that the dead hosts are still silent when a `failover ALL` gets to start a domU.
 //!
-//! To *probe* a host is to try to reach it, from here and from the witnesses. It is *silent* if it
-//! does not respond in any way. A probe of a dead host is slow, because it ends by a timeout.
+//! `failover ALL` runs one process for each domU, and these *workers* create their domUs one after
+//! the other. A dead host may come back while a worker waits for its turn. So a [`SilenceCheck`]
+//! looks for it in two ways:
 //!
-//! `failover ALL` runs one process for each domU, called a failover here. Each of them probes the
-//! dead hosts while earlier domUs are being created, and shares the result in a file
-//! (`last_probes`). So when its turn comes, it can usually rely on a recent probe by a later
-//! failover, and need not wait for one of its own.
+//! * By a *probe*: an attempt to reach it, from here and from the witnesses. The last one must be
+//!   only a few seconds old.
+//! * In DRBD, which may have met it again.
 //!
-//! The first probe, by `failover ALL` itself, is not shared: a single failed connection must not be
-//! enough for a start.
+//! A probe of a dead host is slow, because it ends by a timeout. But the workers begin one by one,
+//! each with a probe, and share the results in a file (`last_probes`). So when its turn comes, a
+//! worker can usually rely on the probe of one that has just begun.
+//!
+//! The very first probe, by `failover ALL` itself, is not shared: a single failed connection must
+//! not be enough for a start.
 
 use crate::core::drbd::Role;
 use crate::core::failover::{FailoverPlan, is_recent_probe};
@@ -23,7 +27,7 @@ use crate::msg;
 use crate::system::{LockGuard, System};
 use std::time::SystemTime;
 
-/// The probes that the failovers of one `failover ALL` share.
+/// Held by `failover ALL` while its workers share their probes.
 pub(super) struct SharedProbes<'a> {
     system: &'a dyn System,
     hosts: &'a [HostName],
@@ -41,7 +45,8 @@ impl<'a> SharedProbes<'a> {
         let lock = system
             .lock("shared-probes", "xen-migrate failover ALL")
             .ok()?;
-        // Note which disks are Primary now, to tell them from those that a failover promotes.
+        // The file also tells the workers which disks were Primary before any of them promoted one.
+        // `has_failed_handshake` needs that.
         let primaries = fleet
             .here
             .replicas
@@ -57,12 +62,14 @@ impl<'a> SharedProbes<'a> {
         })
     }
 
+    /// Removes the records of the hosts. Without this call they stay until the next `begin` for the
+    /// same hosts replaces them.
     pub(super) fn end(self) {
         last_probes::forget(self.system, self.hosts);
     }
 }
 
-/// Tells the other failovers which of the `dead` hosts have responded to this one.
+/// Tells the other workers which of the `dead` hosts have responded to this one.
 pub(super) fn share_responses(system: &dyn System, fleet: &Fleet, dead: &[HostName]) {
     for host in dead.iter().filter(|host| !fleet.may_be_dead(host)) {
         last_probes::note_response(system, host);
@@ -82,15 +89,15 @@ pub(super) struct SilenceCheck {
 
 impl SilenceCheck {
     /// Takes the dead hosts of a plan that has just been made. Making it has probed them, so this
-    /// also saves the time of that probe for the other failovers.
+    /// also saves the time of that probe for the other workers.
     pub(super) fn from_plan(
         system: &dyn System,
         plan: &FailoverPlan,
         fleet: &Fleet,
         drbd: &DrbdState,
     ) -> SilenceCheck {
-        // No resource is forced if all peers are connected. DRBD itself then shows that none of
-        // them runs the domU, so no host has to be checked.
+        // The forced resources are those that may be used only because their absent hosts are said
+        // to be dead. Without any, the start does not rely on that, and no host has to be checked.
         let dead_hosts = if plan.forced_resources.is_empty() {
             Vec::new()
         } else {
@@ -114,8 +121,8 @@ impl SilenceCheck {
         last_probes::note_silence(system, &self.dead_hosts, now);
     }
 
-    /// Fails if a dead host has responded to any failover on this host. Probes the dead hosts again
-    /// if the last probe is old.
+    /// Fails if a dead host has responded to any worker. Probes the dead hosts again if the last
+    /// probe is old.
     pub(super) fn check_probes(&mut self, system: &dyn System) -> Result<(), Message> {
         self.check_no_response(system)?;
         if self
@@ -135,16 +142,17 @@ impl SilenceCheck {
             return Err(responded_message(host));
         }
         self.note_probe(system);
+        // The probe has taken time, in which a host may have responded to another worker.
         self.check_no_response(system)
     }
 
     /// Fails if DRBD has had contact with a dead host since the plan, on the disk of any domU. That
     /// sign of life is saved, and ends the declaration that the host is dead.
-    pub(super) fn check_drbd(&self, system: &dyn System, now: &DrbdState) -> Result<(), Message> {
+    pub(super) fn check_drbd(&self, system: &dyn System, drbd: &DrbdState) -> Result<(), Message> {
         for host in &self.dead_hosts {
             let is_connected =
-                resource_connected_to(&now.replicas, &now.conf.resources, host).is_some();
-            if is_connected || self.has_failed_handshake(system, now, host) {
+                resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_some();
+            if is_connected || self.has_failed_handshake(system, drbd, host) {
                 signs_of_life::record(system, host, "DRBD has met it");
                 return Err(responded_message(host));
             }
@@ -154,35 +162,37 @@ impl SilenceCheck {
 
     /// Like `check_drbd`, but asks the kernel for the present state itself.
     pub(super) fn check_drbd_now(&self, system: &dyn System) -> Result<(), Message> {
-        let now = DrbdState {
+        let drbd = DrbdState {
             replicas: self.drbd_at_plan.query_replicas(system)?,
             ..self.drbd_at_plan.clone()
         };
-        self.check_drbd(system, &now)
+        self.check_drbd(system, &drbd)
     }
 
-    /// Whether a disk that a failover has promoted has become StandAlone towards the host. That
+    /// Whether a disk that a worker has promoted has become StandAlone towards the host. That
     /// shows that the host is up. A host that was only cut off is Primary too, so when the two meet
     /// again, DRBD finds a split brain and disconnects.
     ///
     /// The disks that were Primary before `failover ALL` prove nothing. They belong to this host's
     /// own domUs, and a migration or the operator may have disconnected them.
-    fn has_failed_handshake(&self, system: &dyn System, now: &DrbdState, host: &HostName) -> bool {
-        let is_standalone = |drbd: &DrbdState, name| {
-            let mut links = drbd.absent_links(name).into_iter();
+    fn has_failed_handshake(&self, system: &dyn System, drbd: &DrbdState, host: &HostName) -> bool {
+        let is_standalone = |state: &DrbdState, name| {
+            let mut links = state.absent_links(name).into_iter();
             links.any(|link| link.is_standalone() && link.may_lead_to(host))
         };
+        // Without a shared record no disk is excepted, which can only prevent a start.
         let already_primary = last_probes::find(system, host)
             .map_or_else(Vec::new, |probe| probe.already_primary_resources);
-        now.replicas.iter().any(|replica| {
+        drbd.replicas.iter().any(|replica| {
             let name = &replica.resource;
             replica.role == Role::Primary
                 && !already_primary.contains(name)
-                && is_standalone(now, name)
+                && is_standalone(drbd, name)
                 && !is_standalone(&self.drbd_at_plan, name)
         })
     }
 
+    /// Fails if the shared file says that a dead host has responded.
     fn check_no_response(&self, system: &dyn System) -> Result<(), Message> {
         for host in &self.dead_hosts {
             if last_probes::find(system, host).is_some_and(|probe| probe.has_responded) {
@@ -192,6 +202,7 @@ impl SilenceCheck {
         Ok(())
     }
 
+    /// Whether this worker or another one has found the host silent in the last few seconds.
     fn has_recent_probe(&self, system: &dyn System, host: &HostName) -> bool {
         let shared = last_probes::find(system, host).and_then(|probe| probe.last_silent_at);
         let last = shared.map_or(self.last_silent_at, |shared| {

@@ -109,8 +109,8 @@ impl<'a> Context<'a> {
                 .is_some_and(|until| self.system.clock() >= until)
     }
 
-    /// Prints a warning that the operator sees even if a peer has sent the command. With an
-    /// ordinary warning, a `reverse` on that peer would show it only after a failure.
+    /// Prints a warning that the operator sees even if a peer has sent the command. That peer shows
+    /// a notice at once, but would show an ordinary warning only after a failure.
     pub(crate) fn warn_asker(&self, text: Message) {
         let to = match self.asked_by {
             Some(_) => To::Notice,
@@ -158,7 +158,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The options that a process of this program must be started with as well.
+    /// The options to pass on when this program starts another process of itself.
     pub(crate) fn common_options(&self) -> Vec<String> {
         let toolstack = self.toolstack.map(|toolstack| toolstack.to_string());
         let options = [
@@ -174,9 +174,7 @@ impl<'a> Context<'a> {
         }
         words
     }
-}
 
-impl Context<'_> {
     /// Prints a result.
     pub(crate) fn out(&self, message: Message) {
         self.console.print_message(To::Out, &message);

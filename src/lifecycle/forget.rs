@@ -11,8 +11,7 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::command::OwnCommand;
 use crate::core::contact::Ability;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::fleet::Fleet;
-use crate::core::fleet::{Domu, Location};
+use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::history::Operation;
 use crate::core::lifecycle::notes::DomuNotes;
 use crate::core::lifecycle::request::LifecycleRequest;
@@ -47,8 +46,8 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     check_no_witness_reaches_dead_hosts(context, &mut fleet, args)?;
     let domu_in_fleet = fleet.domu(domu);
     check_answering_hosts_are_idle(&domu_in_fleet)?;
-    check_missing_hosts_are_dead(&domu_in_fleet, args)?;
-    check_not_in_use_unseen(&domu_in_fleet, args)?;
+    check_unanswered_hosts_are_dead(&domu_in_fleet, args)?;
+    check_not_running_elsewhere(&domu_in_fleet, args)?;
     migration::fail_if_cancelled(context)?;
 
     let snapshots: Vec<&DomuSnapshot> = domu_in_fleet
@@ -120,8 +119,8 @@ fn forget_on_peer(
         ));
         return Err(OwnCommand::Forget(domu).as_fix_if(msg!("it is upgraded")));
     }
-    let peer = peer(context, fleet, host);
-    if let Err(error) = peer.request_lifecycle(domu, &LifecycleRequest::Forget) {
+    let remote = peer(context, fleet, host);
+    if let Err(error) = remote.request_lifecycle(domu, &LifecycleRequest::Forget) {
         context.err(error.message());
         return Err(OwnCommand::Forget(domu).as_fix());
     }
@@ -196,7 +195,7 @@ fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
 }
 
 /// Refuses if a host has not answered and is not named with `--dead`. It may be running the domU.
-fn check_missing_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
+fn check_unanswered_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     for (host, no_answer) in domu.relevant_unanswered_hosts() {
         if !has_host(&args.dead, host) {
             let command = command_with_dead_host(args, host);
@@ -209,13 +208,14 @@ fn check_missing_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<()
 }
 
 /// Refuses if the domU may be running although no host has shown a domain of it.
-fn check_not_in_use_unseen(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
+fn check_not_running_elsewhere(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     let name = &domu.name;
     let why = if domu.is_used_elsewhere() || domu.has_primary_on_unseen_host() {
         msg!("its disks are in use on another host")
     } else if matches!(domu.location, Location::Unknown(_)) && args.dead.is_empty() {
-        // DRBD has a peer that no file names, so it was not asked. With `--dead` an unknown
-        // location is accepted, because a dead host cannot show that the domU is not there.
+        // The location is unknown if, for example, DRBD has a peer that no file names, and that was
+        // therefore not asked. With `--dead` an unknown location is accepted, because a dead host
+        // cannot show that the domU is not there.
         msg!("it is not known where it is")
     } else {
         return Ok(());

@@ -34,6 +34,9 @@ use crate::system::{SleepEnd, To};
 use crate::xen::ConfigError;
 use std::time::Duration;
 
+/// The claim on a domU's disks, or else the outcome of a start that has not got that far.
+type ClaimResult<'a> = Result<Claim<'a>, StartOutcome>;
+
 /// Starts the domU, and returns the exit code. It is no error if it is running here already.
 /// `trust_quorum`: DRBD's quorum counts as proof that the missing peers do not run it.
 pub(crate) fn start(
@@ -45,8 +48,9 @@ pub(crate) fn start(
     start_with_answered_hosts(context, domu, cause, trust_quorum, &[])
 }
 
-/// Like `start`, for a caller to which these hosts have just answered. If DRBD misses one of them,
-/// an operator's start asks that host about the domU before it gives up: the answer tells why.
+/// Like `start`, for a caller to which these hosts have just answered. One of them may be up and
+/// yet not connected in DRBD. An operator's start then asks that host about the domU before it
+/// gives up, so that the operator is told that the host is up, and is not advised to fail over.
 pub(crate) fn start_with_answered_hosts(
     context: Context<'_>,
     domu: &DomuName,
@@ -55,6 +59,7 @@ pub(crate) fn start_with_answered_hosts(
     answered_hosts: &[HostName],
 ) -> CommandResult<i32> {
     let system = context.system;
+    // This waits for other starts on this host. Later ones are shown the text while they wait.
     let mut starter = Starter::begin(context, "xen-drbd-auto start")?;
     let host_state = inspect::host_state(system, context.toolstack)
         .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
@@ -73,6 +78,7 @@ pub(crate) fn start_with_answered_hosts(
         &mut starter.boot_state,
         inquiry,
     )?;
+    // Only a start that has claimed its disks goes into the history.
     let history_entry = claim
         .as_ref()
         .ok()
@@ -94,7 +100,16 @@ pub(crate) fn start_with_answered_hosts(
     if is_started && !cause.is_for_cluster() {
         record_start(context, &host_state, planned, &inquiry.last_snapshots);
     }
-    let host = &host_state.host;
+    report_outcome(context, &host_state.host, domu, outcome)
+}
+
+/// Prints that the domU runs on `host`, or returns why it was not started.
+fn report_outcome(
+    context: Context<'_>,
+    host: &HostName,
+    domu: &DomuName,
+    outcome: StartOutcome,
+) -> CommandResult<i32> {
     let text = match outcome {
         StartOutcome::Started(_) => msg!("{} is now running on {}.", domu, host),
         StartOutcome::Decided(Decision::Exists(evidence)) if evidence.is_healthy => {
@@ -116,7 +131,7 @@ pub(crate) fn not_started(domu: &DomuName, exit: Exit, why: Message) -> Failure 
     Failure::new(exit, msg!("{} was not started: {}", domu, why))
 }
 
-/// The config from which a domU can be started here.
+/// Finds the domU's config on this host, and reads what a start needs from it.
 pub(crate) fn find_config(
     context: Context<'_>,
     host_state: &HostState,
@@ -147,25 +162,25 @@ pub(crate) fn find_config(
 }
 
 /// Claims the domU's disks if that is safe. If the domU may be rebooting on another host, this
-/// waits a minute and decides again. The outer error means that the wait was cancelled.
+/// waits a minute and decides again. It fails only if that wait is cancelled.
 fn claim_after_possible_reboot<'a>(
     context: Context<'a>,
     host_state: &HostState,
     wanted: WantedStart<'a>,
     boot_state: &mut BootState,
     inquiry: &mut StartInquiry,
-) -> Result<Result<Claim<'a>, StartOutcome>, Failure> {
+) -> Result<ClaimResult<'a>, Failure> {
     let (system, planned) = (context.system, wanted.planned);
-    let file = planned.boot_file_name().unwrap_or(&planned.path);
-    let why = match decide_and_claim(system, host_state, wanted, boot_state, inquiry) {
-        Err(StartOutcome::Decided(Decision::Wait(why))) => why,
-        claim => return Ok(claim),
+    let first_try = decide_and_claim(system, host_state, wanted, boot_state, inquiry);
+    let Err(StartOutcome::Decided(Decision::Wait(why))) = &first_try else {
+        return Ok(first_try);
     };
-    // `decide_and_claim` puts the config into `maybe_rebooting` if that is why it must wait. Any
-    // other reason to wait ends this start.
-    let may_be_rebooting = boot_state.maybe_rebooting.remove(file);
+    // If a possible reboot is the reason to wait, `decide_and_claim` has noted that in the boot
+    // state. The note is taken out again, because this process does the waiting itself.
+    let may_be_rebooting = boot_state.maybe_rebooting.remove(boot_state_key(planned));
     if !may_be_rebooting {
-        return Ok(Err(StartOutcome::Decided(Decision::Wait(why))));
+        // Any other reason to wait ends this start.
+        return Ok(first_try);
     }
     let text = msg!("Waiting a minute ({}) ...", why);
     context.console.print_message(To::Warning, &text);
@@ -179,7 +194,50 @@ fn claim_after_possible_reboot<'a>(
     ))
 }
 
-/// Records that the domU runs here. `host_state` and `others` are from before the start.
+/// Asks the gate about one domU, and claims its disks if it may be started now. The daemon uses
+/// this too.
+///
+/// A domU that reboots on another host has no domain for a moment, and its disks look free. If that
+/// may be the case, the result is `Decision::Wait`, and `boot_state.maybe_rebooting` has the
+/// config.
+pub(crate) fn decide_and_claim<'a>(
+    system: &'a dyn System,
+    host_state: &HostState,
+    wanted: WantedStart<'a>,
+    boot_state: &mut BootState,
+    inquiry: &mut StartInquiry,
+) -> ClaimResult<'a> {
+    let planned = wanted.planned;
+    let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
+    let could_miss_reboot = could_miss_reboot(host_state, planned);
+    let now = Moment::from(system.now());
+    match boot_state.delay_claim(boot_state_key(planned), now, decided, could_miss_reboot) {
+        Decision::Claim(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
+        decision => Err(StartOutcome::Decided(decision)),
+    }
+}
+
+/// Whether a start here could overlap with a reboot of the domU on another host, without DRBD
+/// preventing it.
+fn could_miss_reboot(host_state: &HostState, planned: &PlannedStart) -> bool {
+    let mut resources = resources_of(&planned.disks).into_iter();
+    // With two Primaries, the other host can promote the disk again while this one uses it.
+    if resources.any(|name| host_state.allows_two_primaries(name)) {
+        return true;
+    }
+    // A start on a shared resource relies on the other hosts to say that they do not have the domU.
+    // xend does not tell of a guest that is between the two domains of a reboot.
+    host_state.toolstack == Toolstack::Xm && storage::start_needs_all_sharing_hosts(&planned.disks)
+}
+
+/// The name of a config in the boot state: its file name if it is in the folder of the configs that
+/// start at boot, and otherwise its path.
+fn boot_state_key(planned: &PlannedStart) -> &str {
+    planned.boot_file_name().unwrap_or(&planned.path)
+}
+
+/// Records that the domU runs here. If its home is among the `lost_hosts`, that begins a takeover.
+/// `host_state` and the snapshots of the `others` are from before the start.
 fn record_start(
     context: Context<'_>,
     host_state: &HostState,
@@ -197,7 +255,7 @@ fn record_start(
     placement::record(context, &Domu::from_snapshots(&here, others), event);
 }
 
-/// The absent hosts from which this start takes the domU over, if one of them may be its home.
+/// The hosts that have a disk of the domU and are not connected.
 ///
 /// Hosts that were declared dead for the disk are left out. If the domU was theirs, the failover
 /// that declared them has recorded its takeover already. If it was not, a restart must not make it
@@ -222,29 +280,4 @@ fn absent_hosts_not_declared_dead(
         }
     }
     hosts
-}
-
-/// Decides about one domU, and begins a claim if it may be started.
-pub(crate) fn decide_and_claim<'a>(
-    system: &'a dyn System,
-    host_state: &HostState,
-    wanted: WantedStart<'a>,
-    boot_state: &mut BootState,
-    inquiry: &mut StartInquiry,
-) -> Result<Claim<'a>, StartOutcome> {
-    let planned = wanted.planned;
-    let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
-    let mut resources = resources_of(&planned.disks).into_iter();
-    // A claim is delayed if DRBD would not keep it from overlapping with a reboot on another host.
-    // That is so if two Primaries are allowed. With xend it is also so for a start that relies on
-    // the other hosts' answers: xend does not tell of a guest between two domains of a reboot.
-    let could_miss_reboot = resources.any(|name| host_state.allows_two_primaries(name))
-        || (host_state.toolstack == Toolstack::Xm
-            && storage::start_needs_all_sharing_hosts(&planned.disks));
-    let now = Moment::from(system.now());
-    let file = planned.boot_file_name().unwrap_or(&planned.path);
-    match boot_state.delay_claim(file, now, decided, could_miss_reboot) {
-        Decision::Claim(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
-        decision => Err(StartOutcome::Decided(decision)),
-    }
 }

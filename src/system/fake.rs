@@ -3,6 +3,8 @@
 //! It runs programs, reads files, keeps a clock and plays DRBD's events. A program that the test
 //! has not prepared panics, and so do most other methods. So a test finds a call that should not be
 //! made.
+//!
+//! [`recordings`] gives tests the recorded output of real programs.
 
 use crate::system::{
     Call, CallError, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
@@ -41,7 +43,7 @@ pub(crate) fn recordings(folder: &str) -> Vec<(String, String)> {
 #[derive(Default)]
 pub(crate) struct FakeSystem {
     /// For each command line, the answers that are still to be given.
-    answers: RefCell<BTreeMap<String, Vec<FakeAnswer>>>,
+    pending_answers: RefCell<BTreeMap<String, Vec<FakeAnswer>>>,
     files: BTreeMap<PathBuf, Vec<u8>>,
     calls: RefCell<Vec<Call>>,
     /// The clock, which goes on only while somebody sleeps or waits.
@@ -53,7 +55,7 @@ pub(crate) struct FakeSystem {
 #[derive(Clone)]
 enum FakeAnswer {
     Ends(Output),
-    /// The program breaks its limit.
+    /// The program exceeds its time limit.
     Hangs,
     /// The program is not installed.
     Missing,
@@ -105,7 +107,7 @@ impl FakeSystem {
     }
 
     fn with(self, argv: &str, answer: FakeAnswer) -> FakeSystem {
-        self.answers
+        self.pending_answers
             .borrow_mut()
             .entry(argv.to_string())
             .or_default()
@@ -117,7 +119,7 @@ impl FakeSystem {
 impl System for FakeSystem {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
         self.calls.borrow_mut().push(call.clone());
-        let mut answers = self.answers.borrow_mut();
+        let mut answers = self.pending_answers.borrow_mut();
         let Some(queue) = answers.get_mut(&call.to_string()) else {
             panic!("the test has no answer to: {call}");
         };
@@ -204,6 +206,7 @@ impl System for FakeSystem {
 
     /// Plays the prepared events as `drbdsetup events2` would: first those up to now, as its dump
     /// of the current state, then the line that ends the dump, then each later one at its time.
+    /// Even events after `until` are played. Unless `on_line` stops it, the clock ends at `until`.
     fn wait(
         &self,
         _: Option<&Call>,

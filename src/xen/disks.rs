@@ -1,4 +1,4 @@
-//! Lists the block devices from which one can tell whether the disks of a domain work.
+//! Lists the block devices of a domain, for the check that its disks work.
 //!
 //! A device that is closed usually means that the guest has lost that disk. But the state is that
 //! of the guest's side, and a healthy guest may leave a CD drive closed.
@@ -18,7 +18,9 @@ pub(crate) fn vital_block_devices(
         return Ok(devices);
     }
     for disk in stored_config(system, toolstack, id)?.disks {
-        let may_be_closed = disk.cdrom || disk.drbd_use().is_ok_and(|used| !used.is_drbd());
+        // A disk of which it is not clear whether it is on DRBD stays in the list.
+        let is_outside_drbd = || disk.drbd_use().is_ok_and(|usage| !usage.is_drbd());
+        let may_be_closed = disk.cdrom || is_outside_drbd();
         if may_be_closed && let Some(number) = device_number(&disk.vdev) {
             devices.retain(|device| !device.is_closed() || device.vdev != number.to_string());
         }
@@ -29,7 +31,8 @@ pub(crate) fn vital_block_devices(
 /// The number by which `block-list` shows `xvda1`, `hdc` or `sdb`: xen-vbd-interface(7).
 ///
 /// Such a name has a bus, a `d`, the letters of the disk and perhaps a partition: `xvda1` is
-/// partition 1 of disk 0 on the bus `xv`. A name that is a number already stays that number.
+/// partition 1 of disk 0 on the bus `xv`. A decimal number stays that number. Any other form,
+/// such as a hexadecimal number, gives `None`.
 fn device_number(vdev: &str) -> Option<u32> {
     let Some((bus, rest)) = vdev.split_once('d') else {
         return vdev.parse().ok();

@@ -1,5 +1,5 @@
 //! The part of `check` that uses the model of the whole fleet: domUs that hang, failovers that
-//! would not work, and domUs that depend on this host.
+//! would not work, hosts that have lost files, and domUs that depend on this host.
 //!
 //! Each result is a [`Finding`]. It has a subject, the name of the check that has made it (such as
 //! `"drbd"` or `"failover"`), and a note with advice.
@@ -14,7 +14,8 @@ use crate::core::inventory::HostProblem;
 use crate::core::names::{DomuName, HostName};
 use crate::msg;
 
-/// Reports the domUs that hang, and removes the findings that call them ready to migrate.
+/// Reports the domUs that hang, and removes the findings that call them ready to migrate. A domU
+/// hangs if DRBD holds up its I/O, as without a quorum, or if its resync has stalled.
 pub(super) fn check_hangs(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
     let fleet = Fleet::new(facts.here.clone(), facts.peer_answers.to_vec());
     for domu in fleet.domus_named(facts.domus.iter().map(|checked| &checked.domu)) {
@@ -33,6 +34,8 @@ pub(super) fn check_hangs(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
 /// Reports what the death of a host would leave down, as found by the rehearsal, which plans a
 /// failover for each host. These are warnings at most, so nothing is refused because of them.
 pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    // A risk that only follows from a reported fault, such as a lost connection, is left out. So
+    // this check has to come after those that find such faults.
     let faults = findings
         .iter()
         .filter(|finding| finding.level() == Level::Fault);
@@ -109,7 +112,7 @@ impl Finding {
         )
     }
 
-    /// The domU that this finds ready to migrate or to return.
+    /// The domU of this finding, if it says that the domU is ready to migrate or to return.
     pub(crate) fn ready_domu(&self) -> Option<&DomuName> {
         if self.ready {
             self.subject().domu()

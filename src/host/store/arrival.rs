@@ -1,5 +1,6 @@
-//! Caches drbd.conf for `block-drbd` while a domU arrives. `migrate2` reads it while the domU still
-//! runs on its source. `block-drbd` runs while the guest is paused, so this shortens the pause.
+//! Caches drbd.conf for `block-drbd` while a domU arrives. `migrate2` writes the cache while the
+//! domU still runs on its source. `block-drbd` runs while the guest is paused, and need not read
+//! drbd.conf then, which shortens the pause.
 //!
 //! The file never has the state of a resource. It is valid only while the `migrate2` that wrote it
 //! is receiving the domU.
@@ -15,6 +16,7 @@ use std::path::Path;
 /// The parts of drbd.conf that `block-drbd` needs for an arriving domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CachedDrbdConf {
+    /// The key in the file has nothing to do with a generation of data.
     #[serde(rename = "generation")]
     pub major_version: DrbdVersion,
     pub resources: Vec<ResourceConfig>,
@@ -28,7 +30,8 @@ struct ArrivalFile {
     /// The writer: the holder of the domU's lock for receiving, with its pid and the time
     /// at which it took the lock.
     receiver: String,
-    prepared: CachedDrbdConf,
+    #[serde(rename = "prepared")]
+    conf: CachedDrbdConf,
 }
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -45,14 +48,14 @@ fn receiver(system: &dyn System, domu: &DomuName) -> Option<String> {
 
 /// Writes the file. The caller holds the lock for receiving. If writing fails,
 /// `block-drbd` reads drbd.conf itself.
-pub(crate) fn write(system: &dyn System, domu: &DomuName, prepared: CachedDrbdConf) {
+pub(crate) fn write(system: &dyn System, domu: &DomuName, conf: CachedDrbdConf) {
     let Some(receiver) = receiver(system, domu) else {
         return;
     };
     let file = ArrivalFile {
         version: VERSION.to_string(),
         receiver,
-        prepared,
+        conf,
     };
     let (path, text) = (path(domu), serde_json::to_vec(&file).unwrap_or_default());
     if let Err(why) = system.replace(Path::new(&path), &text) {
@@ -66,7 +69,7 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> Option<CachedDrbdCon
     let text = system.read(Path::new(&path(domu))).ok()?;
     let file: ArrivalFile = serde_json::from_slice(&text).ok()?;
     let is_valid = file.version == VERSION && file.receiver == receiver(system, domu)?;
-    is_valid.then_some(file.prepared)
+    is_valid.then_some(file.conf)
 }
 
 /// Removes the file. One that is left does no harm.
@@ -84,13 +87,13 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         let web: DomuName = "web".parse().unwrap();
-        let prepared = CachedDrbdConf {
+        let conf = CachedDrbdConf {
             major_version: DrbdVersion::V84,
             resources: vec![],
         };
         let lock = system.lock(&receive_lock_name(&web), "one").unwrap();
-        write(&system, &web, prepared.clone());
-        assert_eq!(read(&system, &web), Some(prepared));
+        write(&system, &web, conf.clone());
+        assert_eq!(read(&system, &web), Some(conf));
         assert_eq!(read(&system, &"db".parse().unwrap()), None);
         drop(lock);
         // A child of another test may have the lock's file open for a moment.

@@ -1,10 +1,11 @@
 //! The last probe of each dead host, which the processes of a `failover ALL` share.
 //!
-//! A *probe* is an attempt to reach a host that was declared dead. `failover ALL` starts many
-//! domUs, and the host may come back meanwhile, so each start needs a recent probe that found it
-//! silent. With this file a process can use the probe of another, and learns of any sign of life.
+//! `failover ALL` starts many domUs, and a dead host may come back meanwhile. So each start needs a
+//! recent probe that found the host silent. With this file a process can use the probe of another,
+//! and learns of any sign of life.
 //!
-//! Errors are only logged: a process that finds no recent probe here makes its own.
+//! If a change fails, the error is logged and the whole file is removed. A process that finds no
+//! recent probe here makes its own.
 
 use crate::core::failover::LastProbe;
 use crate::core::message::Message;
@@ -25,7 +26,8 @@ pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
 
 /// Starts an empty record for each of these hosts, in place of any earlier one. Probes and signs of
 /// life are noted only for hosts that have a record. `already_primary` are the resources that were
-/// Primary here before the `failover ALL`.
+/// Primary here before the `failover ALL`: if one of them becomes StandAlone, that is no sign of
+/// life.
 pub(crate) fn begin(system: &dyn System, hosts: &[HostName], already_primary: &[ResourceName]) {
     update(system, |probes| {
         probes.retain(|probe| !has_host(hosts, &probe.host));

@@ -1,4 +1,11 @@
 //! Decides where the domU is after a migration, if only the source (`here`) can be inspected.
+//!
+//! The source's domain is *plain* while it has the domU's own name, and *sent* once the toolstack
+//! has renamed it. `xl` renames it to `NAME--migratedaway` when the target has everything, just
+//! before it lets the target run the domU. xend renames it to `migrating-NAME` as it begins to
+//! send.
+//!
+//! If these domains do not tell where the domU is, nothing is assumed, and a person gets advice.
 
 use super::{
     DomainsByName, Liveness, Outcome, Settlement, may_be_elsewhere, stayed, still_in_progress,
@@ -14,15 +21,18 @@ use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::xen::Toolstack;
 use crate::msg;
 
-/// Whether DRBD shows that `xm migrate` has succeeded, which it does not report itself. The target
-/// has then taken over every disk, and would have given it up again if its domain had failed. A
-/// config may name further disks, which the guest does not use.
+/// Whether DRBD shows that `xm migrate` has succeeded. `xm` does not report that reliably, so for a
+/// target that can never be inspected this gives the `has_arrived` of [`decide_without_peer`].
+///
+/// After a success the target is Primary for every disk of the guest. It would have given the disks
+/// up again if its domain had failed.
 pub(super) fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
     let is_handed_over = |resource: &ResourceSnapshot| {
         let mut links = resource.links().into_iter();
         resource.replica.role == Role::Secondary
             && links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
     };
+    // A config may name further disks, which the guest does not use.
     let is_unused = |resource: &ResourceSnapshot| {
         !migration
             .affected_resources
@@ -30,49 +40,76 @@ pub(super) fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -
             && resource.replica.role != Role::Primary
             && !resource.replica.peer_is_primary()
     };
-    let mut replicas = here.replicas.iter();
+    let is_handed_over_or_unused =
+        |resource: &ResourceSnapshot| is_handed_over(resource) || is_unused(resource);
     here.toolstack == Toolstack::Xm
         && here.replicas.iter().any(is_handed_over)
-        && replicas.all(|resource| is_handed_over(resource) || is_unused(resource))
+        && here.replicas.iter().all(is_handed_over_or_unused)
 }
 
-/// Decides where the domU is when only this host could be inspected. `has_arrived`: `xl` or DRBD
-/// has shown that the target took the domU.
+/// Decides where the domU is when only this host could be inspected. `why_not_inspected` is about
+/// the target. `has_arrived`: `xl` or DRBD has shown that the target took the domU.
 pub(super) fn decide_without_peer(
     here: &DomuSnapshot,
-    why: &Message,
+    why_not_inspected: &Message,
     migration: &Migration,
     has_arrived: bool,
 ) -> Settlement {
-    let (domu, to, on_source) = (&here.domu, &migration.to, DomainsByName::of(here));
+    let (domu, on_source) = (&here.domu, DomainsByName::of(here));
     if let Some(holder) = &here.locked_by {
         return still_in_progress(msg!("{} is locked by {}", domu, holder));
     }
     match (on_source.plain, on_source.sent) {
+        // It runs here. But the state file says that it went to another host, and DRBD does not
+        // show that all other hosts are Secondary.
         (Some((_, Liveness::Executing)), None) if may_be_elsewhere(here) => {
-            let what = msg!(
-                "{} is running here; it is unknown whether it is running on {}, too",
-                domu,
-                to
-            );
-            let list = Advice::See(format!("{} list", here.toolstack)).on(to);
-            return Settlement::new(
-                Outcome::Undecided(what),
-                vec![list, recover_afterwards(domu)],
-            );
+            may_run_twice(here, migration)
         }
+        // A migration suspends the domain before the target may run the domU. This one is running,
+        // paused or has ended, so it was not handed over.
         (Some((domain, liveness)), None) if liveness != Liveness::Suspended => {
-            return stayed(here, domain, liveness);
+            stayed(here, domain, liveness)
         }
-        (None, None) if has_arrived => return Settlement::new(Outcome::Arrived(None), vec![]),
+        (None, None) if has_arrived => Settlement::new(Outcome::Arrived(None), vec![]),
+        // With xend the guest runs on in the renamed domain while its memory is being copied.
         (_, Some((domain, Liveness::Executing))) if here.toolstack == Toolstack::Xm => {
-            return still_sending(here, domain);
+            still_sending(here, domain)
         }
         // The domain here is suspended or renamed, or it is gone and no arrival is known. The
         // target may have been given permission to run the domU.
-        _ => {}
+        _ => may_run_on_target(here, &on_source, why_not_inspected, migration),
     }
-    let mut what = msg!("{} may be running on {}.\n  {}", domu, to, why);
+}
+
+/// The outcome for a domU that runs here, and perhaps on the target as well.
+fn may_run_twice(here: &DomuSnapshot, migration: &Migration) -> Settlement {
+    let (domu, to) = (&here.domu, &migration.to);
+    let what = msg!(
+        "{} is running here; it is unknown whether it is running on {}, too",
+        domu,
+        to
+    );
+    let list = Advice::See(format!("{} list", here.toolstack)).on(to);
+    Settlement::new(
+        Outcome::Undecided(what),
+        vec![list, recover_afterwards(domu)],
+    )
+}
+
+/// The outcome for a domU that the target may or may not have taken, with advice for each case.
+fn may_run_on_target(
+    here: &DomuSnapshot,
+    on_source: &DomainsByName<'_>,
+    why_not_inspected: &Message,
+    migration: &Migration,
+) -> Settlement {
+    let (domu, to) = (&here.domu, &migration.to);
+    let mut what = msg!(
+        "{} may be running on {}.\n  {}",
+        domu,
+        to,
+        why_not_inspected
+    );
     let mut advice = vec![];
     if !here.domains.is_empty() {
         what += msg!("\n  Here: {}", here.describe_domains());
@@ -85,17 +122,19 @@ pub(super) fn decide_without_peer(
         to
     );
     advice.push(Advice::Do(look_there));
-    // With the link cut, only a person can bring back a domU that is frozen on both hosts. Under
-    // the name `--incoming` it has never run there.
+    // The link may have been cut just before the target got permission to run the domU. Then the
+    // guest is frozen on both hosts. A person can see that on the target: its domain is still
+    // called `NAME--incoming`, so it has never run. Once that is destroyed, the one here may be
+    // resumed.
     if let Some((domain, Liveness::Suspended)) = on_source.sent
         && here.toolstack == Toolstack::Xl
     {
         let incoming = domu.incoming_name();
-        let only = msg!(
+        let condition = msg!(
             "only a paused {} is there, and you have destroyed it",
             incoming
         );
-        advice.push(Advice::If(only, resume_command(here, domain)).on(&here.host));
+        advice.push(Advice::If(condition, resume_command(here, domain)).on(&here.host));
     }
     advice.push(Advice::recover(domu).when(msg!("{} is reachable again", to)));
     // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.

@@ -1,0 +1,91 @@
+//! Answers the requests for snapshots: of one domU, of one before a `reverse`, and of several.
+
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::host::observe::generations;
+use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
+use crate::host::peers::signs_of_life;
+use crate::host::store::parsed_configs::{self, ConfigCache};
+use crate::system::System;
+
+/// The full snapshot of a domU on this host. `resources` are those that the peer says it has. This
+/// also notes the signs of life that DRBD shows, which end the declaration that a peer is dead.
+pub(super) fn full_snapshot(
+    context: Context<'_>,
+    domu: &DomuName,
+    resources: &[ResourceName],
+) -> Result<DomuSnapshot, Message> {
+    let host_state = inspect::host_state(context.system, context.toolstack)?;
+    signs_of_life::end_declarations_by_drbd(context.system, &host_state.drbd);
+    Ok(host_state.snapshot(context.system, domu, resources, SnapshotPurpose::General)?)
+}
+
+/// The snapshot for a peer that is about to ask for its domU back. If the domU is visiting from
+/// that peer and runs here, its domains are enough: the request `Send` inspects everything.
+pub(super) fn snapshot_before_reverse(
+    context: Context<'_>,
+    peer: &HostName,
+    domu: &DomuName,
+) -> Result<DomuSnapshot, Message> {
+    let system = context.system;
+    let host_state = inspect::host_state_without_drbd(system, context.toolstack)?;
+    let here = host_state.snapshot_of_domains(system, domu);
+    let is_visitor = here
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.is_visiting_from(peer));
+    // Without a migration key this host cannot inspect the peer. The peer then checks the migration
+    // itself, for which it needs the full snapshot.
+    if is_visitor && here.running_domain().is_some() && !here.capabilities().is_keyless() {
+        return Ok(here);
+    }
+    full_snapshot(context, domu, &[])
+}
+
+/// Like [`full_snapshot`] for a list of domUs, with the state of this host read only once.
+///
+/// A plan for many domUs sends this request. So does a start, with just the domU to be started.
+pub(super) fn inspect_several(
+    context: Context<'_>,
+    domus: &[(DomuName, Vec<ResourceName>)],
+) -> Result<Vec<DomuSnapshot>, Message> {
+    let system = context.system;
+    let may_be_for_start = domus.len() == 1;
+    let host_state = inspect::host_state(system, context.toolstack)?;
+    signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+    let host_state = if may_be_for_start {
+        prefetch_with_cached_configs(system, host_state)
+    } else {
+        host_state.prefetch_for_many_domus(system)
+    };
+    let mut snapshots = Vec::new();
+    for (domu, resources) in domus {
+        snapshots.push(host_state.snapshot(system, domu, resources, SnapshotPurpose::General)?);
+    }
+    // Two connected disks can disagree without DRBD noticing. Where that is possible, the peer gets
+    // the generation of the disk here, to compare it.
+    let replicas = snapshots.iter_mut().flat_map(generations::replicas_of);
+    host_state.drbd.add_generations(system, replicas);
+    if may_be_for_start {
+        // A start on a shared resource also needs to know which domUs use which disks here.
+        host_state.add_facts_for_start(system, &mut snapshots[0]);
+    }
+    Ok(snapshots)
+}
+
+/// Reads all configs and DRBD options, like [`HostState::prefetch_for_many_domus`], but keeps the
+/// parsed configs for the next request. A peer that boots asks about one domU after the other, and
+/// must not make the toolstack read all configs each time.
+fn prefetch_with_cached_configs(system: &dyn System, host_state: HostState) -> HostState {
+    let cached = parsed_configs::read(system, ConfigCache::Peers);
+    host_state.config_reader.import_cache(cached);
+    let host_state = host_state.prefetch_for_many_domus(system);
+    parsed_configs::save(
+        system,
+        ConfigCache::Peers,
+        &host_state.config_reader.export_cache(),
+    );
+    host_state
+}
