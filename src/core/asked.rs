@@ -1,9 +1,9 @@
-//! Wraps the parts of a snapshot that a short request leaves out, so that "not inspected" cannot be
-//! mistaken for "there is none".
+//! [`IfRequested`] wraps the parts of a snapshot that are not always asked for, so that "not
+//! inspected" cannot be mistaken for "there is none".
 //!
-//! A host can be asked for a short snapshot of a domU, without parts such as its config or its
-//! disks. Between hosts such a part is sent as an empty value. It is read back as known and empty,
-//! until the host that has asked calls [`IfRequested::treat_empty_as_not_requested`].
+//! A short or minimal snapshot of a domU leaves out parts such as its config or its disks. Between
+//! hosts such a part is sent as an empty value. It is read back as known and empty, until the host
+//! that has asked calls [`IfRequested::treat_empty_as_not_requested`].
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -75,7 +75,8 @@ impl<T> IfRequested<Option<T>> {
     }
 }
 
-/// A key that an older release does not send counts as asked for, and empty.
+/// A key that an older release does not send is read just like an empty value: as known, until
+/// [`IfRequested::treat_empty_as_not_requested`] is called.
 impl<T: Default> Default for IfRequested<T> {
     fn default() -> Self {
         IfRequested::Known(T::default())

@@ -1,6 +1,6 @@
 //! Sends this host's list of domUs to its standbys.
 //!
-//! Only hosts that DRBD is connected to are contacted, so no time is lost on a dead one.
+//! A host is left out while DRBD shows it as disconnected, so no time is lost on a dead one.
 //!
 //! A *sync* builds the list anew, and sends each standby the part that concerns it, with the
 //! configs: a *transfer*. A *delivery* is the saved result of the last transfer to a host, with
@@ -14,7 +14,7 @@ use crate::core::message::Message;
 use crate::core::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::protocol::hex;
 use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
-use crate::core::standby::list::{ConfigTexts, DomuList, ListTransfer, ListedDomu};
+use crate::core::standby::list::{ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu};
 use crate::core::status_file::Moment;
 use crate::core::xen::Toolstack;
 use crate::host::context::Context;
@@ -24,7 +24,7 @@ use crate::host::peers::{self, signs_of_life};
 use crate::host::store::domu_lists;
 use crate::host::store::parsed_configs::{self, ConfigCache};
 use crate::msg;
-use crate::peer::{RemoteHost, ssh};
+use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{System, To};
 use sha2::{Digest, Sha256};
 
@@ -63,9 +63,10 @@ pub(crate) fn sync_after_command(context: Context<'_>) {
     // The standbys' receipts may show that this host has lost configs that used to start at boot.
     if let Some(lost) = domu_lists::read_own(context.system).lost_starts_at_boot() {
         let (text, advice) = (msg!("Warning: {}", lost.what), lost.advice());
+        let indent = 2;
         context
             .console
-            .print_with_advice(To::Err, &text, advice.as_slice(), 2);
+            .print_with_advice(To::Err, &text, advice.as_slice(), indent);
     }
 }
 
@@ -75,9 +76,11 @@ pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     domu_lists::note_sync_failure(context.system, None)
 }
 
-/// Derives this host's list, sends it where that is due, and saves it.
+/// The work of a sync. Besides building and sending the list, it does two chores that need the same
+/// inspection: it ends declarations of dead hosts, and looks after the copies of configs here.
 fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     let system = context.system;
+    // Without a migration key, no standby can be reached.
     if !ssh::has_key(system, &hostname::host(system)?) {
         return Ok(());
     }
@@ -98,15 +101,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if standbys.is_empty() {
         return domu_lists::save_own(system, &own);
     }
-    host_state
-        .config_reader
-        .import_cache(parsed_configs::read(system, ConfigCache::Lists));
-    let (list, texts) = own_list::build(system, &host_state, &own.list)?;
-    parsed_configs::save(
-        system,
-        ConfigCache::Lists,
-        &host_state.config_reader.export_cache(),
-    );
+    let (list, texts) = build_list(system, &host_state, &own.list)?;
     own.list = list;
     // This host is a standby too. Add the copies that it lacks of other hosts' configs, and hide
     // those of the domUs whose home it has become.
@@ -116,16 +111,30 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     // forget in a crash.
     domu_lists::save_own(system, &own)?;
     deliver(system, &host_state, &standbys, &mut own, &texts, cause)?;
+    // Now `own` also has the results of the deliveries.
     domu_lists::save_own(system, &own)
 }
 
-/// The hosts to send the list to: those with a connected disk, and those of the table that
-/// drbd.conf does not name. drbd.conf may have such a host under another name, so it is not known
-/// which link leads to it. It therefore counts while any link is connected.
+/// Builds the list that follows `previous`, with the texts of its configs. What `xl` has parsed is
+/// kept in a cache from one sync to the next.
+fn build_list(
+    system: &dyn System,
+    host_state: &HostState,
+    previous: &DomuList,
+) -> Result<(DomuList, ConfigTexts), Message> {
+    let reader = &host_state.config_reader;
+    reader.import_cache(parsed_configs::read(system, ConfigCache::Lists));
+    let (list, texts) = own_list::build(system, host_state, previous)?;
+    parsed_configs::save(system, ConfigCache::Lists, &reader.export_cache());
+    Ok((list, texts))
+}
+
+/// The hosts to send the list to.
 fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
     let drbd = &host_state.drbd;
     let mut hosts = Vec::new();
     let mut is_any_connected = false;
+    // The hosts with a disk to which DRBD is connected.
     for replica in &drbd.replicas {
         for link in links(replica, drbd.configured_resource(&replica.resource)) {
             is_any_connected |= link.is_connected();
@@ -134,12 +143,9 @@ fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
             }
         }
     }
-    for host in host_state
-        .table
-        .entries
-        .iter()
-        .flat_map(|entry| &entry.hosts)
-    {
+    // The table may have a host that drbd.conf knows only under another name. Any link may then
+    // lead to that host, so it counts as connected while any link is.
+    for host in hosts_in_table(host_state) {
         if is_any_connected && !is_in_drbd_conf(host_state, host) {
             add_host(&mut hosts, host);
         }
@@ -148,21 +154,22 @@ fn connected_standbys(host_state: &HostState) -> Vec<HostName> {
     hosts
 }
 
+/// The hosts that the entries of the table name.
+fn hosts_in_table(host_state: &HostState) -> impl Iterator<Item = &HostName> {
+    let entries = host_state.table.entries.iter();
+    entries.flat_map(|entry| &entry.hosts)
+}
+
 /// The name by which the table calls a host, for which ssh is set up.
 fn host_name_in_table<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a HostName {
-    let mut table_hosts = host_state
-        .table
-        .entries
-        .iter()
-        .flat_map(|entry| &entry.hosts);
-    table_hosts
+    hosts_in_table(host_state)
         .find(|other| other.same_host(host))
         .unwrap_or(host)
 }
 
 fn is_in_drbd_conf(host_state: &HostState, host: &HostName) -> bool {
-    let files = &host_state.drbd.conf.resources;
-    files.iter().any(|file| file.has_host(host))
+    let resources = &host_state.drbd.conf.resources;
+    resources.iter().any(|resource| resource.has_host(host))
 }
 
 /// A transfer that is due.
@@ -189,7 +196,9 @@ fn deliver(
         // list must be sent again when it changes.
         let sent = serde_json::to_vec(&(&host_state.host, &transfer))?;
         let digest = hex(&Sha256::digest(sent));
-        // The operator may limit the sync to one peer, and may name domUs to confirm.
+        // The operator may limit the sync to one peer, and may name domUs whose config here is the
+        // right one. These are added after the digest: they belong to this one sync, not to the
+        // list.
         if let SyncCause::Operator { domus, peer } = cause {
             if peer.as_ref().is_some_and(|peer| !peer.same_host(host)) {
                 continue;
@@ -212,26 +221,8 @@ fn deliver(
     let outputs = system.run_all(&calls, peers::MAX_PARALLEL_HOSTS);
     for (sent, output) in due.into_iter().zip(outputs) {
         let host = &sent.peer.host;
-        let result = match sent.peer.read_list_receipt(output) {
-            Ok(Some(mut receipt)) => {
-                // The receipt names domUs that the transfer has not mentioned. A host that has two
-                // names here gets a part of the list under each, and names the other part. So only
-                // domUs that are not in the whole list count.
-                let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
-                receipt.unmentioned_domus.retain(is_unknown);
-                own.past_recipients.insert(host.clone());
-                DeliveryResult::Received(receipt)
-            }
-            // The host takes no lists, so the list that it once sent here is discarded too.
-            Ok(None) => {
-                domu_lists::discard_received(system, host)?;
-                DeliveryResult::TakesNoList
-            }
-            Err(error) if own.is_standby(host) => DeliveryResult::Failed(error.reason()),
-            // Only drbd.conf names the host, and it has never taken a list. That is no problem: it
-            // need not have a migration key or this program.
-            Err(_) => DeliveryResult::NoStandby,
-        };
+        let answer = sent.peer.read_list_receipt(output);
+        let result = handle_answer(system, own, host, answer)?;
         let delivery = Delivery {
             digest: sent.digest,
             at: now,
@@ -242,40 +233,70 @@ fn deliver(
     Ok(())
 }
 
+/// Acts on the answer of `host` to a transfer, and returns the result to save for that delivery.
+fn handle_answer(
+    system: &dyn System,
+    own: &mut OwnList,
+    host: &HostName,
+    answer: Result<Option<ListReceipt>, PeerError>,
+) -> Result<DeliveryResult, Message> {
+    match answer {
+        Ok(Some(mut receipt)) => {
+            // A standby reports the domUs that it knows from earlier lists and misses in this one.
+            // If it has two names here, it gets one part of the list under each, and misses the
+            // other part each time. So only the domUs that the whole list lacks are kept.
+            let is_unknown = |domu: &DomuName| !own.list.domus.contains_key(domu);
+            receipt.unmentioned_domus.retain(is_unknown);
+            own.past_recipients.insert(host.clone());
+            Ok(DeliveryResult::Received(receipt))
+        }
+        // The host takes no lists, because it has an older release or `xm`. Then it sends none
+        // either, and a list that it once sent here would never be updated.
+        Ok(None) => {
+            domu_lists::discard_received(system, host)?;
+            Ok(DeliveryResult::TakesNoList)
+        }
+        Err(error) if own.is_standby(host) => Ok(DeliveryResult::Failed(error.reason())),
+        // Only drbd.conf names the host, and it has never taken a list. That is no problem: it need
+        // not have a migration key or this program.
+        Err(_) => Ok(DeliveryResult::NoStandby),
+    }
+}
+
 /// The part of the list that concerns one host. Configs can have passwords, so the host gets only
-/// those of the domUs that it shares.
+/// the domUs for which it is a standby.
 fn transfer_for(
     host_state: &HostState,
     host: &HostName,
     list: &DomuList,
     texts: &ConfigTexts,
 ) -> ListTransfer {
-    let is_named_in_drbd_conf = is_in_drbd_conf(host_state, host);
+    // If drbd.conf names the host, it tells for which domUs the host has the disks. Otherwise only
+    // the table entries tell, and the host may have the disks of further domUs.
+    let are_its_disks_known = is_in_drbd_conf(host_state, host);
     let mut transfer = ListTransfer::default();
-    // A host that drbd.conf does not name gets only the domUs whose entries name it. It has to
-    // guess the others, so it must not rely on the list.
-    transfer.list.is_kept_current = list.is_kept_current && is_named_in_drbd_conf;
+    // A standby relies on a list that is kept current, so a list that may lack domUs is not marked
+    // as one.
+    transfer.list.is_kept_current = list.is_kept_current && are_its_disks_known;
     for (domu, record) in &list.domus {
-        let is_shared = if is_named_in_drbd_conf {
+        let is_standby = if are_its_disks_known {
             has_all_disks(host_state, host, record)
         } else {
-            record
-                .entry
-                .iter()
-                .any(|entry| has_host(&entry.hosts, host))
+            let entry = record.entry.as_ref();
+            entry.is_some_and(|entry| has_host(&entry.hosts, host))
         };
-        if is_shared && !record.is_removed {
+        if is_standby && !record.is_removed {
             transfer.list.domus.insert(domu.clone(), record.clone());
             if let Some(config) = &record.config
                 && let Some(text) = texts.get(&config.digest)
             {
                 transfer.configs.insert(config.digest.clone(), text.clone());
             }
-        } else if is_named_in_drbd_conf || record.is_removed {
-            // The domU is gone, or drbd.conf shows that the host lacks one of its disks. Of a host
-            // that drbd.conf does not name the latter is not known, so the domU is not mentioned.
+        } else if record.is_removed || are_its_disks_known {
+            // The domU is gone, or the host is known to lack one of its disks.
             transfer.removed_domus.push(domu.clone());
         }
+        // Any other domU is not mentioned, because the host may have its disks.
     }
     transfer
 }
@@ -283,8 +304,8 @@ fn transfer_for(
 /// Whether drbd.conf gives the host a disk of each resource of the domU. With `floating` peers, any
 /// host may have one.
 fn has_all_disks(host_state: &HostState, host: &HostName, listed: &ListedDomu) -> bool {
-    let has_disk = |file: &ResourceConfig| {
-        file.is_floating() || file.peer_on(host).is_some_and(|peer| !peer.diskless)
+    let has_disk = |resource: &ResourceConfig| {
+        resource.is_floating() || resource.peer_on(host).is_some_and(|peer| !peer.diskless)
     };
     let has_replica = |name: &ResourceName| {
         host_state

@@ -11,7 +11,7 @@ mod on_peer;
 mod way_back;
 
 use crate::applets::{ping, rename};
-use crate::cli::xen_migrate::{SetupArgs, program as plain_path};
+use crate::cli::xen_migrate::{self, SetupArgs};
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::login::{self, LoginObstacle};
@@ -49,7 +49,8 @@ fn link_beside_executable() -> Option<String> {
     if !folder.ends_with("bin") || !link.exists() {
         return None;
     }
-    plain_path(link.to_str()?).ok()
+    // The path must pass the same check as a value of `--program`.
+    xen_migrate::program(link.to_str()?).ok()
 }
 
 /// This command, for a person to repeat it.
@@ -77,14 +78,16 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     }
     let (system, peer) = (context.system, &args.host);
     let us = ping::own_name_unless_peer(system, peer)?;
+    // The duplicate of the state file names this host. With it, a state file that is later copied
+    // here from another host is recognised.
     status_file::ensure_duplicate(system).map_err(failed)?;
     let public_key = key::ensure_public_key(context, &us, &args.key_type)?;
     let answer = RemoteHost::new(system, &us, peer).ping();
-    // With --from or --program the operator wants a certain line, so the one on the peer is
+    // With --from or --program the operator wants a specific line, so the one on the peer is
     // compared with it even if the key works already.
-    let wants_certain_line = args.install && (args.from.is_some() || args.program.is_some());
+    let wants_specific_line = args.install && (args.from.is_some() || args.program.is_some());
     match answer {
-        Ok(_) if !wants_certain_line => report_working_key(context, args, &us),
+        Ok(_) if !wants_specific_line => report_working_key(context, args, &us),
         Err(error) if error.fault == PeerFault::Unreachable(ssh::SshFailure::NoSuchHost) => {
             Err(ping::failure_with_name_suggestion(system, peer, error))
         }
@@ -92,6 +95,7 @@ pub(crate) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
             let line = line_for_peer(context, args, &us, &public_key)?;
             Err(print_manual_steps(context, args, &us, &line, &error))
         }
+        // With --install: the key does not work yet, or a specific line is wanted.
         _ => install(context, args, &us, &public_key),
     }
 }
@@ -154,6 +158,7 @@ fn line_for_peer(
     ))
 }
 
+/// The addresses from which this host connects to the peer, separated by commas for `from=`.
 fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String> {
     match addresses::source_addresses(context.system, peer) {
         Ok(sources) => Ok(join(sources, ",")),
@@ -193,7 +198,7 @@ fn print_manual_steps(
     }
     let heading = msg!("Add this line to /root/.ssh/authorized_keys on {}:\n", peer);
     show_line(context, &heading, line);
-    let others = msg!(
+    let further_steps = msg!(
         "\nOr let xen-migrate add it, with root's own ssh:\n  {} --install\n\
          {} needs {}, and its own key here:\n  on {}: {}\n",
         command_to_repeat(args),
@@ -202,7 +207,7 @@ fn print_manual_steps(
         peer,
         OwnCommand::Setup(us.as_str())
     );
-    context.console.print_message(To::Out, &others);
+    context.console.print_message(To::Out, &further_steps);
     let failure = not_accepted(peer, error);
     match cause {
         Some(cause) => failure.with_cause(cause),

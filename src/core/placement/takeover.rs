@@ -1,75 +1,98 @@
 //! Whether the host that runs a domU keeps it in place of its home.
 //!
-//! That host starts the domU at boot, lists it, and migrates it although its table has no entry.
-//! This outlasts the declaration that the home is dead: a home that is back, or its replacement,
-//! may not be able to run the domU yet.
+//! Such a host starts the domU at boot, has it in the list for its standbys, and migrates it
+//! although its table has no entry. This outlasts the declaration that the home is dead: a home
+//! that is back, or its replacement, may not be able to run the domU yet. A [`Takeover`] records
+//! this, with the name of the home if that is known.
 //!
-//! A [`Takeover`] records this, with the name of the home if that is known. The **runner** is the
-//! host that runs the domU now, and the **lost** hosts are those that cannot run it.
+//! The **runner** is the host that runs the domU now. The **lost** hosts are those that the start
+//! has done without: they are dead or absent, or may have lost their disk.
+//!
+//! A takeover begins when the home is lost, passes from runner to runner, and ends when the runner
+//! proves to be the home.
 
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost};
 use crate::core::lifecycle::notes::Takeover;
 use crate::core::names::{HostName, add_host, has_host};
 use crate::core::status_file::MigrationState;
 
-/// The takeover that `runner`, the host that runs the domU, should have; `None` if it needs none.
-/// A takeover begins if the home is among the `lost` hosts, or may be. An existing one passes to
-/// `runner`, unless that is the home.
+/// The takeover that `runner` should have; `None` if it needs none.
 pub(super) fn needed_takeover(
     domu: &Domu<'_>,
     runner: &DomuOnHost<'_>,
     lost: &[HostName],
 ) -> Option<Takeover> {
-    if shows_that_it_is_home(domu, runner) {
-        return None;
-    }
     if domu.is_taken_over() {
-        let mut homes = homes_by_table(domu).chain(homes_named_by_takeovers(domu));
-        let home = homes.find(|home| !home.same_host(runner.host)).cloned();
-        return Some(Takeover { home });
+        continued_takeover(domu, runner)
+    } else {
+        new_takeover(domu, runner, lost)
     }
-    new_takeover(domu, runner, lost)
 }
 
-/// The takeover that begins for a domU that has none, if its home is or may be `lost`.
-fn new_takeover(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
-    // Without a table entry, the runner's state file can still show that it is the home: the domU
-    // had left from there. `Arriving` does not show that, because a domU whose home is unknown
-    // arrives as if it came home.
-    if runner.is_home() && !runner.has_state(MigrationState::Arriving) {
+/// For a domU that some host has taken over: the takeover that passes to `runner`, or stays there.
+/// `None` if it ends.
+fn continued_takeover(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Option<Takeover> {
+    if proves_to_be_home(domu, runner) {
         return None;
     }
-    // The files of other hosts may still name the runner as the home. Its own do not bear that out,
-    // so another host is looked for.
-    let known_home = domu
-        .home()
-        .filter(|home| !home.same_host(runner.host))
-        .or_else(|| homes_by_table(domu).next());
-    match known_home {
-        Some(home) if has_host(lost, home) => Some(Takeover {
-            home: Some(home.clone()),
-        }),
-        // Nothing names the home, so it may be one of the lost hosts.
-        None if !lost.is_empty() => Some(Takeover {
-            home: only_host_without_answer(domu, runner),
-        }),
-        // The home is not lost.
-        Some(_) | None => None,
-    }
+    // The runner has not proved to be the home, so the record names another host or none.
+    let mut homes = homes_by_table(domu).chain(homes_named_by_takeovers(domu));
+    let home = homes.find(|home| !home.same_host(runner.host)).cloned();
+    Some(Takeover { home })
 }
 
-/// Whether a host's files show that it is the home. Its name alone does not: a replacement has the
-/// name of the home, and none of its files.
-fn shows_that_it_is_home(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> bool {
-    // A host that has taken the domU over starts it at boot. A new entry in its table ends the
-    // takeover only if the config is in the boot folder, so that the domU still starts at boot.
-    if on.takeover.is_some() {
-        return on.is_home_by_table() && on.has_config_for_boot;
+/// Whether the runner's files prove that it is the home, which ends a takeover. Having the name of
+/// the home is not enough: a replacement for a dead home has its name, and none of its files.
+fn proves_to_be_home(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> bool {
+    // The runner has the takeover itself, and the operator may make it the new home by adding a
+    // table entry. So far it has started the domU at boot because of the takeover. That must go on,
+    // so the config has to be in the boot folder too.
+    if runner.takeover.is_some() {
+        return runner.is_home_by_table() && runner.has_config_for_boot;
     }
-    // A home need not have an entry. The host that a takeover names as the home shows that it is no
-    // empty replacement by having the config for a start at boot.
-    let is_named = homes_named_by_takeovers(domu).any(|home| home.same_host(on.host));
-    on.is_home_by_table() || (is_named && on.has_config_for_boot)
+    if runner.is_home_by_table() {
+        return true;
+    }
+    // A home need not have a table entry. If a takeover names the runner as the home, a config in
+    // its boot folder shows that it is not an empty replacement.
+    let is_named = homes_named_by_takeovers(domu).any(|home| home.same_host(runner.host));
+    is_named && runner.has_config_for_boot
+}
+
+/// For a domU that no host has taken over: the takeover that begins if its home is or may be lost.
+fn new_takeover(domu: &Domu<'_>, runner: &DomuOnHost<'_>, lost: &[HostName]) -> Option<Takeover> {
+    if is_home_by_own_files(runner) {
+        return None;
+    }
+    let Some(home) = home_other_than_runner(domu, runner) else {
+        // Nothing names the home, so any lost host may be it.
+        if lost.is_empty() {
+            return None;
+        }
+        let home = guess_home(domu, runner);
+        return Some(Takeover { home });
+    };
+    has_host(lost, home).then(|| Takeover {
+        home: Some(home.clone()),
+    })
+}
+
+/// Whether the runner's own table or state file says that it is the home.
+fn is_home_by_own_files(runner: &DomuOnHost<'_>) -> bool {
+    // Without a table entry, the state entry can still show that the domU once left from there.
+    // `Arriving` does not show that. A state file cannot say that the home is unknown, so a domU
+    // without a known home arrives with the same entry as one that comes home.
+    let is_home_by_state_entry = runner.is_home() && !runner.has_state(MigrationState::Arriving);
+    runner.is_home_by_table() || is_home_by_state_entry
+}
+
+/// The home that the files of the hosts name, for a runner whose own files do not make it the home.
+fn home_other_than_runner<'a>(domu: &'a Domu<'_>, runner: &DomuOnHost<'_>) -> Option<&'a HostName> {
+    // `Domu::home` goes by the first state entry that any host has, and that may name the runner
+    // all the same. The tables are asked then, and the runner's is known not to claim the domU.
+    domu.home()
+        .filter(|home| !home.same_host(runner.host))
+        .or_else(|| homes_by_table(domu).next())
 }
 
 /// The hosts whose tables have the domU as their own.
@@ -84,13 +107,13 @@ fn homes_named_by_takeovers<'a>(domu: &Domu<'a>) -> impl Iterator<Item = &'a Hos
     takeovers.filter_map(|takeover| takeover.home.as_ref())
 }
 
-/// The only host with all disks that has not answered, if there is exactly one. It must be the
-/// home, because none of the others is.
-fn only_host_without_answer(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Option<HostName> {
+/// The home of a domU for which no file names one. No host that has answered claims the domU. So if
+/// exactly one host with all of its disks has not answered, that is taken for the home.
+fn guess_home(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Option<HostName> {
     let mut hosts = Vec::new();
-    for link in on.links().filter(|link| !link.is_diskless) {
+    for link in runner.links().filter(|link| !link.is_diskless) {
         for host in &link.hosts {
-            let has_all_disks = on.disks.iter().all(|disk| disk.may_be_on(host));
+            let has_all_disks = runner.disks.iter().all(|disk| disk.may_be_on(host));
             if has_all_disks && domu.answer_status(host) != AnswerStatus::Answered {
                 add_host(&mut hosts, host);
             }

@@ -20,8 +20,8 @@ pub(crate) const MAX_LIST_BYTES: usize = 8 * 1024 * 1024;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuList {
     pub domus: BTreeMap<DomuName, ListedDomu>,
-    /// The host checks for changes every minute. Otherwise it may have started a domU long after it
-    /// sent the list.
+    /// The host checks for changes every minute. If this is false, the host may have started a domU
+    /// long after it sent the list.
     #[serde(default)]
     pub is_kept_current: bool,
 }
@@ -47,7 +47,8 @@ pub struct ListedDomu {
     pub config: Option<ConfigVersion>,
     /// The DRBD resources in its config, shared ones included.
     pub resources: Vec<ResourceName>,
-    /// The DRBD resources that it used when it last ran there; none if it has run elsewhere since.
+    /// The DRBD resources that it used when it last ran on the host; none if it has run elsewhere
+    /// since.
     #[serde(rename = "in_use")]
     pub resources_in_use: Vec<ResourceName>,
     /// The domU's volumes on the shared resources among `resources_in_use`.
@@ -64,8 +65,10 @@ pub struct ListedDomu {
     /// that has lost its files removes nothing.
     pub is_removed: bool,
     /// The domU was running on the standby when the standby learned that the host no longer keeps
-    /// it. Only a standby sets this, in its copy of the list.
+    /// it. The record then still tells whether the domU starts at boot, although it is marked as
+    /// removed. Only a standby sets this, in its copy of the list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "is_handed_over")]
     pub is_handed_over: bool,
 }
 
@@ -88,7 +91,7 @@ pub struct ConfigVersion {
     pub replaces: Vec<String>,
 }
 
-/// The texts of configs in hex, by their digests.
+/// The texts of configs by their digests. Each text is in hex, so that it can have any bytes.
 pub type ConfigTexts = BTreeMap<String, String>;
 
 /// A list on its way to a standby, or back to a host that has lost its files.
@@ -97,7 +100,7 @@ pub type ConfigTexts = BTreeMap<String, String>;
 pub struct ListTransfer {
     pub list: DomuList,
     pub configs: ConfigTexts,
-    /// The domUs that were removed, or that are no longer shared with this standby.
+    /// The domUs that were removed, or of which this standby no longer has all disks.
     #[serde(rename = "gone")]
     pub removed_domus: Vec<DomuName>,
     /// The domUs for which an operator has said that the sender's config is the right one.
@@ -115,7 +118,8 @@ pub struct ListReceipt {
     /// The domUs of earlier lists that this one does not mention.
     #[serde(rename = "unmentioned")]
     pub unmentioned_domus: Vec<DomuName>,
-    /// The domUs that started at boot according to earlier lists, if the sender has forgotten that.
+    /// The domUs that earlier lists had as starting at boot, and for which the sender has forgotten
+    /// that: see [`ListedDomu::has_lost_start_at_boot`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "started_at_boot")]
     pub lost_starts_at_boot: Vec<DomuName>,
@@ -142,7 +146,8 @@ impl ConfigVersion {
                 replaces.push(previous.digest.chars().take(SHORT_DIGEST_LENGTH).collect());
             }
         }
-        replaces.drain(..replaces.len().saturating_sub(REMEMBERED_CONFIGS));
+        let excess = replaces.len().saturating_sub(REMEMBERED_CONFIGS);
+        replaces.drain(..excess);
         ConfigVersion {
             digest: digest.to_string(),
             replaces,
@@ -195,8 +200,8 @@ impl DomuList {
 }
 
 impl ListedDomu {
-    /// Whether the domU starts at boot because its config is in the boot folder, and not just
-    /// because of a takeover, which sets `starts_at_boot` as well.
+    /// Whether the domU starts at boot, and its config is or was in the boot folder. That leaves
+    /// out a domU that starts at boot only because of a takeover, and never had its config there.
     pub(crate) fn starts_from_boot_folder(&self) -> bool {
         self.starts_at_boot && self.was_in_boot_folder
     }

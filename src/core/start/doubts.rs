@@ -18,7 +18,7 @@ pub enum DiskDoubt {
     Mapping { path: String, fault: MappingFault },
     /// The disk once more holds the old data that a failover has abandoned.
     OldData(AbandonedData),
-    /// The domU last ran on this shared volume, which its config here lacks.
+    /// The path of a shared volume on which the domU last ran, and which its config here lacks.
     OtherVolume(String),
     /// A failover has left data behind, and DRBD's data generation of the disk could not be read.
     /// So the disk may hold that old data.
@@ -50,24 +50,23 @@ impl DiskDoubt {
 
     /// Whether a start for this cause goes ahead in spite of the doubt.
     fn is_accepted_by(&self, cause: StartCause) -> bool {
-        match (self, cause) {
-            // The guest has just run on this very disk.
-            (_, StartCause::ColdRollback) => true,
-            // Only the operator's `failover DOMU` accepts a mapping that may be stale, and not even
-            // that accepts one that is stale for certain.
-            (DiskDoubt::Mapping { fault, .. }, StartCause::Failover) => !fault.is_certain(),
-            (DiskDoubt::Mapping { .. }, _) => false,
-            // With `failover DOMU` the operator accepts old data, and so every other doubt.
-            (_, StartCause::Failover) => true,
-            // The guest has just run on this data on the source, and the move has checked that the
-            // config here has all of its disks.
-            (_, StartCause::ColdArrival) => true,
-            // No other start, not even Pacemaker's, may leave out the volume that it last ran on.
-            (DiskDoubt::OtherVolume(_), _) => false,
-            // Pacemaker accepts the doubts about old data. A cluster keeps track of old data
-            // itself, and nobody runs `failover` there, which is what would end the doubt.
-            (DiskDoubt::OldData(_) | DiskDoubt::UnreadGeneration { .. }, _) => {
-                cause.is_for_cluster()
+        // The guest has just run on this very disk.
+        if cause == StartCause::ColdRollback {
+            return true;
+        }
+        // The operator has typed `failover DOMU`, and so accepts that data may be lost.
+        let is_named_in_failover = cause == StartCause::Failover;
+        // The guest has just run on this data on the source, and the move has checked that the
+        // config here has all of its disks.
+        let is_cold_arrival = cause == StartCause::ColdArrival;
+        match self {
+            // Not even the operator can accept a mapping that is stale for certain.
+            DiskDoubt::Mapping { fault, .. } => is_named_in_failover && !fault.is_certain(),
+            DiskDoubt::OtherVolume(_) => is_named_in_failover || is_cold_arrival,
+            // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
+            // operator who would run `failover` to accept the doubt.
+            DiskDoubt::OldData(_) | DiskDoubt::UnreadGeneration { .. } => {
+                is_named_in_failover || is_cold_arrival || cause.is_for_cluster()
             }
         }
     }

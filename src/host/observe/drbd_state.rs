@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// DRBD on this host: drbd.conf, and the resources in the kernel.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DrbdState {
-    /// `None` if the kernel module is not loaded.
+    /// `None` if the kernel module is not loaded, or its version could not be read.
     pub major_version: Option<DrbdVersion>,
     /// The parsed drbd.conf.
     pub conf: ParsedDrbdConf,
@@ -27,12 +27,13 @@ pub(crate) fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
     read_drbd_conf(system, host).with_replicas(system)
 }
 
-/// Reads drbd.conf alone; [`DrbdState::query_replicas`] asks the kernel.
+/// Reads drbd.conf and DRBD's version. `replicas` stays empty until [`DrbdState::with_replicas`].
 pub(crate) fn read_drbd_conf(system: &dyn System, host: &HostName) -> DrbdState {
     parse_drbd_conf(system, host, system.run(&drbd::argv::dump_xml()))
 }
 
-/// Reads drbd.conf from the output of [`drbd::argv::dump_xml`].
+/// Like [`read_drbd_conf`], for a caller that has run [`drbd::argv::dump_xml`] itself. The version,
+/// and which devices are in 8.4 compatibility mode, are still read from the kernel.
 pub(super) fn parse_drbd_conf(
     system: &dyn System,
     host: &HostName,
@@ -109,7 +110,8 @@ impl DrbdState {
         }
     }
 
-    /// A resource with the options in force; `None` if drbd.conf does not have it.
+    /// A resource with the options in force; `None` if drbd.conf does not have it. Its `options`
+    /// are `None` if it is down, or if they cannot be read. That is not noted in `read_errors`.
     pub(crate) fn replica_with_options(
         &self,
         system: &dyn System,
@@ -168,7 +170,7 @@ impl DrbdState {
         self.conf
             .resources
             .iter()
-            .flat_map(|file| &file.peers)
+            .flat_map(|resource| &resource.peers)
             .filter(|peer| !peer.diskless)
             .flat_map(|peer| &peer.hosts)
     }

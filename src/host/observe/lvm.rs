@@ -17,6 +17,9 @@ const OPTIONS: &str = "--readonly --segments --noheadings --nosuffix --units s -
 const COLUMNS: &str = "vg_uuid,lv_uuid,vg_name,lv_name,lv_attr,seg_start,seg_size,\
                        pv_major,pv_minor,pe_start,vg_extent_size,pvseg_start";
 
+/// The length of the part of a mapping's uuid that names the group: `LVM-` and 32 characters.
+const GROUP_PART_LENGTH: usize = "LVM-".len() + 32;
+
 /// The volumes by the uuids of their mappings.
 type VolumesByUuid = BTreeMap<String, LogicalVolume>;
 
@@ -43,8 +46,11 @@ impl<'a> MappingCheck<'a> {
         let LayerKind::Mapped { name, .. } = &layer.kind else {
             return None;
         };
-        self.compare(name, layer.lvm_uuid()?, &layer.lower)
-            .unwrap_or_else(|why| Some(MappingFault::Unreadable { why }))
+        let uuid = layer.lvm_uuid()?;
+        match self.compare(name, uuid, &layer.lower) {
+            Ok(fault) => fault,
+            Err(why) => Some(MappingFault::Unreadable { why }),
+        }
     }
 
     /// Compares the mapping `name`, which lies on the devices `lower`, with the metadata. An error
@@ -58,8 +64,8 @@ impl<'a> MappingCheck<'a> {
         let text = output(self.system, &Call::new("dmsetup", ["table", name]))?;
         let table = parse_dmsetup_table(&text).ok_or("dmsetup: its output is not understood")?;
         let mut filter = drbd_device_filter(lower);
-        // Not every physical volume has a copy of the metadata. If these have none, all devices are
-        // scanned.
+        // Not every physical volume has a copy of the metadata. If these have none, it can only be
+        // found by the scan of all devices that the filter is meant to avoid.
         if !has_group_of(self.volumes(filter.clone())?, uuid) {
             filter = None;
         }
@@ -98,13 +104,12 @@ fn drbd_device_filter(devices: &[Layer]) -> Option<String> {
     Some(format!(r#"devices{{filter=[{accepted}"r|.*|"]}}"#))
 }
 
-/// Whether one of the volumes is in the same volume group as the mapping `uuid`. Such a uuid begins
-/// with `LVM-` and the 32 characters of the group's uuid.
+/// Whether one of the volumes is in the same volume group as the mapping `uuid`.
 fn has_group_of(volumes: &VolumesByUuid, uuid: &str) -> bool {
-    let group_part = .."LVM-".len() + 32;
+    let group = uuid.get(..GROUP_PART_LENGTH);
     volumes
         .keys()
-        .any(|other| other.get(group_part) == uuid.get(group_part))
+        .any(|other| other.get(..GROUP_PART_LENGTH) == group)
 }
 
 fn output(system: &dyn System, call: &Call) -> Result<String, String> {
@@ -156,12 +161,14 @@ fn parse_pvs_output(text: &str) -> Option<VolumesByUuid> {
         let volume = LogicalVolume {
             group: word("vg_name")?.to_string(),
             name: word("lv_name")?.to_string(),
-            // `o` is for origin, and `O` for an origin into which a snapshot is being merged.
+            // A volume with a snapshot is a fault of its own, `MappingFault::Snapshot`. `o` is for
+            // origin, and `O` for an origin into which a snapshot is being merged.
             has_snapshot: word("lv_attr")?.starts_with(['o', 'O']),
             areas: BTreeSet::new(),
         };
         let uuid = format!("LVM-{}", uuids.replace('-', ""));
         let volume = volumes.entry(uuid).or_insert(volume);
+        // Free space has no areas to compare. Its entry still shows that the group exists.
         if volume.name.is_empty() {
             continue;
         }

@@ -1,6 +1,8 @@
-//! The part of `recover` that looks beyond the two hosts of a migration: with three replicas, the
-//! domU can be on any of them. It also corrects a state entry that names the wrong host, and
-//! refuses if another domU uses the disks.
+//! The parts of `recover` that look beyond one domU on the two hosts of its migration.
+//!
+//! With three replicas, the domU can be on any of them. So the other hosts are inspected too, and a
+//! state entry that names the wrong one is corrected. And the disks may belong to another domU by
+//! now, in which case `recover` refuses.
 
 use crate::core::action::{Action, Step};
 use crate::core::advice::Advice;
@@ -16,8 +18,8 @@ use crate::migration::replicas;
 use crate::migration::session::{self, Session};
 use crate::msg;
 
-/// The snapshots of the other hosts that have the domU's disks and answer. No host is asked if it
-/// is clear which one matters: only one has the disks, or an unfinished migration names it.
+/// Like [`inspect_replicas`], but asks no host during an unfinished migration. Its state entry
+/// names the host that matters.
 pub(super) fn inspect_replicas_unless_migrating(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -32,7 +34,8 @@ pub(super) fn inspect_replicas_unless_migrating(
     inspect_replicas(context, here)
 }
 
-/// Like `inspect_replicas_unless_migrating`, but also during a migration.
+/// The snapshots of the other hosts that have all of the domU's disks and answer. If there is only
+/// one such host, it is clear which one matters, and none is asked.
 pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
     let hosts = here.hosts_with_all_disks();
     if hosts.len() < 2 {
@@ -41,14 +44,14 @@ pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec
     replicas::inspect_on_hosts(context.system, here, &hosts)
 }
 
-/// Inspects the domU on the hosts with its disks, other than the peer.
+/// Inspects the domU on the hosts with its disks, other than the partner of its migration.
 pub(super) fn inspect_third_hosts(
     context: Context<'_>,
     here: &DomuSnapshot,
-    peer: &HostName,
+    partner: &HostName,
 ) -> Vec<DomuSnapshot> {
     let mut hosts = here.hosts_with_all_disks();
-    hosts.retain(|host| !host.same_host(peer));
+    hosts.retain(|host| !host.same_host(partner));
     replicas::inspect_on_hosts(context.system, here, &hosts)
 }
 
@@ -68,6 +71,7 @@ pub(super) fn correct_state_entry(
     let mut exit = Exit::Done;
     for host in &correction.former_hosts {
         session.connect_peer(host);
+        // `CancelIncoming` also ends the state entry of a visit that is over.
         if let Err(why) = session.execute(host, &[Step::there(Action::CancelIncoming)]) {
             let recover = Advice::recover(&entry.domu).on(host);
             context.err(msg!("Cleanup pending: {}\n  {}", why, recover));
@@ -90,8 +94,10 @@ pub(super) fn refuse_if_disks_are_taken(
     if !here.domains.is_empty() || !has_primary {
         return Ok(());
     }
-    let named = std::slice::from_ref(&here.domu);
-    let status = LocalStatus::of(context, session::host_state(context)?, named)?;
+    // Who else uses the disks of a domU without a domain is not in the snapshot `here`. The
+    // inspection that `status` makes does find that out.
+    let only_this_domu = std::slice::from_ref(&here.domu);
+    let status = LocalStatus::of(context, session::host_state(context)?, only_this_domu)?;
     let domu = status.fleet.domu(&here.domu);
     let Some((resource, user)) = domu
         .here()

@@ -1,28 +1,29 @@
-//! Connects and disconnects single peers of a DRBD resource, as steps of a migration or a recovery.
+//! Connects, disconnects and resyncs single peers of a DRBD resource, as steps of a migration, a
+//! recovery or a start.
 //!
 //! A migration is between this host and its *partner*. Any other host of the resource is a *third*.
 //! A third that DRBD cannot reach is disconnected for the time of the migration, and reconnected
-//! afterwards.
+//! afterwards. A [`Peer`] is DRBD's view of either kind of host.
 //!
-//! A connect can make DRBD overwrite one side, so each one needs a [`ConnectPermit`].
-//! [`may_connect`] gives it after judging the two ends of the connection, each described by a
-//! [`LinkEnd`].
+//! A connect can make DRBD overwrite one side, so each one needs a permit from [`may_connect`].
+//! [`permit`] gathers the facts for that.
 
-use crate::core::drbd::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
+mod permit;
+
+use crate::core::drbd::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Role};
-use crate::core::fleet::DrbdLink;
 use crate::core::message::Message;
 use crate::core::migration::thirds;
 use crate::core::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::ResourceSnapshot;
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::peers::Peers;
 use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
+use permit::connect_permit;
 use std::time::Duration;
 
 /// How often [`reconnect`] tries to connect.
@@ -72,8 +73,8 @@ pub(super) fn reconnect_thirds(
     if has_one_peer(context, resource) {
         return Ok(());
     }
-    // The state file tells which migration has changed the resource, and so which hosts are its
-    // thirds. If there is no such migration, no third was disconnected.
+    // The partner is taken from the state entry, which records the migration that has changed the
+    // resource. If there is no such migration, no third was disconnected.
     let Some(partner) = partner_in_migration(system, context, resource)? else {
         return Ok(());
     };
@@ -106,11 +107,14 @@ pub(super) fn connect_all(
     let (_, snapshot) = inspect(system, resource)?;
     let mut result = Ok(());
     for peer in &snapshot.replica.peers {
-        result = result.and(connect(system, context, &snapshot, peer));
+        let connected = connect(system, context, &snapshot, peer);
+        // The first error is the one that is returned.
+        result = result.and(connected);
     }
     result
 }
 
+/// Connects to `host` if the resource is StandAlone towards it.
 pub(super) fn connect_to(
     system: &dyn System,
     context: &ActionContext,
@@ -144,7 +148,8 @@ fn connect(
 }
 
 /// Connects to `host` and discards the data here. The permit is given only if nothing was written
-/// here. A promotion after that check makes DRBD drop `--discard-my-data`.
+/// here. Should the resource be promoted after that check, no new write is lost either: DRBD then
+/// drops `--discard-my-data`.
 pub(super) fn take_data_of(
     system: &dyn System,
     context: &ActionContext,
@@ -171,98 +176,8 @@ pub(super) fn take_data_of(
     Ok(connection.connect_and_discard(system, version, permit)?)
 }
 
-/// Decides whether the connect may be made. That is checked here, at the last moment, even if a
-/// peer has asked for the connect, because a peer with an older release checks nothing.
-pub(super) fn connect_permit(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceSnapshot,
-    peer: &Peer,
-    intent: ConnectIntent,
-) -> Result<ConnectPermit, Message> {
-    let (this_host, name) = (hostname::host(system)?, &resource.replica.resource);
-    let local_end = read_local_end(system, context, &this_host, resource, peer)?;
-    let link = DrbdLink::of(peer, Some(&resource.configured));
-    // Until the other host has answered, its role, its changes and its quorum are unknown.
-    let mut peer_end = LinkEnd::far_end_of(name, &link);
-    // The host is asked only if these can matter.
-    if does_quorum_matter(resource, &link, intent) || is_refused_by_policy(&local_end, &peer_end) {
-        // If DRBD names no host, a resource's only peer must be the partner.
-        let only_peer = (resource.replica.peers.len() == 1).then_some(&context.peer);
-        if let Some(host) = link.host().or(only_peer)
-            && let Some(there) = ask(system, context, &this_host, host, name)
-        {
-            peer_end = LinkEnd::of(&there, name, &this_host);
-        }
-    }
-    may_connect(&local_end, &peer_end, intent).map_err(|refusal| refusal.message())
-}
-
-/// Whether the permit depends on which end has the quorum. DRBD may overwrite the one without.
-fn does_quorum_matter(
-    resource: &ResourceSnapshot,
-    link: &DrbdLink<'_>,
-    intent: ConnectIntent,
-) -> bool {
-    // An end without a disk has no data at stake. And to resume connecting to an absent third only
-    // restores the state from before the migration.
-    resource.configured.quorum && !link.is_diskless && intent != ConnectIntent::ResumeConnecting
-}
-
-/// Whether a policy for split brains forbids the connect. Of an unknown end the worst is assumed,
-/// so the policy may prove harmless once that end is known.
-fn is_refused_by_policy(local_end: &LinkEnd, peer_end: &LinkEnd) -> bool {
-    may_connect(local_end, peer_end, ConnectIntent::KeepBothSides)
-        .is_err_and(|refusal| refusal.is_by_policy())
-}
-
-/// This host's end of the connection to `peer`.
-fn read_local_end(
-    system: &dyn System,
-    context: &ActionContext,
-    this_host: &HostName,
-    resource: &ResourceSnapshot,
-    peer: &Peer,
-) -> Result<LinkEnd, Message> {
-    let is_drbd_9 = peer.is_named();
-    if !is_drbd_9 {
-        return Ok(LinkEnd::from_snapshot(this_host, resource, Some(peer)));
-    }
-    // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf says.
-    // So the options in force are read too.
-    let name = &resource.replica.resource;
-    let (drbd, mut in_force) = read_with_options(system, context.drbd.clone(), name)?;
-    if in_force.options.is_none() {
-        return Err(msg!("cannot read the DRBD options of {}", name));
-    }
-    // `context.drbd` may be older than `resource`, so the role and the disks come from `resource`.
-    in_force.replica = resource.replica.clone();
-    // The metadata may show that this end has begun no data generation of its own. `may_connect`
-    // then knows that it cannot overwrite the other end by its quorum.
-    if resource.configured.quorum {
-        drbd.add_generations(system, [&mut in_force.replica]);
-    }
-    // drbd.conf may have changed between `context.drbd` and `resource`, so the policies of both
-    // count, beside those in force.
-    Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
-}
-
-/// What another host shows of the resource, if it answers.
-fn ask(
-    system: &dyn System,
-    context: &ActionContext,
-    this_host: &HostName,
-    host: &HostName,
-    resource: &ResourceName,
-) -> Option<DomuSnapshot> {
-    let wanted = [(context.domu.clone(), vec![resource.clone()])];
-    let hosts = std::slice::from_ref(host);
-    Peers::new(system, this_host)
-        .ask_all(system, hosts, &wanted)
-        .pop()
-}
-
-/// Ends a working connection and begins it again, so that DRBD compares the two disks anew.
+/// Ends a working connection and begins it again, so that DRBD compares the two disks anew. The
+/// peer must be Secondary: it has then written nothing by itself, so its host need not be asked.
 pub(crate) fn reconnect(
     system: &dyn System,
     resource: &ResourceName,
@@ -289,7 +204,8 @@ pub(crate) fn reconnect(
     Ok(connection.connect(system, permit)?)
 }
 
-/// Begins a resync to a Secondary, unless DRBD no longer shows both disks as being in order.
+/// Begins a resync from this host to `host`. DRBD must still show that host as a connected
+/// Secondary without a resync, and the disks of both as UpToDate or Consistent.
 pub(super) fn resync(
     system: &dyn System,
     resource: &ResourceName,
@@ -303,6 +219,7 @@ pub(super) fn resync(
     Ok(connection(&snapshot, peer).resync(system)?)
 }
 
+/// The handle with which DRBD's commands are run for the connection to `peer`.
 fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnection<'a> {
     let file = &resource.configured;
     PeerConnection { file, peer }
@@ -311,11 +228,11 @@ fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnect
 /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
 /// and DRBD need not be asked.
 fn has_one_peer(context: &ActionContext, resource: &ResourceName) -> bool {
-    let file = context
+    let configured = context
         .drbd
         .as_ref()
         .and_then(|drbd| drbd.configured_resource(resource));
-    file.is_some_and(|file| file.peers.len() < 2)
+    configured.is_some_and(|configured| configured.peers.len() < 2)
 }
 
 /// Reads the resource with the DRBD options in force. drbd.conf and the roles are taken from
@@ -342,6 +259,7 @@ fn inspect(
     Ok((version, snapshot))
 }
 
+/// The peer whose connection leads to `host`.
 fn peer_on<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Result<&'a Peer, Message> {
     let name = &resource.replica.resource;
     resource

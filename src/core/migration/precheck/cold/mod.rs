@@ -1,0 +1,421 @@
+//! The checks before a cold move, which shuts the domU down on the source and starts it from a
+//! config file on the target. If that start fails, the *rollback* starts it on the source again.
+//!
+//! Whatever could refuse one of these two starts must refuse the move while the guest still runs.
+//! So the checks work on edited snapshots, which show the hosts as they will be then.
+//! [`objections`] runs them in this order:
+//!
+//! 1. The checks of a live migration, on the domU [`as_it_will_boot`].
+//! 2. Both hosts support cold moves, and the domU is not off.
+//! 3. The configs can start the domU, on the disks that the guest uses now ([`configs`]).
+//! 4. No host with a disk is absent, unless it is a third that can be disconnected for the move.
+//! 5. The peer would do its part of the move, and the gate would permit both starts ([`starts`]).
+//! 6. The target's config does not differ from the source's in a way that matters.
+
+mod configs;
+mod starts;
+
+use crate::core::advice::Advice;
+use crate::core::asked::IfRequested;
+use crate::core::command::OwnCommand;
+use crate::core::contact::Ability;
+use crate::core::lifecycle::permission;
+use crate::core::message::Message;
+use crate::core::migration::precheck::{self, Check, Checks, Objection};
+use crate::core::migration::{Migration, Transfer, thirds};
+use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, resources_of};
+use crate::core::storage;
+use crate::core::xen::Toolstack;
+use crate::msg;
+
+/// The checks that are about copying the memory of a running domU.
+const ONLY_LIVE: [Check; 4] = [
+    Check::Versions,
+    Check::Cpu,
+    Check::Toolstack,
+    Check::DualPrimary,
+];
+
+/// All objections to a cold move.
+pub(super) fn objections(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) -> Vec<Objection> {
+    if let Some(objection) = no_drbd_disk_objection(source) {
+        return vec![objection];
+    }
+    // The checks of a live migration are made on the domU as it will boot, and those about copying
+    // its memory are dropped.
+    let booted = as_it_will_boot(source, target, migration);
+    let mut checks = Checks::run_common(&booted, Some(target), migration);
+    checks
+        .objections
+        .retain(|objection| !ONLY_LIVE.contains(&objection.check));
+    // `--ignore config` does not apply to what these checks have found. A live migration takes the
+    // running configuration along, but a cold move starts the domU from the file.
+    for objection in &mut checks.objections {
+        objection.is_unignorable |= objection.check == Check::Config;
+    }
+    checks.check_cold_move_support(source, target);
+    checks.check_not_off(source, target);
+    // The common checks have objected to a domU that does not run. The rest needs a guest.
+    if source.running_domain().is_none() {
+        return checks.objections;
+    }
+    checks.check_configs_can_boot(source, target);
+    checks.check_no_new_shared_disk(source, target);
+    // An earlier objection about DRBD may be about the same lost connection.
+    if !checks.has_objection_of(Check::Drbd) {
+        checks.check_absent_hosts(source, target);
+    }
+    // The gate is asked only if `--ignore` could get past all objections so far. Otherwise it would
+    // repeat what is wrong with the disks in use.
+    if checks.objections.iter().all(Objection::can_be_ignored) {
+        checks.check_peer_does_its_part(source, target);
+        checks.check_both_starts(source, target);
+    }
+    // A config that is wrong in itself has to be corrected before a comparison is of use.
+    if !checks.has_objection_of(Check::Config) {
+        checks.check_config_differences(target);
+    }
+    checks.objections
+}
+
+/// The objection if a running domU has no disk on DRBD that both hosts can use. Only DRBD keeps the
+/// two from both starting it.
+fn no_drbd_disk_objection(source: &DomuSnapshot) -> Option<Objection> {
+    let is_known_to_have_none = source.running_domain().is_some()
+        && source.read_errors.is_empty()
+        && storage::all_resources_of(source.disks.iter().as_slice()).is_empty();
+    if !is_known_to_have_none {
+        return None;
+    }
+    // A disk with a `stack` does lie on DRBD, through layers such as LVM. It was not counted above,
+    // so these layers tie it to one host.
+    if let Some(disk) = source.disks.iter().find(|disk| disk.stack.is_some()) {
+        let advice = storage::own_resource_advice();
+        return Some(Objection::new(Check::Disks, disk.why_local(), advice).unignorable());
+    }
+    let what = msg!(
+        "{} has no disk on DRBD, so nothing would keep it from starting twice",
+        source.domu
+    );
+    let advice = Advice::Do(msg!(
+        "If both hosts share its disks, migrate it live with --ignore disks."
+    ));
+    Some(Objection::new(Check::Disks, what, advice).unignorable())
+}
+
+/// Sets `can_move_cold` in the objections to a live migration, if a cold move would pass all
+/// checks.
+pub(crate) fn note_if_cold_works(
+    found: &mut [Objection],
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+    ignored: &[Check],
+) {
+    // A cold move is not suggested if drbd.conf only rules out dual-primary mode. That is better
+    // corrected than worked around.
+    if migration.transfer == Transfer::Cold
+        || found
+            .iter()
+            .all(|objection| objection.check == Check::DualPrimary)
+    {
+        return;
+    }
+    let mut cold = Migration::planned(
+        source,
+        &migration.to,
+        migration.is_reverse,
+        Transfer::Cold,
+        migration.now,
+    );
+    cold.empties_source = migration.empties_source;
+    let works = precheck::objections(source, Some(target), &cold, ignored).is_empty();
+    for objection in found {
+        objection.can_move_cold = works;
+    }
+}
+
+/// The warning that the source could not start the domU again after a failure, because its config
+/// asks for more memory than the source will have free. This does not refuse the move: more memory
+/// may be the very reason for it.
+pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
+    let wanted = source.config.found()?.settings.as_ref()?.memory()?;
+    let freed = source.running_domain()?.domain.memory;
+    let room = source.memory_available().saturating_add(freed);
+    (wanted > room).then(|| {
+        msg!(
+            "{} stays down if its start fails: it needs {} MiB, and {} has room for {} MiB",
+            source.domu,
+            wanted,
+            source.host,
+            room
+        )
+    })
+}
+
+/// The snapshot of the source, as if the domU ran with the config that the target will start. The
+/// checks of a live migration then ask whether the target can run that domU.
+pub(super) fn as_it_will_boot(
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) -> DomuSnapshot {
+    let owner = config_owner(source, target, migration);
+    let mut booted = source.clone();
+    // The Xen that builds the domain decides how large its page tables are.
+    booted.xen_version.clone_from(&target.xen_version);
+    apply_config_requirements(&mut booted, owner);
+    apply_config_memory(&mut booted, owner);
+    // The snapshot may also have resources that only the config names. The checks of a live
+    // migration are for those that the guest uses. `check_both_starts` covers the others.
+    if source.running_domain().is_some() {
+        let in_use = resources_of(&source.disks);
+        booted
+            .replicas
+            .retain(|resource| in_use.contains(&&resource.replica.resource));
+    }
+    clear_obstacles_to_live_migration(&mut booted);
+    booted
+}
+
+/// Gives `booted` the needs, the bridges and the new local disks of the config on `owner`.
+fn apply_config_requirements(booted: &mut DomuSnapshot, owner: &DomuSnapshot) {
+    let Some(required) = owner.config_requirements() else {
+        return;
+    };
+    // Needs and bridges are not read from every `xm` config. So with `xm`, the snapshot keeps those
+    // of the running guest.
+    if owner.toolstack == Toolstack::Xl {
+        booted.needs = required.needs.clone();
+        booted.bridges_used = IfRequested::Known(required.bridges.clone());
+    }
+    let in_use = booted.disks.to_mut();
+    let new_local_disks: Vec<DiskSnapshot> = required
+        .disks
+        .iter()
+        .filter(|disk| disk.is_local() && in_use.iter().all(|used| used.target != disk.target))
+        .cloned()
+        .collect();
+    in_use.extend(new_local_disks);
+}
+
+/// Gives the domains of `booted` the memory that the config on `owner` asks for, if that is known.
+fn apply_config_memory(booted: &mut DomuSnapshot, owner: &DomuSnapshot) {
+    let settings = owner
+        .config
+        .found()
+        .and_then(|config| config.settings.as_ref());
+    if let Some(memory) = settings.and_then(|settings| settings.memory()) {
+        for domain in &mut booted.domains {
+            domain.domain.memory = memory;
+        }
+    }
+}
+
+/// Removes from the snapshot what would stop a live migration, but does not stop a cold move.
+fn clear_obstacles_to_live_migration(booted: &mut DomuSnapshot) {
+    // Xen cannot migrate a domU with vNUMA, but it can start one.
+    booted.needs.vnuma = false;
+    // A live migration can corrupt a disk that qemu caches. The empty list says that there is no
+    // such disk, whereas `None` would make the check look for one in the target's config.
+    booted.needs.cached_disks = Some(Vec::new());
+    // A live migration objects if a source without a migration key cannot log in to the target as
+    // root either. `None` stands for "not tried".
+    if let Some(offers) = &mut booted.offers {
+        offers.details.root_ssh = None;
+    }
+}
+
+/// The host whose config the target will start: the source if the move copies its config, and
+/// otherwise the target itself.
+fn config_owner<'a>(
+    source: &'a DomuSnapshot,
+    target: &'a DomuSnapshot,
+    migration: &Migration,
+) -> &'a DomuSnapshot {
+    if migration.copies_config(source, target) {
+        source
+    } else {
+        target
+    }
+}
+
+impl Checks<'_> {
+    fn has_objection_of(&self, check: Check) -> bool {
+        self.objections.iter().any(|found| found.check == check)
+    }
+
+    /// Checks that both hosts have a version that knows cold moves.
+    fn check_cold_move_support(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        for host in [source, target] {
+            if !host.capabilities().supports(Ability::ColdMove) {
+                let what = msg!("xen-migrate on {} is too old for --cold", host.host);
+                let advice = Advice::Do(msg!("Install the same version on both hosts."));
+                self.add_objection(Check::Protocol, what, advice);
+            }
+        }
+    }
+
+    /// Checks that neither host has the mark of a `stop`. The move includes a start, which a domU
+    /// that is to stay off must not get.
+    fn check_not_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let domu = &source.domu;
+        if source.is_kept_off() || target.is_kept_off() {
+            let what = msg!("{} is marked as stopped", domu);
+            let start = OwnCommand::Start(domu).as_fix().on(&source.host);
+            self.add_objection(Check::Domu, what, start);
+        }
+    }
+
+    /// Checks that no host with a disk is absent, except for the thirds that the move disconnects
+    /// while the guest still runs. With any other absent host, the start would depend on answers
+    /// over ssh, which may fail or change once the guest is down.
+    fn check_absent_hosts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let with_absent_thirds = thirds::resources_to_disconnect(source, target);
+        for resource in &source.replicas {
+            if with_absent_thirds.contains(&resource.replica.resource) {
+                continue;
+            }
+            let links = resource.links();
+            let absent = links
+                .iter()
+                .find(|link| !link.is_connected() && !link.is_diskless);
+            if let Some(link) = absent {
+                let what = msg!(
+                    "{} is not connected to {}, which a cold move needs",
+                    resource.replica.resource,
+                    link.display_name()
+                );
+                let advice = Advice::Do(msg!("Migrate it live, or wait until that host is back."));
+                return self.add_objection(Check::Drbd, what, advice);
+            }
+        }
+    }
+
+    /// Checks that the host which does not run this command would accept the request for its part.
+    fn check_peer_does_its_part(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+        let refusal = if self.migration.is_reverse {
+            // `reverse` runs on the target, and asks the source to shut the domU down.
+            permission::refusal_to_halt(source, &target.host)
+        } else {
+            // `migrate` runs on the source, and asks the target to start the domU.
+            permission::refusal_to_boot(source, target, self.migration)
+        };
+        self.objections.extend(refusal);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::{ConfiguredPeer, Connection, Disk};
+    use crate::core::migration::testing::{disk, migration, pair};
+    use crate::core::snapshot::ConfigRequirements;
+
+    fn hosts() -> (DomuSnapshot, DomuSnapshot) {
+        let (mut here, mut there) = pair();
+        there.disks = here.disks.clone();
+        there.replicas[0].configured.peers = vec![ConfiguredPeer {
+            hosts: vec![here.host.to_string()],
+            has_connection: true,
+            ..ConfiguredPeer::default()
+        }];
+        here.config.to_mut().as_mut().unwrap().requirements = Some(ConfigRequirements {
+            disks: here.disks.iter().cloned().collect(),
+            ..ConfigRequirements::default()
+        });
+        (here, there)
+    }
+
+    fn failed_checks((here, there): &(DomuSnapshot, DomuSnapshot)) -> Vec<Check> {
+        let cold = Migration::planned(here, &there.host, false, Transfer::Cold, migration().now);
+        let found = precheck::objections(here, Some(there), &cold, &[Check::Config]);
+        found.iter().map(|objection| objection.check).collect()
+    }
+
+    fn boot(host: &mut DomuSnapshot) -> &mut ConfigRequirements {
+        host.config
+            .to_mut()
+            .as_mut()
+            .unwrap()
+            .requirements
+            .as_mut()
+            .unwrap()
+    }
+
+    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+
+    #[test]
+    fn what_only_a_live_migration_needs_is_not_checked() {
+        let cases: [Spoil; 2] = [
+            |here, _| here.domains[0].guest_type = Some("pv".to_string()),
+            |_, there| there.xen_version = "4.14.0".to_string(),
+        ];
+        for spoil in cases {
+            let mut both = hosts();
+            spoil(&mut both.0, &mut both.1);
+            assert_ne!(
+                precheck::objections(&both.0, Some(&both.1), &migration(), &[]),
+                []
+            );
+            assert_eq!(failed_checks(&both), []);
+        }
+    }
+
+    #[test]
+    fn a_failed_disk_on_the_source_stops_no_migration() {
+        let mut both = hosts();
+        both.0.replicas[0].replica.volumes[0].disk = Disk::Diskless;
+        both.1.replicas[0].replica.peers[0].volumes[0].disk = Disk::Diskless;
+        let live = precheck::objections(&both.0, Some(&both.1), &migration(), &[]);
+        assert_eq!(live, []);
+        assert_eq!(failed_checks(&both), []);
+    }
+
+    #[test]
+    fn both_hosts_must_be_able_to_start_it() {
+        let cases: [(Spoil, Check); 8] = [
+            (
+                |here, there| {
+                    there.replicas[0].replica.volumes[0].disk = Disk::Diskless;
+                    here.replicas[0].replica.peers[0].volumes[0].disk = Disk::Diskless;
+                },
+                Check::Drbd,
+            ),
+            (
+                |here, _| here.replicas[0].replica.peers[0].connection = Connection::Connecting,
+                Check::Drbd,
+            ),
+            (
+                |_, there| there.disks = IfRequested::Known(vec![disk(Some("r1"))]),
+                Check::Config,
+            ),
+            (|_, there| there.version = "0.1.0".into(), Check::Protocol),
+            (
+                |here, _| here.config = IfRequested::Known(None),
+                Check::Domu,
+            ),
+            (
+                |here, _| boot(here).disks = vec![disk(Some("r1"))],
+                Check::Config,
+            ),
+            (
+                |here, _| boot(here).obstacle = Some("no kernel".into()),
+                Check::Config,
+            ),
+            (
+                |_, there| there.disks.to_mut().push(disk(Some("down"))),
+                Check::Drbd,
+            ),
+        ];
+        for (spoil, check) in cases {
+            let mut both = hosts();
+            spoil(&mut both.0, &mut both.1);
+            assert!(failed_checks(&both).contains(&check), "{check}");
+        }
+    }
+}

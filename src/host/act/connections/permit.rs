@@ -1,0 +1,122 @@
+//! Gathers the facts on which [`may_connect`] decides whether this host may connect to a peer.
+//!
+//! A connect can make DRBD overwrite one side: by an automatic policy for split brains, or because
+//! only the other side has the quorum. So `may_connect` judges both ends of the connection, each
+//! described by a [`LinkEnd`]. This host's end is always read. The other host is asked about its
+//! end only if that can change the decision.
+
+use super::read_with_options;
+use crate::core::drbd::Peer;
+use crate::core::drbd::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
+use crate::core::fleet::DrbdLink;
+use crate::core::message::Message;
+use crate::core::names::{HostName, ResourceName};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::host::act::actions::ActionContext;
+use crate::host::observe::hostname;
+use crate::host::peers::Peers;
+use crate::msg;
+use crate::system::System;
+
+/// Decides whether the connect may be made. That is checked here, at the last moment, even if a
+/// peer has asked for the connect, because a peer with an older release checks nothing.
+pub(super) fn connect_permit(
+    system: &dyn System,
+    context: &ActionContext,
+    resource: &ResourceSnapshot,
+    peer: &Peer,
+    intent: ConnectIntent,
+) -> Result<ConnectPermit, Message> {
+    let (this_host, name) = (hostname::host(system)?, &resource.replica.resource);
+    let local_end = read_local_end(system, context, &this_host, resource, peer)?;
+    let link = DrbdLink::of(peer, Some(&resource.configured));
+    // Until the other host has answered, its role, its changes and its quorum are unknown.
+    let mut peer_end = LinkEnd::far_end_of(name, &link);
+    // The host is asked only if these can matter.
+    if does_quorum_matter(resource, &link, intent) || is_refused_by_policy(&local_end, &peer_end) {
+        // If DRBD names no host, a resource's only peer must be the partner.
+        let only_peer = (resource.replica.peers.len() == 1).then_some(&context.peer);
+        if let Some(host) = link.host().or(only_peer)
+            && let Some(there) = ask(system, context, &this_host, host, name)
+        {
+            peer_end = LinkEnd::of(&there, name, &this_host);
+        }
+    }
+    may_connect(&local_end, &peer_end, intent).map_err(|refusal| refusal.message())
+}
+
+/// Whether the permit depends on which end has the quorum. DRBD may overwrite the one without.
+fn does_quorum_matter(
+    resource: &ResourceSnapshot,
+    link: &DrbdLink<'_>,
+    intent: ConnectIntent,
+) -> bool {
+    // An end without a disk has no data at stake. And to resume connecting to an absent third only
+    // restores the state from before the migration.
+    resource.configured.quorum && !link.is_diskless && intent != ConnectIntent::ResumeConnecting
+}
+
+/// Whether a policy for split brains forbids the connect. Of an unknown end the worst is assumed,
+/// so the policy may prove harmless once that end is known.
+fn is_refused_by_policy(local_end: &LinkEnd, peer_end: &LinkEnd) -> bool {
+    may_connect(local_end, peer_end, ConnectIntent::KeepBothSides)
+        .is_err_and(|refusal| refusal.is_by_policy())
+}
+
+/// This host's end of the connection to `peer`.
+fn read_local_end(
+    system: &dyn System,
+    context: &ActionContext,
+    this_host: &HostName,
+    resource: &ResourceSnapshot,
+    peer: &Peer,
+) -> Result<LinkEnd, Message> {
+    // Only DRBD 9 has names for its connections.
+    let is_drbd_9 = peer.is_named();
+    if !is_drbd_9 {
+        return Ok(LinkEnd::from_snapshot(this_host, resource, Some(peer)));
+    }
+    // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf says.
+    // So the options in force count too.
+    let in_force = with_options_in_force(system, context, resource)?;
+    // `in_force` has drbd.conf as it was when `context.drbd` was read. The file may have changed
+    // since, so its policies in the newer `resource` are added.
+    Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
+}
+
+/// The resource with the options that the kernel has in force. drbd.conf is not read again if
+/// `context` has it.
+fn with_options_in_force(
+    system: &dyn System,
+    context: &ActionContext,
+    resource: &ResourceSnapshot,
+) -> Result<ResourceSnapshot, Message> {
+    let name = &resource.replica.resource;
+    let (drbd, mut in_force) = read_with_options(system, context.drbd.clone(), name)?;
+    if in_force.options.is_none() {
+        return Err(msg!("cannot read the DRBD options of {}", name));
+    }
+    // `context.drbd` may be older than `resource`, so the role and the disks come from `resource`.
+    in_force.replica = resource.replica.clone();
+    // The metadata may show that this end has begun no data generation of its own. `may_connect`
+    // then knows that it cannot overwrite the other end by its quorum.
+    if resource.configured.quorum {
+        drbd.add_generations(system, [&mut in_force.replica]);
+    }
+    Ok(in_force)
+}
+
+/// What another host shows of the resource, if it answers.
+fn ask(
+    system: &dyn System,
+    context: &ActionContext,
+    this_host: &HostName,
+    host: &HostName,
+    resource: &ResourceName,
+) -> Option<DomuSnapshot> {
+    let wanted = [(context.domu.clone(), vec![resource.clone()])];
+    let hosts = std::slice::from_ref(host);
+    Peers::new(system, this_host)
+        .ask_all(system, hosts, &wanted)
+        .pop()
+}

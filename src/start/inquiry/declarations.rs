@@ -1,0 +1,88 @@
+//! Checks before a start whether the hosts that were declared dead still are. A start may go ahead
+//! without such a host, whether it was declared dead here or on a peer.
+
+use super::StartInquiry;
+use crate::core::dead_host::DeadHost;
+use crate::core::names::{ResourceName, add_host, has_host};
+use crate::core::snapshot::DomuSnapshot;
+use crate::fleet::survivors;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::inventory;
+use crate::host::peers::{PeerState, signs_of_life};
+use crate::start::dead_hosts::wait_for_drbd;
+use crate::system::System;
+
+impl StartInquiry {
+    /// Brings the declarations on this host up to date, for a start on these resources.
+    pub(super) fn check_own_declarations(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        resources: &[&ResourceName],
+    ) {
+        // The bitmap UUID that DRBD keeps for a dead host proves that it has not been back. A
+        // resync between two survivors rewrites that UUID on its target. So the survivors first
+        // compare what they know, and the target saves what its new UUID stands for.
+        survivors::renew_absence_proofs(system, &host_state.host, &host_state.drbd, resources);
+        let still_declared = signs_of_life::end_declarations_by_drbd(system, &host_state.drbd);
+        self.probe_dead_hosts(system, host_state, &still_declared, resources);
+    }
+
+    /// Returns the declarations in the other hosts' `snapshots` that still hold, because they count
+    /// here too. If a host that was declared dead responds, the host that has declared it is told.
+    pub(super) fn check_peer_declarations(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        snapshots: &[DomuSnapshot],
+        resources: &[&ResourceName],
+    ) -> Vec<DeadHost> {
+        let declared_by_peers = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
+        let mut declared: Vec<DeadHost> = declared_by_peers.collect();
+        self.probe_dead_hosts(system, host_state, &declared, resources);
+        declared.retain(|dead| !self.peers.has_responded(&dead.host));
+        for there in snapshots {
+            for dead in &there.dead_hosts {
+                if self.peers.has_responded(&dead.host) {
+                    signs_of_life::report_to_peer(
+                        system,
+                        &host_state.host,
+                        &there.host,
+                        &dead.host,
+                    );
+                }
+            }
+        }
+        declared
+    }
+
+    /// Probes the hosts that were declared dead for one of these resources. A host that has been
+    /// probed before is left out.
+    fn probe_dead_hosts(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        declared: &[DeadHost],
+        resources: &[&ResourceName],
+    ) {
+        let mut hosts = Vec::new();
+        for dead in declared {
+            let is_relied_on = resources.iter().any(|name| dead.disks.contains_key(name));
+            let was_probed = matches!(
+                self.peers.state(&dead.host),
+                PeerState::ReachedByProbe | PeerState::NotReachedByProbe
+            );
+            if is_relied_on && !was_probed {
+                add_host(&mut hosts, &dead.host);
+            }
+        }
+        if hosts.is_empty() {
+            return;
+        }
+        // One of them may be up again, so DRBD first gets some time to connect.
+        wait_for_drbd(system, &host_state.drbd, resources);
+        let mut witnesses = inventory::peers(host_state);
+        witnesses.retain(|host| !has_host(&hosts, host) && self.is_worth_asking(host));
+        self.peers.probe(system, &hosts, &witnesses);
+    }
+}

@@ -1,0 +1,143 @@
+//! The decision about a start before the domU's lock is taken. It permits nothing: the gate decides
+//! again under the lock.
+//!
+//! Asking takes time, so this host first decides from what it sees itself. It asks the others only
+//! if their answers may end a wait, if it may have missed a `stop` or `start`, or if only they can
+//! tell whether a domU that is away still runs.
+//!
+//! A domU is *shared-only* if it is on a shared resource and writes to no resource of its own. DRBD
+//! then cannot show where it runs.
+
+use super::{StartInquiry, log_error};
+use crate::core::autostart::boot_state::BootState;
+use crate::core::names::{DomuName, HostName};
+use crate::core::placement::DesiredState;
+use crate::core::placement::events::PlacementEvent;
+use crate::core::snapshot::resources_of;
+use crate::core::start::{Decision, PeerAnswers, StartCause};
+use crate::core::storage::{all_resources_of, is_shared_only};
+use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::peers::PeerState;
+use crate::host::placement;
+use crate::host::start_facts::WantedStart;
+use crate::host::store::autostart_files::PlannedStart;
+use crate::system::System;
+
+impl StartInquiry {
+    /// The decision before the domU's lock is taken. The other hosts are asked only if their
+    /// answers may change it.
+    pub(crate) fn first_decision(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        wanted: WantedStart<'_>,
+        boot_state: &BootState,
+    ) -> Decision {
+        let not_asked = PeerAnswers::default();
+        let decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
+        if matches!(decision, Decision::Wait(_)) && self.may_answers_end_wait(host_state, wanted) {
+            let answers = self.ask(system, host_state, wanted.planned);
+            return wanted.preview_decision(system, host_state, boot_state, &answers);
+        }
+        let is_shared_only_and_away =
+            is_shared_only(&wanted.planned.disks) && matches!(decision, Decision::Migrated(_));
+        let must_ask =
+            may_have_missed_mark(system, host_state, wanted, &decision) || is_shared_only_and_away;
+        if !must_ask {
+            return decision;
+        }
+        let decision = self.ask_and_decide_again(system, host_state, wanted, boot_state);
+        if matches!(&decision, Decision::Ignored(reason) if reason.is_stopped_on_purpose) {
+            record_end(system, host_state, &wanted.planned.domu);
+        }
+        decision
+    }
+
+    /// Asks the other hosts, which saves their marks here, and then decides again.
+    fn ask_and_decide_again(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        wanted: WantedStart<'_>,
+        boot_state: &BootState,
+    ) -> Decision {
+        let answers = self.ask(system, host_state, wanted.planned);
+        if is_shared_only(&wanted.planned.disks) {
+            // Only the answers show where the domU runs.
+            wanted.preview_decision(system, host_state, boot_state, &answers)
+        } else {
+            // DRBD shows where it runs, so the hosts were asked only for their marks, which the
+            // decision reads from this host's files.
+            wanted.preview_decision(system, host_state, boot_state, &PeerAnswers::default())
+        }
+    }
+
+    /// Whether another host may know more, when what this host sees is not enough for a start.
+    fn may_answers_end_wait(&self, host_state: &HostState, wanted: WantedStart<'_>) -> bool {
+        // Only the other hosts can say that they do not run a shared-only domU.
+        if is_shared_only(&wanted.planned.disks) {
+            return true;
+        }
+        // A connected host may know more about an absent one.
+        if has_absent_and_connected_peer(host_state, wanted.planned) {
+            return true;
+        }
+        // An operator should be told that the absent host is up, and not be advised to fail over.
+        wanted.cause == StartCause::Operator
+            && self.has_absent_host_answered(host_state, wanted.planned)
+    }
+
+    /// Whether a host that is absent from one of the domU's own resources has answered earlier in
+    /// this command. Its answer about the domU tells why it is absent.
+    fn has_absent_host_answered(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
+        let resources = resources_of(&planned.disks).into_iter();
+        let mut absent = resources.flat_map(|name| host_state.drbd.absent_links(name));
+        let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
+        absent.any(|link| link.hosts.iter().any(has_answered))
+    }
+}
+
+/// Whether one of the domU's resources, its own or a shared one, has both an absent and a connected
+/// peer.
+fn has_absent_and_connected_peer(host_state: &HostState, planned: &PlannedStart) -> bool {
+    let drbd = &host_state.drbd;
+    all_resources_of(&planned.disks).into_iter().any(|name| {
+        drbd.kernel_replica(name)
+            .is_some_and(|replica| replica.has_connected_peer())
+            && !drbd.absent_links(name).is_empty()
+    })
+}
+
+/// Whether the start may depend on a `stop` or `start` that this host has missed while it was down.
+fn may_have_missed_mark(
+    system: &dyn System,
+    host_state: &HostState,
+    wanted: WantedStart<'_>,
+    decision: &Decision,
+) -> bool {
+    // Only the automatic starts heed a mark.
+    if !wanted.cause.is_blocked_by_stop_mark() {
+        return false;
+    }
+    // The domU has migrated away and does not seem to run there. It may have been turned off.
+    if matches!(decision, Decision::Migrated(reason) if !reason.is_healthy) {
+        return true;
+    }
+    // The mark here keeps the domU from starting, but a `start` may have followed. Which config
+    // would boot has no bearing on that.
+    let config_path = None;
+    let placement = host_state.placement(system, &wanted.planned.domu, config_path);
+    placement.desired_state != DesiredState::Running
+}
+
+/// Records that a domU that is off has ended. If it was away and now runs nowhere, that removes its
+/// state entry here, so that it counts as at home again.
+fn record_end(system: &dyn System, host_state: &HostState, domu: &DomuName) {
+    // No migration follows. This kind of snapshot is chosen because it does not read the block
+    // devices, which are not needed here.
+    let purpose = SnapshotPurpose::Sending;
+    if let Ok(here) = host_state.snapshot(system, domu, &[], purpose) {
+        let recorded = placement::record_here(system, &here, PlacementEvent::Ended);
+        log_error(system, domu, recorded);
+    }
+}

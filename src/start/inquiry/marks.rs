@@ -1,0 +1,92 @@
+//! Learns from the other hosts of a `stop` or `start` that this host has missed, and saves the
+//! *mark* that records it.
+//!
+//! Each answer about a domU brings that host's mark along. For the domUs that this host does not
+//! start at boot, [`StartInquiry::learn_missed_marks`] asks just for that.
+
+use super::{StartInquiry, log_error};
+use crate::core::names::{DomuName, ResourceName};
+use crate::core::placement::events::PlacementWrite;
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, resources_of};
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::inventory;
+use crate::host::placement;
+use crate::host::store::autostart_files::PlannedStart;
+use crate::system::System;
+
+impl StartInquiry {
+    /// Fetches and saves the marks that this host has missed, for the domUs that it does not start
+    /// at boot but might start in a failover. `planned` are those that it starts at boot.
+    ///
+    /// It asks about a domU that is off here, which may have been started since, and about one with
+    /// a disk that no host uses, which may have been turned off.
+    pub(crate) fn learn_missed_marks(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &[&PlannedStart],
+    ) {
+        let starts_at_boot = |domu: &DomuName| planned.iter().any(|start| start.domu == *domu);
+        let marks = placement::marks(system);
+        let is_other_off = marks
+            .iter()
+            .any(|(domu, mark)| mark.off && !starts_at_boot(domu));
+        // Usually there is no such domU. That can be seen without reading any config.
+        if !has_other_unused_resource(host_state, planned) && !is_other_off {
+            return;
+        }
+        let owners = host_state.resource_owners(system);
+        let mut domus = Vec::new();
+        for (name, domu) in &owners {
+            let is_off = marks.get(domu).is_some_and(|mark| mark.off);
+            if !starts_at_boot(domu) && (is_off || is_unused(host_state, name)) {
+                domus.push((domu, vec![name]));
+            }
+        }
+        // `owners` has a domU's resources in a row. The domU is asked about once, with the first.
+        domus.dedup_by_key(|(domu, _)| *domu);
+        self.ask_hosts(system, host_state, &inventory::peers(host_state), &domus);
+    }
+}
+
+/// Saves the mark in another host's snapshot, if drbd.conf gives that host one of the resources
+/// that `domus` has for the domU. A host without its disks must not turn a domU off or on.
+pub(super) fn save_trusted_mark(
+    system: &dyn System,
+    host_state: &HostState,
+    there: &DomuSnapshot,
+    domus: &[(&DomuName, Vec<&ResourceName>)],
+) {
+    let Some(mark) = there.mark() else { return };
+    let has_a_disk = domus
+        .iter()
+        .filter(|(domu, _)| **domu == there.domu)
+        .flat_map(|(_, resources)| resources)
+        .filter_map(|name| host_state.drbd.configured_resource(name))
+        .any(|resource| resource.has_host(&there.host));
+    if has_a_disk {
+        let write = PlacementWrite::Mark(mark.clone());
+        let saved = placement::save_here(system, &there.domu, &write);
+        log_error(system, &there.domu, saved);
+    }
+}
+
+/// Whether no host uses the resource.
+fn is_unused(host_state: &HostState, name: &ResourceName) -> bool {
+    let resource = host_state.drbd.replica_without_options(name);
+    resource
+        .as_ref()
+        .is_some_and(ResourceSnapshot::is_secondary_everywhere)
+}
+
+/// Whether there is an unused resource that belongs to none of the `planned` starts.
+fn has_other_unused_resource(host_state: &HostState, planned: &[&PlannedStart]) -> bool {
+    let planned_resources: Vec<_> = planned
+        .iter()
+        .flat_map(|start| resources_of(&start.disks))
+        .collect();
+    let replicas = host_state.drbd.replicas.iter();
+    replicas
+        .map(|replica| &replica.resource)
+        .any(|name| !planned_resources.contains(&name) && is_unused(host_state, name))
+}

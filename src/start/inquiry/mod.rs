@@ -1,0 +1,213 @@
+//! Asks the other hosts before a start whether they have the domU, and whether it is kept off. DRBD
+//! only knows about the disks that the config here names, and that config may be out of date.
+//!
+//! A start uses a [`StartInquiry`] in two steps, both of which build on [`StartInquiry::ask`]:
+//!
+//! 1. [`first_decision`] comes before the domU's lock is taken, and asks only if that may matter.
+//! 2. [`under_lock`] gets the answers on which the gate decides.
+//!
+//! Asking also brings this host up to date. It saves the other hosts' [`marks`], which record the
+//! last `stop` or `start`, and checks the [`declarations`] that hosts are dead.
+
+mod declarations;
+mod first_decision;
+mod marks;
+mod under_lock;
+
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::PeerAnswers;
+use crate::core::storage::{all_resources_of, shared_resources_of};
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::inventory;
+use crate::host::peers::{PeerState, Peers};
+use crate::host::store::autostart_files::PlannedStart;
+use crate::peer::PeerFault;
+use crate::peer::ssh::SshFailure;
+use crate::system::System;
+
+/// Asks the other hosts before each start of one command, or of one round of the daemon. A host
+/// that has not answered is not asked again, so that only the first domU waits for a dead one.
+#[derive(Debug)]
+pub(crate) struct StartInquiry {
+    peers: Peers,
+    /// In a cold move: the resources whose absent hosts were disconnected before the shutdown.
+    disconnected_for_move: Vec<ResourceName>,
+    /// The answers about the domU that was asked about last.
+    pub last_snapshots: Vec<DomuSnapshot>,
+}
+
+impl StartInquiry {
+    pub(crate) fn new(system: &dyn System, host_state: &HostState) -> StartInquiry {
+        StartInquiry {
+            peers: Peers::new(system, &host_state.host),
+            disconnected_for_move: Vec::new(),
+            last_snapshots: Vec::new(),
+        }
+    }
+
+    /// Notes that these hosts have answered the same command before.
+    pub(crate) fn with_answered_hosts(mut self, hosts: &[HostName]) -> StartInquiry {
+        for host in hosts {
+            self.peers.set_state(host, PeerState::Answered);
+        }
+        self
+    }
+
+    /// Leaves out the hosts that a cold move has disconnected. The guest is down during the move,
+    /// so no time is spent waiting for them.
+    pub(crate) fn skipping_disconnected_thirds(
+        mut self,
+        host_state: &HostState,
+        resources: &[ResourceName],
+    ) -> StartInquiry {
+        for name in resources {
+            let absent = host_state.drbd.absent_links(name).into_iter();
+            for link in absent.filter(|link| link.is_standalone()) {
+                for host in &link.hosts {
+                    self.peers.set_state(host, PeerState::Skipped);
+                }
+            }
+        }
+        self.disconnected_for_move = resources.to_vec();
+        self
+    }
+
+    /// Neither asks nor probes the absent hosts. This is for a failover, which probes them itself.
+    pub(crate) fn skipping_absent_hosts(
+        mut self,
+        host_state: &HostState,
+        planned: &PlannedStart,
+    ) -> StartInquiry {
+        for name in all_resources_of(&planned.disks) {
+            for link in host_state.drbd.absent_links(name) {
+                for host in &link.hosts {
+                    // `Skipped` would not do: such a host is still probed if it counts as dead.
+                    self.peers.set_state(host, PeerState::NotReachedByProbe);
+                }
+            }
+        }
+        self
+    }
+
+    /// Asks the other hosts about the domU. On the way it saves their marks, and brings the
+    /// declarations of dead hosts up to date.
+    pub(crate) fn ask(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+    ) -> PeerAnswers {
+        let resources = all_resources_of(&planned.disks);
+        let hosts = hosts_to_ask(host_state, planned);
+        self.check_own_declarations(system, host_state, &resources);
+        let snapshots = self.ask_hosts(
+            system,
+            host_state,
+            &hosts,
+            &[(&planned.domu, resources.clone())],
+        );
+        let declared_dead =
+            self.check_peer_declarations(system, host_state, &snapshots, &resources);
+        let unanswered_hosts = self.unanswered_hosts(hosts, &snapshots);
+        self.last_snapshots.clone_from(&snapshots);
+        PeerAnswers {
+            were_asked: true,
+            snapshots,
+            // Only `ask_under_lock` asks twice.
+            first_snapshots: Vec::new(),
+            unanswered_hosts,
+            declared_dead,
+            disconnected_for_move: self.disconnected_for_move.clone(),
+        }
+    }
+
+    /// Those of `hosts` from which there is no snapshot, for whatever reason.
+    fn unanswered_hosts(
+        &self,
+        mut hosts: Vec<HostName>,
+        snapshots: &[DomuSnapshot],
+    ) -> Vec<HostName> {
+        // Without a migration key no host could be asked, so none has failed to answer.
+        if !self.peers.has_key() {
+            return Vec::new();
+        }
+        hosts.retain(|host| !snapshots.iter().any(|there| there.host.same_host(host)));
+        hosts
+    }
+
+    /// Asks `hosts` about these domUs, saves their marks here, and returns their snapshots. The
+    /// resources beside each domU are not sent: they only decide whose marks are trusted.
+    fn ask_hosts(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        hosts: &[HostName],
+        domus: &[(&DomuName, Vec<&ResourceName>)],
+    ) -> Vec<DomuSnapshot> {
+        let Some((first, _)) = domus.first() else {
+            return Vec::new();
+        };
+        let mut hosts = hosts.to_vec();
+        hosts.retain(|host| self.is_worth_asking(host));
+        let wanted: Vec<_> = domus
+            .iter()
+            .map(|(domu, _)| ((*domu).clone(), vec![]))
+            .collect();
+        let snapshots = self.peers.ask_all(system, &hosts, &wanted);
+        // One line of the log for each host that has failed, under the name of the first domU.
+        for host in &hosts {
+            if let PeerState::Failed(error) | PeerState::Silent(error) = self.peers.state(host) {
+                let why = error.reason();
+                system.log(&format!("{first}: cannot ask whether it runs there: {why}"));
+            }
+        }
+        for there in &snapshots {
+            marks::save_trusted_mark(system, host_state, there, domus);
+        }
+        snapshots
+    }
+
+    /// Whether to ask the host, given what has come of earlier attempts.
+    fn is_worth_asking(&self, host: &HostName) -> bool {
+        match self.peers.state(host) {
+            PeerState::NotAsked
+            | PeerState::NoKey
+            | PeerState::Answered
+            | PeerState::ReachedByProbe => true,
+            // Asking again costs little, because these errors come at once. And a host that is
+            // booting may have its sshd and Xen a moment later.
+            PeerState::Failed(error) => matches!(
+                error.fault,
+                PeerFault::Refused | PeerFault::Unreachable(SshFailure::NoSession)
+            ),
+            PeerState::Skipped | PeerState::Silent(_) | PeerState::NotReachedByProbe => false,
+        }
+    }
+}
+
+/// The peers of this host, and the hosts without a disk that may run the domU on a shared resource.
+fn hosts_to_ask(host_state: &HostState, planned: &PlannedStart) -> Vec<HostName> {
+    let mut hosts = inventory::peers(host_state);
+    for name in shared_resources_of(&planned.disks) {
+        let Some(resource) = host_state.drbd.replica_without_options(name) else {
+            continue;
+        };
+        for link in resource.links() {
+            // A host that DRBD shows as Secondary cannot run the domU.
+            if link.is_diskless && !link.is_secondary() {
+                for host in &link.hosts {
+                    add_host(&mut hosts, host);
+                }
+            }
+        }
+    }
+    hosts
+}
+
+fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) {
+    if let Err(why) = result {
+        system.log(&format!("{domu}: {}", why.english()));
+    }
+}

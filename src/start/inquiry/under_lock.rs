@@ -1,0 +1,85 @@
+//! Gets the answers on which the gate decides a start, while this host holds the domU's lock.
+//!
+//! Usually the hosts are asked once. On a shared resource DRBD does not keep two hosts from both
+//! starting the domU, so two more precautions are needed:
+//!
+//! * Each host is asked twice. It lists its domains first, and reads the domU's lock afterwards.
+//!   If a start there ends in between, the answer shows neither a domain nor a lock. The second
+//!   answer then has the domain.
+//! * A *rival* is another host that may be starting the same domU. If each gave up on seeing the
+//!   other's lock, none would start it. So one of them waits for the others to give up, and
+//!   [`shared::should_wait_for_rivals`] says which.
+
+use super::StartInquiry;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::start::{PeerAnswers, StartCause, shared};
+use crate::core::storage::start_needs_all_sharing_hosts;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::autostart_files::PlannedStart;
+use crate::system::{SleepEnd, System};
+use std::time::Duration;
+
+/// How long a host that starts a domU waits for another one to give up.
+const RIVAL_TIMEOUT: Duration = Duration::from_secs(45);
+
+impl StartInquiry {
+    /// Like `ask`, for a caller that holds the domU's lock, and starts it on these answers.
+    pub(crate) fn ask_under_lock(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        cause: StartCause,
+    ) -> PeerAnswers {
+        let mut first = self.ask(system, host_state, planned);
+        // One answer is enough unless the domU writes to a shared resource, or is on one and writes
+        // to no resource of its own.
+        if !start_needs_all_sharing_hosts(&planned.disks) {
+            return first;
+        }
+        let here = host_state.minimal_snapshot(system, &planned.domu, &[]);
+        let until = system.clock() + RIVAL_TIMEOUT;
+        loop {
+            let answers = self.complete_answers(system, host_state, planned, cause, &here, first);
+            if let Some(answers) = answers {
+                return answers;
+            }
+            // A rival is expected to give up. After a pause, both answers are needed anew.
+            let is_wait_over = system.clock() >= until
+                || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted;
+            first = self.ask(system, host_state, planned);
+            if is_wait_over {
+                // The gate gets the latest state, but only one answer from each host. That is not
+                // enough for it to permit the start.
+                return first;
+            }
+        }
+    }
+
+    /// Adds the second answers to the `first`, unless these forbid the start already. `None` if
+    /// either show a rival for which this host should wait.
+    fn complete_answers(
+        &mut self,
+        system: &dyn System,
+        host_state: &HostState,
+        planned: &PlannedStart,
+        cause: StartCause,
+        here: &DomuSnapshot,
+        first: PeerAnswers,
+    ) -> Option<PeerAnswers> {
+        if shared::should_wait_for_rivals(here, &first.snapshots, cause) {
+            return None;
+        }
+        if shared::first_answers_forbid_start(here, &first.snapshots, cause) {
+            return Some(first);
+        }
+        let second = self.ask(system, host_state, planned);
+        if shared::should_wait_for_rivals(here, &second.snapshots, cause) {
+            return None;
+        }
+        Some(PeerAnswers {
+            first_snapshots: first.snapshots,
+            ..second
+        })
+    }
+}
