@@ -42,10 +42,11 @@ fn migrate_args(applet: &Applet) -> Option<&MigrateArgs> {
     }
 }
 
-/// What a verb of `xen-migrate` wants, and the domUs that it names. The intent decides which host
-/// is the right one: the one that runs the domU, or its home, which has the table entry.
+/// What a verb of `xen-migrate` wants, and the domUs that it names. The intent only decides which
+/// host is advised. For `NeedsRunningDomain` that is preferably the one that runs the domU, and for
+/// `NeedsTableEntry` its home.
 fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<DomuName>)> {
-    // `selected_domus([])` gives only the domUs that were named: `ALL` adds none.
+    // The argument of `selected_domus` is what `ALL` stands for. Only named domUs are wanted here.
     Some(match verb {
         XenMigrateVerb::Migrate(args) if !args.which.json => {
             (CommandIntent::Migrate, args.which.selected_domus([]))
@@ -99,6 +100,7 @@ fn intent_of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuNam
     }
 }
 
+/// The words that are names of domUs. The command itself deals with `ALL`, and reports a bad name.
 fn valid_domu_names(words: &[String]) -> Vec<DomuName> {
     words.iter().filter_map(|word| word.parse().ok()).collect()
 }

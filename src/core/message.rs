@@ -1,9 +1,9 @@
 //! A message for people as a value: a sentence with `{}` placeholders, and their values.
 //!
-//! It offers no way to search its text, so that no decision depends on its words. It becomes text
-//! only when it is printed: in the user's language by [`crate::messages`], or in English
-//! ([`Message::english`]) for logs, files, JSON and other hosts. [`crate::core::stored_note`]
-//! stores and sends its parts beside that text.
+//! No decision may depend on the words of a message, so it has no methods to search them. It
+//! becomes text only when it is printed: in the user's language by [`crate::messages`], or in
+//! English ([`Message::english`]) for logs, files, JSON and other hosts.
+//! [`crate::core::stored_note`] stores and sends its parts beside that text.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
@@ -20,6 +20,7 @@ impl fmt::Debug for Message {
     }
 }
 
+/// Lets `?` turn any error into a message. Its text is not translated.
 impl<E: std::error::Error> From<E> for Message {
     fn from(error: E) -> Message {
         Message::plain(error.to_string())
@@ -71,8 +72,15 @@ pub enum MessagePart {
 #[macro_export]
 macro_rules! msg {
     ($sentence:literal $(, $value:expr)* $(,)?) => {{
-        // Fails to compile unless there are as many values as placeholders.
-        const { assert!($crate::core::message::places($sentence) == <[&str]>::len(&[$(stringify!($value)),*]), "a value for each place") };
+        // Fails to compile unless there are as many values as placeholders. The values are counted
+        // by their source text, because a `const` block cannot evaluate them.
+        const {
+            let value_count = <[&str]>::len(&[$(stringify!($value)),*]);
+            assert!(
+                $crate::core::message::places($sentence) == value_count,
+                "a value for each place"
+            )
+        };
         #[allow(unused_imports)]
         use $crate::core::message::ToMessage as _;
         $crate::core::message::Message::sentence($sentence, vec![$($value.to_message()),*])
@@ -191,7 +199,8 @@ impl<T: ToMessage> AddAssign<T> for Message {
 }
 
 /// The sentence with a value for each `{}`, or for each `{1}`, `{2}`… if the order of a translation
-/// differs. A value is used only once, so that a sentence from another host cannot multiply it.
+/// differs. Each value is used only once. Otherwise another host could send a sentence such as
+/// `{1}{1}{1}`, and make a huge text out of a small message.
 pub(crate) fn fill_placeholders(sentence: &str, mut values: Vec<String>) -> String {
     let mut text = String::new();
     let mut rest = sentence;

@@ -16,7 +16,7 @@ pub(crate) struct Backend {
     /// The backend's folder in xenstore: `backend/vbd/DOMID/DEVID`.
     pub path: String,
     pub domid: u32,
-    /// The disk as the config has it: `web`, `web/1`, `/dev/drbd1`.
+    /// The disk as the config has it, from the key `params`: `web`, `web/1`, `/dev/drbd1`.
     pub target: String,
     pub mode: DiskAccessMode,
     /// xend has made it for a `drbd:` disk.
@@ -29,7 +29,7 @@ pub(crate) struct BackendWithState {
     pub backend: Backend,
     /// The minor number of the DRBD device that is attached to it.
     pub minor: Option<u32>,
-    /// False as soon as the toolstack has begun to remove it.
+    /// False as soon as the toolstack has begun to remove it, by setting the key `online` to 0.
     pub is_online: bool,
     /// Its hotplug script is `block-drbd`.
     pub has_block_drbd: bool,
@@ -42,9 +42,9 @@ pub(crate) fn domid(path: &str) -> Option<u32> {
     domid.parse().ok()
 }
 
-/// A backend from the values of its keys `params` (the `target`), `mode` and `type` (the `kind`).
-/// `None` if `path` is not that of a backend.
-fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> {
+/// A backend from the values of its keys `params`, `mode` and `type`. `None` if `path` is not that
+/// of a backend.
+fn backend(path: &str, params: &str, mode: &str, backend_type: &str) -> Option<Backend> {
     let mode = match mode {
         "r" => DiskAccessMode::Read,
         "w!" => DiskAccessMode::SharedWrite,
@@ -53,9 +53,9 @@ fn backend(path: &str, target: &str, mode: &str, kind: &str) -> Option<Backend> 
     Some(Backend {
         path: path.to_string(),
         domid: domid(path)?,
-        target: target.to_string(),
+        target: params.to_string(),
         mode,
-        is_xend_drbd_disk: kind == "drbd",
+        is_xend_drbd_disk: backend_type == "drbd",
     })
 }
 
@@ -65,15 +65,17 @@ pub(crate) fn read(system: &dyn System, path: &str) -> Result<(Backend, String),
         format!("{path}/params"),
         format!("{path}/mode"),
         format!("{path}/type"),
+        // If `path` is not that of a backend, `backend` refuses it below.
         name_key(domid(path).unwrap_or_default()),
     ];
+    let from_socket = system.read_xenstore(&keys);
     let call = Call::new("xenstore-read", keys);
-    let text = match system.read_xenstore(&call.args) {
+    let text = match from_socket {
         Some(values) => values.join("\n"),
         None => run(system, &call)?,
     };
-    if let [target, mode, kind, name] = text.lines().collect::<Vec<_>>()[..]
-        && let Some(backend) = backend(path, target, mode, kind)
+    if let [params, mode, backend_type, name] = text.lines().collect::<Vec<_>>()[..]
+        && let Some(backend) = backend(path, params, mode, backend_type)
     {
         return Ok((backend, name.to_string()));
     }
@@ -111,6 +113,7 @@ pub(crate) fn list(system: &dyn System) -> Result<Vec<BackendWithState>, Message
             return Ok(backends);
         }
     }
+    // This is the last of the attempts, and the only one whose error is reported.
     list_once(system)
 }
 
@@ -142,7 +145,7 @@ fn parse_list(text: &str) -> Vec<BackendWithState> {
 }
 
 fn backend_with_state(path: &str, keys: &BTreeMap<&str, &str>) -> Option<BackendWithState> {
-    let [target, mode, kind, device, online, script] = [
+    let [params, mode, backend_type, device, online, script] = [
         "params",
         "mode",
         "type",
@@ -151,7 +154,7 @@ fn backend_with_state(path: &str, keys: &BTreeMap<&str, &str>) -> Option<Backend
         "script",
     ]
     .map(|key| keys.get(key).copied().unwrap_or_default());
-    let backend = backend(path, target, mode, kind)?;
+    let backend = backend(path, params, mode, backend_type)?;
     // `physical-device` is `MAJOR:MINOR`, in hex.
     let minor = device.strip_prefix(&format!("{DRBD_MAJOR:x}:"));
     Some(BackendWithState {
@@ -170,7 +173,8 @@ pub(crate) fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(),
         ("hotplug-status", "connected".to_string()),
     ];
     let pairs = pairs.map(|(key, value)| [format!("{path}/{key}"), value]);
-    if system.write_xenstore(&pairs) {
+    let is_written_by_socket = system.write_xenstore(&pairs);
+    if is_written_by_socket {
         return Ok(());
     }
     run(system, &Call::new("xenstore-write", pairs.concat())).map(drop)

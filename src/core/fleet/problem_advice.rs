@@ -1,11 +1,13 @@
 //! The advice for each [`Problem`] of a domU: the commands that are printed below its message.
 //!
-//! `usual_advice` is a table with one arm for each problem. [`DomuProblem::advice`] replaces its
-//! result where following it would endanger data.
+//! `usual_advice` is a table with an arm for each problem, in the groups of [`Problem`]. The longer
+//! answers are functions below it. [`DomuProblem::advice`] replaces the result where following it
+//! would endanger data.
 //!
 //! The kinds of [`Advice`]: `Fix` is a command that mends the problem, `If` a command with a
 //! condition that the operator has to judge, `Then` the command after that, `See` a command that
 //! shows more, and `Do` an instruction in words. `.on(host)` says where to type the command.
+//! Without it, that is the host on which the problem is seen, `self.host`.
 
 use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
 use crate::core::advice::Advice;
@@ -30,9 +32,12 @@ impl Problem {
         }
     }
 
-    /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` sets
-    /// `DomuProblem::would_bridge_a_split` for it. The problems of a domU that reaches no good
-    /// disk, such as `NoDiskLeft`, do not get that check.
+    /// The resource whose failed disk the advice for this problem attaches. `Domu::problem_on` asks
+    /// whether that disk lies between two replicas that are disconnected from each other, and keeps
+    /// the answer in `DomuProblem::would_bridge_a_split`.
+    ///
+    /// `NoDiskLeft` and `OnlyOlderDisk` advise an attach too, and are not checked. Their domU
+    /// reaches no UpToDate disk at all.
     pub(super) fn resource_to_attach(&self) -> Option<&ResourceName> {
         match self {
             Problem::LocalDiskFailed { resource, .. }
@@ -55,41 +60,19 @@ impl DomuProblem {
         connect::guard_connect_advice(self.usual_advice(), self.connect_refusal.as_ref())
     }
 
-    /// Advises to restart a domU that hangs for lack of a quorum, without the hosts in `dead`. Only
-    /// the forced promotion of a failover brings it back. The failover is a separate command,
-    /// because it needs a reason from the operator.
-    fn advice_to_restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
-        let condition = match dead {
-            [] => return Vec::new(),
-            [only] => msg!("{} is dead", only),
-            several => msg!("{} are all dead", join(several, ", ")),
-        };
-        let failover = OwnCommand::Failover {
-            domu: &self.domu,
-            dead,
-            reason: None,
-        };
-        vec![
-            Advice::If(
-                condition,
-                format!("{} destroy {}", self.toolstack, self.domu),
-            ),
-            Advice::Then(failover.to_string()),
-        ]
-    }
-
     fn usual_advice(&self) -> Vec<Advice> {
         let (domu, tool) = (&self.domu, self.toolstack);
         let recover = OwnCommand::Recover(domu).as_fix();
-        let inspect_command = OwnCommand::Where(domu).as_see();
+        let see_where = OwnCommand::Where(domu).as_see();
         match &self.problem {
+            // Where the domU is.
             Problem::RunningTwice(domains) => advice_to_pause_all(
                 domu,
                 domains
                     .iter()
                     .map(|domain| (&domain.host, domain.toolstack)),
             ),
-            Problem::SeenTwiceWhileMigrating(_) => vec![inspect_command],
+            Problem::SeenTwiceWhileMigrating(_) => vec![see_where],
             Problem::ProbablyRunningTwice(peer) | Problem::MayRunTwice(peer) => {
                 let mut advice = self.pause_if_twice(peer);
                 advice.push(recover);
@@ -98,33 +81,29 @@ impl DomuProblem {
             Problem::TwoHomes(..) => vec![Advice::Do(msg!(
                 "Delete its line on the one that is not its home."
             ))],
-            Problem::RehomedWhileAway(former_home) => {
-                // Its entry in the table was moved to the host that it is visiting. It counts as a
-                // visitor there until it has returned to its former home once. So the first
-                // `reverse` fetches it to the former home, and the second to the new one.
-                let reverse = OwnCommand::Reverse(domu);
-                let end_visit = reverse.as_fix_if(msg!("{} is to be its home", self.host));
-                vec![
-                    end_visit.on(former_home),
-                    Advice::Then(reverse.to_string()),
-                    Advice::Do(msg!("Else move its entry back to {}.", former_home)),
-                ]
-            }
+            Problem::SecondDomain(_) => vec![recover],
+            Problem::RehomedWhileAway(former_home) => self.advice_for_new_home(former_home),
             Problem::NotFound => vec![OwnCommand::Check.as_see()],
-            Problem::NotRunningHere => vec![inspect_command],
-            Problem::SharedSplit(split) => split.note().advice,
-            Problem::SharedNotPromoted(name, host) => {
-                vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
+            Problem::NotRunningHere => vec![see_where],
+            Problem::Stopped | Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
+            Problem::StoppedOrRebootingAway(_) => vec![see_where, self.how_to_start.clone()],
+            Problem::StoppedOnOldData(_) => {
+                vec![OwnCommand::failover(domu).as_fix_if(msg!("the newer data cannot be rescued"))]
             }
-            Problem::SecondWriter(..) => vec![Advice::Do(msg!(
-                "Destroy the one that is wrong, and check the file systems of the other."
-            ))],
-            Problem::ResyncSourceLost(_) => {
-                vec![Advice::Do(msg!("Bring back the source of its resync."))]
-            }
-            Problem::DiskMissing(note) => note.advice.clone(),
+            Problem::StoppedWithOlderDisk {
+                resource,
+                outdated,
+                attach,
+            } => choose_older_disk(resource, outdated, attach.clone()),
             Problem::RunningButKeptOff => start_or_stop(domu, &self.host),
-            Problem::DamagedMark(_, repeat_on) => start_or_stop(domu, repeat_on),
+            Problem::StartedElsewhere if self.is_in_maintenance => {
+                vec![OwnCommand::Reverse(domu).as_fix().after_maintenance()]
+            }
+            Problem::StartedElsewhere => {
+                vec![OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))]
+            }
+
+            // The stop mark. `repeat_on` is the host on which to repeat the `stop` or `start`.
             Problem::MissedStop(repeat_on) => vec![OwnCommand::Stop(domu).as_fix().on(repeat_on)],
             Problem::MissedStart {
                 repeat_on,
@@ -137,74 +116,81 @@ impl DomuProblem {
                     vec![start.as_fix_if(msg!("it should run")).on(repeat_on)]
                 }
             }
-            Problem::Stopped => vec![self.how_to_start.clone()],
-            Problem::StoppedOnOldData(_) => {
-                vec![OwnCommand::failover(domu).as_fix_if(msg!("the newer data cannot be rescued"))]
-            }
-            Problem::StoppedWithOlderDisk {
-                resource,
-                outdated,
-                attach,
-            } => choose_older_disk(resource, outdated, attach.clone()),
-            Problem::StoppedAway(_) => vec![self.how_to_start.clone()],
-            Problem::StoppedOrRebootingAway(_) => vec![inspect_command, self.how_to_start.clone()],
-            Problem::StartedElsewhere if self.is_in_maintenance => {
-                vec![OwnCommand::Reverse(domu).as_fix().after_maintenance()]
-            }
-            Problem::StartedElsewhere => {
-                vec![OwnCommand::Reverse(domu).as_fix_if(msg!("{} should run at home", domu))]
-            }
+            Problem::DamagedMark(_why, repeat_on) => start_or_stop(domu, repeat_on),
+
+            // The state file.
             Problem::CleanupPending {
                 waits_for: Some(host),
                 ..
             }
             | Problem::PeerNotNotified(host) => vec![recover.once_host_is_up(host)],
+            Problem::Interrupted(..)
+            | Problem::CleanupPending { .. }
+            | Problem::RunsHereButRecordedOn(_)
+            | Problem::ReturnedHomeUnrecorded { .. }
+            | Problem::OutdatedEntry(_)
+            | Problem::VisitorGone(_) => vec![recover],
+
+            // Its domain, and the process that works on it.
             Problem::Crashed(id) => vec![Advice::If(
                 msg!("its memory need not be examined"),
                 format!("{tool} destroy {id}"),
             )],
-            Problem::RunningOnSecondary(_) => vec![Advice::restart_with_disks(tool, domu)],
             Problem::Paused => vec![Advice::If(
                 msg!("it was not paused on purpose"),
                 format!("{tool} unpause {domu}"),
             )],
-            Problem::PausedAndCutOff => vec![inspect_command],
+            // The domU may run elsewhere, so `unpause` is not advised. No migration is involved, so
+            // `recover` has nothing to do.
+            Problem::PausedAndCutOff => vec![see_where],
             Problem::DomainSuspended => vec![Advice::If(
                 msg!("it is not being saved or migrated by hand"),
                 format!("{tool} destroy {domu}"),
             )],
-            Problem::LeftoverCpuCap => vec![recover],
-            Problem::NoUplink { lost, .. } => vec![lost.advice()],
             Problem::NoXlMonitor => vec![Advice::Do(msg!(
                 "Migrate it once, or shut it down and start it again."
             ))],
             Problem::LockHolderSuspended(_, pid) => vec![Advice::Fix(format!("kill -CONT {pid}"))],
+            Problem::LeftoverDomain(_)
+            | Problem::PausedAndMayRunElsewhere
+            | Problem::LeftoverCpuCap
+            | Problem::MigrateProcessKilled => vec![recover],
+
+            // Its network.
+            Problem::NoUplink { lost, .. } => vec![lost.advice()],
+
+            // Its disks: their roles, options and users.
             Problem::DrbdDown(name) => {
                 let up = Advice::Fix(format!("drbdadm up {name}"));
                 vec![up, Advice::bring_up_on_new_disks(&[name])]
             }
+            Problem::RunningOnSecondary(_) => vec![Advice::restart_with_disks(tool, domu)],
             Problem::ConfigHasDiskOf(..) => {
                 vec![Advice::Do(msg!("Correct its config on {}.", self.host))]
             }
-            Problem::DiskUsedBy(_, user) => vec![
-                Advice::If(
-                    msg!("{} should be called {}", user, domu),
-                    format!("{tool} rename {user} {domu}"),
-                ),
-                Advice::Do(msg!(
-                    "To keep the name {}, put it into the config and the entry of {}, while that runs at home.",
-                    user,
-                    domu
-                )),
-            ],
+            Problem::DiskUsedBy(_, other_domu) => self.advice_for_disk_used_by(other_domu),
             Problem::PrimaryWithoutDomu(name, fix) | Problem::DualPrimary(name, fix) => {
                 self.advice_for_extra_primary(name, fix)
             }
-            Problem::TiebreakerStandAlone(_, command) => {
-                vec![Advice::Fix(command.clone())]
-            }
             Problem::DualPrimaryLeftEnabled(name) | Problem::NotAdjusted(name, _) => {
                 vec![Advice::Fix(format!("drbdadm adjust {name}"))]
+            }
+
+            // Its disks: those on a shared resource.
+            Problem::SharedSplit(split) => split.note().advice,
+            Problem::SharedNotPromoted(name, host) => {
+                vec![Advice::Fix(format!("drbdadm primary {name}")).on(host)]
+            }
+            // Another domU writes to the same volume or image.
+            Problem::SecondWriter(..) => vec![Advice::Do(msg!(
+                "Destroy the one that is wrong, and check the file systems of the other."
+            ))],
+            Problem::DiskMissing(note) => note.advice.clone(),
+
+            // Its disks: their connections.
+            Problem::StandAlone | Problem::StandAloneAfterMigration => vec![recover],
+            Problem::TiebreakerStandAlone(_, connect_command) => {
+                vec![Advice::Fix(connect_command.clone())]
             }
             Problem::NotConnected { peer, fix, .. } => match fix {
                 LinkFix::Failover => vec![Advice::failover_if_dead(&peer.display_name, domu)],
@@ -213,21 +199,36 @@ impl DomuProblem {
                 ))],
                 LinkFix::Nothing => vec![],
             },
+            // All links are connected, so there is no host to name.
+            Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![see_where],
+            Problem::NoQuorum {
+                missing,
+                fail_over_without,
+                ..
+            } => self.advice_for_lost_quorum(missing, fail_over_without),
+            Problem::IoSuspended(name, Suspension::User) => vec![Advice::If(
+                msg!("no snapshot is being taken"),
+                format!("drbdadm resume-io {name}"),
+            )],
+            // `resume-io` is not advised here: after a failed fencing it could let two hosts write.
+            Problem::IoSuspended(..) | Problem::ResyncStalled(..) => {
+                vec![Advice::See("dmesg | grep drbd".to_string())]
+            }
+            // DRBD copies the rest by itself when the guest writes less.
+            Problem::PeerBehind(_) => vec![],
+            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
+
+            // Its disks: those that have failed, or cannot be reached.
             Problem::LocalDiskFailed {
                 resource,
                 can_migrate,
                 ..
-            } => {
-                let mut advice = vec![attach_again(resource), Advice::replace_disk(resource)];
-                if *can_migrate {
-                    let migrate = OwnCommand::MigrateAway(domu).to_string();
-                    advice.push(Advice::If(
-                        msg!("it should run on a good disk meanwhile"),
-                        migrate,
-                    ));
-                }
-                advice
-            }
+            } => self.advice_for_failed_disk(resource, *can_migrate),
+            Problem::PeerDiskFailed { resource, peer, .. } => peer
+                .host
+                .iter()
+                .map(|host| Advice::replace_disk(resource).on(host))
+                .collect(),
             Problem::NoDiskLeft(name) => {
                 let restore = msg!("Else shut the domU down, and restore its disk from a backup.");
                 vec![attach_again(name), Advice::Do(restore)]
@@ -252,49 +253,96 @@ impl DomuProblem {
                 )),
                 Advice::rescue_failed_disk(name, &self.host),
             ],
-            // All links are connected, so there is no host to name.
-            Problem::NoQuorum { missing, .. } if missing.is_empty() => vec![inspect_command],
-            Problem::NoQuorum {
-                missing,
-                fail_over_without,
-                ..
-            } => {
-                let hosts = join(missing.iter().map(|peer| &peer.display_name), ", ");
-                let mut advice = vec![Advice::Do(msg!("Restore the connection to {}.", hosts))];
-                advice.extend(self.advice_to_restart_without(fail_over_without));
-                advice.push(inspect_command);
-                advice
+            Problem::ResyncSourceLost(_) => {
+                vec![Advice::Do(msg!("Bring back the source of its resync."))]
             }
-            Problem::IoSuspended(name, Suspension::User) => vec![Advice::If(
-                msg!("no snapshot is being taken"),
-                format!("drbdadm resume-io {name}"),
-            )],
-            // `resume-io` is not advised here: after a failed fencing it could let two hosts write.
-            Problem::IoSuspended(..) | Problem::ResyncStalled(..) => {
-                vec![Advice::See("dmesg | grep drbd".to_string())]
-            }
-            Problem::PeerDiskFailed { resource, peer, .. } => peer
-                .host
-                .iter()
-                .map(|host| Advice::replace_disk(resource).on(host))
-                .collect(),
-            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.advice.clone(),
-            Problem::PeerBehind(_) | Problem::ReadError(_) | Problem::UnreadableConfig { .. } => {
-                vec![]
-            }
-            Problem::SecondDomain(_)
-            | Problem::Interrupted(..)
-            | Problem::CleanupPending { .. }
-            | Problem::RunsHereButRecordedOn(_)
-            | Problem::ReturnedHomeUnrecorded { .. }
-            | Problem::OutdatedEntry(_)
-            | Problem::VisitorGone(_)
-            | Problem::LeftoverDomain(_)
-            | Problem::PausedAndMayRunElsewhere
-            | Problem::MigrateProcessKilled
-            | Problem::StandAlone
-            | Problem::StandAloneAfterMigration => vec![recover],
+
+            // What could not be seen. The message has the reason.
+            Problem::ReadError(_) | Problem::UnreadableConfig { .. } => vec![],
         }
+    }
+
+    /// The advice for a domU whose table entry was moved to the host that it is visiting. It counts
+    /// as a visitor there until it has returned to its former home once.
+    fn advice_for_new_home(&self, former_home: &HostName) -> Vec<Advice> {
+        let new_home = &self.host;
+        let reverse = OwnCommand::Reverse(&self.domu);
+        let end_visit = reverse.as_fix_if(msg!("{} is to be its home", new_home));
+        vec![
+            // The first `reverse` fetches the domU to its former home.
+            end_visit.on(former_home),
+            // The second is typed on the new home, and fetches it back.
+            Advice::Then(reverse.to_string()),
+            Advice::Do(msg!("Else move its entry back to {}.", former_home)),
+        ]
+    }
+
+    /// The advice for a domU whose disk is used by a domain with another name. That may well be the
+    /// same guest.
+    fn advice_for_disk_used_by(&self, user: &DomuName) -> Vec<Advice> {
+        let (domu, tool) = (&self.domu, self.toolstack);
+        vec![
+            Advice::If(
+                msg!("{} should be called {}", user, domu),
+                format!("{tool} rename {user} {domu}"),
+            ),
+            Advice::Do(msg!(
+                "To keep the name {}, put it into the config and the entry of {}, while that runs at home.",
+                user,
+                domu
+            )),
+        ]
+    }
+
+    /// The advice for a running domU whose disk on this host has failed, while a peer's is good.
+    fn advice_for_failed_disk(&self, resource: &ResourceName, can_migrate: bool) -> Vec<Advice> {
+        let mut advice = vec![attach_again(resource), Advice::replace_disk(resource)];
+        if can_migrate {
+            let migrate = OwnCommand::MigrateAway(&self.domu).to_string();
+            advice.push(Advice::If(
+                msg!("it should run on a good disk meanwhile"),
+                migrate,
+            ));
+        }
+        advice
+    }
+
+    /// The advice for a domU that hangs because the hosts in `missing` are not connected.
+    /// `fail_over_without` are the hosts that a failover would have to declare dead. It is empty if
+    /// no failover would be accepted.
+    fn advice_for_lost_quorum(
+        &self,
+        missing: &[PeerName],
+        fail_over_without: &[HostName],
+    ) -> Vec<Advice> {
+        let hosts = join(missing.iter().map(|peer| &peer.display_name), ", ");
+        let mut advice = vec![Advice::Do(msg!("Restore the connection to {}.", hosts))];
+        advice.extend(self.advice_to_restart_without(fail_over_without));
+        advice.push(OwnCommand::Where(&self.domu).as_see());
+        advice
+    }
+
+    /// Advises to restart a domU that hangs for lack of a quorum, without the hosts in `dead`. Only
+    /// the forced promotion of a failover brings it back. The failover is a separate command,
+    /// because it needs a reason from the operator.
+    fn advice_to_restart_without(&self, dead: &[HostName]) -> Vec<Advice> {
+        let condition = match dead {
+            [] => return Vec::new(),
+            [only] => msg!("{} is dead", only),
+            several => msg!("{} are all dead", join(several, ", ")),
+        };
+        let failover = OwnCommand::Failover {
+            domu: &self.domu,
+            dead,
+            reason: None,
+        };
+        vec![
+            Advice::If(
+                condition,
+                format!("{} destroy {}", self.toolstack, self.domu),
+            ),
+            Advice::Then(failover.to_string()),
+        ]
     }
 
     /// The advice for a resource that is Primary without its domU, or on two hosts.
@@ -334,15 +382,17 @@ fn start_or_stop(domu: &DomuName, host: &HostName) -> Vec<Advice> {
     vec![start.on(host), stop.on(host)]
 }
 
-/// The advice to attach a host's failed disk again. It disconnects first, because DRBD compares the
-/// data of two disks only when they connect.
+/// The advice to attach a host's failed disk again while the domU is stopped, for
+/// `Problem::StoppedWithOlderDisk`. `None` if the disk on that host has not failed. The command
+/// disconnects first, because DRBD compares the data of two disks only when they connect.
 pub(super) fn attach_and_compare(on_host: &DomuOnHost<'_>, name: &ResourceName) -> Option<Advice> {
     let disk = on_host.disk(name).filter(|disk| disk.has_failed())?;
     let connect_all = connect::commands(name, disk.configured, &disk.links);
     let command = format!("drbdadm disconnect {name}; drbdadm attach {name}; {connect_all}");
     let attach = Advice::If(msg!("the disk is in order"), command);
-    // Nothing is known of the data on that disk, so the advice is checked as for a resource that is
-    // down.
+    // The command connects to all peers, and nothing is known of the data on that disk. The same is
+    // true when a resource that is down is brought up, so the advice is checked like that command.
+    // That is what passing no replica means.
     Some(connect::guard_adjust_advice(attach, disk.configured, None).on(on_host.host))
 }
 
@@ -363,6 +413,8 @@ fn choose_older_disk(
     advice
 }
 
+/// The advice to attach a failed disk that a running domU uses. Unlike `attach_and_compare`, it
+/// leaves the connections as they are.
 fn attach_again(name: &ResourceName) -> Advice {
     let attach = format!("drbdadm attach {name}");
     Advice::If(msg!("the disk is in order"), attach)

@@ -1,5 +1,5 @@
-//! Finds standbys that may have been disconnected on purpose, to keep their older data. `recover`
-//! would overwrite that data.
+//! Finds a standby that may be a *backup*: one that the operator has disconnected on purpose, to
+//! keep its older data. `recover` would connect it, and so overwrite that data.
 //!
 //! DRBD does not record who has ended a connection. So every StandAlone link counts, unless a
 //! migration explains it.
@@ -20,7 +20,7 @@ impl<'a> Domu<'a> {
             for disk in standby.disks.iter().filter(|disk| may_be_a_backup(disk)) {
                 let name = disk.name();
                 let mut others = self.hosts.iter().filter(|other| other.host != standby.host);
-                if others.any(|other| is_kept_disconnected(standby, other, name)) {
+                if others.any(|other| may_be_kept_disconnected(standby, other, name)) {
                     let gets_writes = disk.replica.peer_is_primary();
                     found.push((standby, name, gets_writes));
                 }
@@ -35,13 +35,13 @@ impl<'a> Domu<'a> {
     }
 }
 
-/// Whether the disk may be kept as a backup of what the domU writes. A Primary is none.
+/// Whether this replica could be a backup: it is not Primary, and the domU writes to that disk.
 fn may_be_a_backup(disk: &DiskOnHost<'_>) -> bool {
     disk.sharing != DiskSharing::ReadOnly && !disk.is_primary()
 }
 
 /// Whether the standby may have been disconnected from `other` to keep its older data.
-fn is_kept_disconnected(
+fn may_be_kept_disconnected(
     standby: &DomuOnHost<'_>,
     other: &DomuOnHost<'_>,
     name: &ResourceName,
@@ -62,7 +62,8 @@ fn is_kept_disconnected(
     if !is_standalone {
         return false;
     }
-    // A replica that may have been written to since is not just an older state of the other one.
+    // If the standby was written to while it was disconnected, it is not just an older state of the
+    // other replica. It does not count either if DRBD does not tell.
     let kib_written_on_standby =
         link_to_other.and_then(|link| standby_disk.replica.kib_written_without(link.peer?));
     if kib_written_on_standby != Some(0) {

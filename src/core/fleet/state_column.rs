@@ -1,9 +1,17 @@
 //! Sums up the state of a domU in one word, for the column STATE of `status` and the label `state`
 //! of the metrics.
 //!
-//! The state follows mostly from the domU's [`Location`]. If no host that has answered has the
-//! domU, it also matters whether the host that may have it was asked at all: a host that was not
-//! asked is no reason for alarm, and one that stays silent is.
+//! The state follows mostly from the domU's [`Location`]. That is plain if a host that has answered
+//! has its domain (`On`). Otherwise the domU may be on an *unseen* host: one that has not answered,
+//! or was not asked. `status` without `--fleet` asks none. The location then tells what is known:
+//!
+//! * `PrimaryOn`: DRBD shows the domU's disks Primary on an unseen host.
+//! * `ByStateFile`: a state file has the domU on an unseen host, and DRBD cannot tell.
+//! * `Unknown`: nothing points to a host, but some unseen ones cannot be ruled out.
+//!
+//! In these cases the state also depends on why the host is unseen ([`AnswerStatus`]). A domU that
+//! has gone to a host which was not asked is just away. If that host fails to answer, the domU is
+//! unreachable, unless DRBD shows that it runs.
 
 use super::hosts::AnswerStatus;
 use super::location::{Domu, Location};
@@ -26,6 +34,7 @@ pub enum DomuState {
     Migrating,
     /// A migration has ended halfway, and the domU is not known to run.
     Interrupted,
+    /// The domU runs on no host, and was not stopped on purpose.
     Stopped,
     /// Stopped on purpose.
     Off,
@@ -34,11 +43,16 @@ pub enum DomuState {
     Unreachable,
     /// The domU's host does not answer here, but another host reaches it.
     ReachedOnlyByOthers,
+    /// The domU is on no host that has answered. It may be on one that was not asked, on one that
+    /// nothing names, or on one that seems to be only a tiebreaker.
     Unknown,
+    /// No host has more of the domU than an entry in its table.
     NotFound,
 }
 
 impl Domu<'_> {
+    /// The state of the domU. The order of the arms matters: running twice outranks a migration,
+    /// and a migration or a reboot outranks every other location.
     pub fn state(&self) -> DomuState {
         match &self.location {
             Location::RunningTwice(_) => DomuState::RunningTwice,
@@ -47,13 +61,7 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.is_executing() => DomuState::Running,
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
             Location::PrimaryOn(host) => self.state_on_primary(host.as_ref()),
-            // Only a state file says where the domU is, so it depends on why that host is unseen.
-            Location::ByStateFile(host) => match self.answer_status(host) {
-                AnswerStatus::NotAsked => DomuState::Away,
-                AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
-                // `Answered` does not occur: this location never names a host that has answered.
-                AnswerStatus::Unanswered | AnswerStatus::Answered => DomuState::Unreachable,
-            },
+            Location::ByStateFile(host) => self.state_on_recorded_host(host),
             // A domU that was stopped on purpose is off, even if not every host has been seen.
             Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
                 DomuState::Off
@@ -76,13 +84,18 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.is_executing() => {
                 DomuState::RunningAfterInterruption
             }
-            // If no host that has answered is receiving the domU, the unseen Primary is the target.
-            // It runs the domU, because a source gives up its domain only when the target runs.
-            // Otherwise that Primary is the source, which may have no more than a frozen domain.
-            Location::PrimaryOn(host)
-                if !self.state_entries().any(|entry| entry.state.is_incoming()) =>
-            {
-                self.state_on_primary(host.as_ref())
+            Location::PrimaryOn(host) => {
+                let is_target_seen = self.state_entries().any(|entry| entry.state.is_incoming());
+                if is_target_seen {
+                    // The target has answered without a domain, so the unseen Primary is the
+                    // source. That may have no more than a frozen domain.
+                    DomuState::Interrupted
+                } else {
+                    // The source has answered without a domain, so the unseen Primary is the
+                    // target. A source gives up its domain only when the target runs the domU, so
+                    // the state is the same as after a finished migration.
+                    self.state_on_primary(host.as_ref())
+                }
             }
             _ => DomuState::Interrupted,
         }
@@ -93,43 +106,62 @@ impl Domu<'_> {
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
         let was_asked = host.is_some_and(|host| self.answer_status(host) != AnswerStatus::NotAsked);
         if was_asked {
-            // The host has not answered, but counts as running the domU while DRBD is connected.
-            return if self.is_shown_by_drbd() {
+            // The host has not answered. Its role shows that it runs the domU only as long as DRBD
+            // is connected to it.
+            if self.is_shown_by_drbd() {
                 DomuState::Running
             } else {
                 DomuState::Unreachable
-            };
-        }
-        // Nothing speaks against what DRBD shows. The domU is away only for a host that it has
-        // left: its home, or one that has sent it on. For a mere standby it is running.
-        let here = self.here();
-        let has_left_this_host = !self.is_at_home() && (here.is_home() || here.sent_to().is_some());
-        if has_left_this_host {
+            }
+        } else if self.has_left_this_host() {
             DomuState::Away
         } else {
+            // The domU is at its home, or this host is only its standby.
             DomuState::Running
         }
     }
 
-    /// The state of a domU that may be on any of these hosts, none of which has answered.
+    /// Whether the domU is away from its home, and the host that runs this command is either that
+    /// home or has forwarded the domU.
+    fn has_left_this_host(&self) -> bool {
+        if self.is_at_home() {
+            return false;
+        }
+        let here = self.here();
+        here.is_home() || here.sent_to().is_some()
+    }
+
+    /// The state of a domU that is on this unseen host according to a state file.
+    fn state_on_recorded_host(&self, host: &HostName) -> DomuState {
+        match self.answer_status(host) {
+            AnswerStatus::NotAsked => DomuState::Away,
+            AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
+            // `Answered` does not occur, because the host is unseen.
+            AnswerStatus::Unanswered | AnswerStatus::Answered => DomuState::Unreachable,
+        }
+    }
+
+    /// The state of a domU that may be on any of these unseen hosts.
     fn state_on_one_of(&self, hosts: &[HostName]) -> DomuState {
-        let reaches: Vec<AnswerStatus<'_>> =
+        let statuses: Vec<AnswerStatus<'_>> =
             hosts.iter().map(|host| self.answer_status(host)).collect();
-        if reaches.contains(&AnswerStatus::Unanswered) {
+        let is_reached = |status: &AnswerStatus<'_>| matches!(status, AnswerStatus::ReachedBy(_));
+        if statuses.contains(&AnswerStatus::Unanswered) {
             DomuState::Unreachable
-        } else if reaches
-            .iter()
-            .any(|reach| matches!(reach, AnswerStatus::ReachedBy(_)))
-        {
+        } else if statuses.iter().any(is_reached) {
             DomuState::ReachedOnlyByOthers
         } else {
+            // None of them was asked.
             DomuState::Unknown
         }
     }
 
-    /// Whether the only hosts that could be running the domU unnoticed are tiebreakers, and neither
-    /// its table entry nor a state file names one of them. Such a missing host keeps the domU from
-    /// starting, but the domU is not shown as being there.
+    /// Whether all unseen hosts that could have the domU seem to be tiebreakers.
+    ///
+    /// DRBD lets a host without a disk use a resource over the network, so it cannot rule out that
+    /// such a host runs the domU. Here it counts as a tiebreaker if neither the domU's table entry
+    /// nor a state file names it. While it is missing, the domU cannot start, but is not shown as
+    /// being there.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
         // Without the home's table entry, it is not known which hosts the domU may go to.
         let Some(table_hosts) = self.home().and_then(|home| self.on(home)?.table_hosts) else {
@@ -141,10 +173,11 @@ impl Domu<'_> {
                     .state_entries()
                     .any(|state_entry| state_entry.host.same_host(host))
         };
+        // The links to the unseen hosts that may be using the domU's disks, and those hosts.
         let links = self.links_to_possible_hosts();
-        !links.is_empty()
-            && links.iter().all(|link| link.is_diskless)
-            && !self.possible_unseen_hosts().iter().any(is_named)
+        let hosts = self.possible_unseen_hosts();
+        let are_all_diskless = !links.is_empty() && links.iter().all(|link| link.is_diskless);
+        are_all_diskless && !hosts.iter().any(is_named)
     }
 
     /// The hosts that `status` shows in the column HOST. There are none if it would have to guess.
@@ -156,12 +189,15 @@ impl Domu<'_> {
                 .iter()
                 .map(|on_host| on_host.host)
                 .collect(),
-            // A host that was not asked is no more than a guess.
-            Location::ByStateFile(host) if self.is_in_migration() => match self.answer_status(host)
+            // During a migration the state file names the other end, whether or not the domU is
+            // there. If that host was not even asked, it is no more than a guess.
+            Location::ByStateFile(host)
+                if self.is_in_migration() && self.answer_status(host) == AnswerStatus::NotAsked =>
             {
-                AnswerStatus::NotAsked => Vec::new(),
-                _ => vec![host],
-            },
+                Vec::new()
+            }
+            // `likely_host` would give the only host that is not ruled out. But in these two states
+            // nothing suggests that the domU is there.
             Location::Unknown(_) if matches!(self.state(), DomuState::Unknown | DomuState::Off) => {
                 Vec::new()
             }

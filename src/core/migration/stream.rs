@@ -2,14 +2,19 @@
 //!
 //! The *relay* is the code that passes this stream on. It feeds the bytes to a [`StreamParser`],
 //! which reads only the headers and skips the bodies. The parser tells which round is being sent,
-//! and gives a [`StreamMark`] before the last byte, so that the relay can hold that byte back.
+//! and gives a [`StreamMark`] before the last byte.
 //!
-//! `xl` begins with a header of its own (`xl.h`, `struct save_file_header`: 32 bytes magic, then
-//! byte order, two words of flags and the length of the config that follows). Then comes libxl's
-//! stream, version 2 since Xen 4.6: a header and records, one of which is followed by libxc's own
-//! headers and records (`docs/specs/libxl-migration-stream`, `libxc-migration-stream`). The domU is
-//! suspended before the last pages are written; its disks are attached after libxl's END has been
-//! read (`libxl_create.c`).
+//! The relay can hold that byte back. At that moment the domU is suspended on the source, because
+//! that happens before the last pages are written. And it has no disks on the target yet, because
+//! libxl attaches them only after it has read its END record (`libxl_create.c`). So the target can
+//! still act on the disks, or stop the migration.
+//!
+//! # The format
+//!
+//! `xl` begins with a header of its own (`xl.h`, `struct save_file_header`), and the domU's config.
+//! Then comes libxl's stream, version 2 since Xen 4.6: a header and records, one of which is
+//! followed by libxc's own headers and records (`docs/specs/libxl-migration-stream`,
+//! `libxc-migration-stream`).
 //!
 //! In the words of [`StreamPart`], where a *batch* is a record with pages of memory:
 //!
@@ -33,14 +38,16 @@ const LIBXL_CHECKPOINT_END: u32 = 4;
 const LIBXC_END: u32 = 0;
 const LIBXC_PAGE_DATA: u32 = 1;
 
-/// The bytes with which a batch of pages begins: their count, and the number of the first.
+/// The length of a [`PageBatchHeader`] in the stream.
 const BATCH_HEADER: u64 = 16;
+/// The bytes of a batch before its first entry: the count of its pages, and padding.
+const BATCH_COUNT_BYTES: u64 = 8;
 /// `MAX_BATCH_SIZE`. Only the last batch of a round has fewer pages.
 const FULL_BATCH: u64 = 1024;
-/// A page and its number.
-const PAGE_ENTRY: u64 = 4096 + 8;
-/// The mask for a page's number. The bits above it are the page's type.
-const PAGE_NUMBER: u64 = (1 << 52) - 1;
+/// The most bytes that one page takes in a batch: its content, and its entry.
+const BYTES_PER_PAGE: u64 = 4096 + 8;
+/// The bits of an entry that hold the frame number. Those above them have the page's type.
+const FRAME_MASK: u64 = (1 << 52) - 1;
 
 /// A place in the stream at which the relay stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,14 +72,16 @@ pub enum CopyRound {
 /// The position in the stream. Only the header that is being read is kept in memory.
 #[derive(Debug)]
 pub struct StreamParser {
+    /// The header that comes next, or is being read.
     part: StreamPart,
+    /// The bytes of that header that have been read so far.
     header: Vec<u8>,
     /// Bytes left of the body of a record, which are not inspected.
     body_left: u64,
     round: CopyRound,
-    /// The number of the first page in the latest batch. It begins at `u64::MAX`, so that the first
-    /// batch starts a round like any whose page numbers start again.
-    batch_start: u64,
+    /// The frame number of the first page in the latest batch. It begins at `u64::MAX`, so that the
+    /// first batch starts a round like any other whose frame numbers start again.
+    first_frame: u64,
     /// The latest batch is the last of its round.
     ends_round: bool,
 }
@@ -88,8 +97,17 @@ enum StreamPart {
     LibxcRecord,
     /// The start of a batch, inside a record whose body has so many bytes.
     PageBatch(u64),
-    /// None: a mark was given, and the rest of the stream is not read.
+    /// No header comes any more: a mark was given, and the rest of the stream is not read.
     Over,
+}
+
+/// The start of the body of a batch. The body has the count of its pages (4 bytes), padding (4
+/// bytes), an *entry* of 8 bytes for each page, and then the contents of the pages. An entry has
+/// the *frame number* of its page, which is the position in the guest's memory.
+struct PageBatchHeader {
+    page_count: u64,
+    /// The frame number in the first entry.
+    first_frame: u64,
 }
 
 impl Default for StreamParser {
@@ -102,7 +120,7 @@ impl Default for StreamParser {
                 number: 0,
                 bytes: 0,
             },
-            batch_start: u64::MAX,
+            first_frame: u64::MAX,
             ends_round: false,
         }
     }
@@ -140,17 +158,20 @@ impl StreamParser {
             if self.part == StreamPart::Over {
                 return (bytes.len(), None);
             }
+            // Skip what is left of the previous body.
             let skipped = self.body_left.min((bytes.len() - at) as u64);
             self.body_left -= skipped;
             at += skipped as usize;
             if self.body_left > 0 || at == bytes.len() {
                 continue;
             }
+            // Collect the next header, one byte at a time.
             self.header.push(bytes[at]);
             at += 1;
             if self.header.len() < self.part.length() {
                 continue;
             }
+            // The header is complete. At a mark, its last byte is not passed on yet.
             let header = std::mem::take(&mut self.header);
             self.count_rounds(&header);
             match self.part.next_part(&header) {
@@ -168,32 +189,59 @@ impl StreamParser {
         (at, None)
     }
 
-    /// Counts the rounds by the page numbers, which ascend within a round.
+    /// Updates the round from a complete header.
     fn count_rounds(&mut self, header: &[u8]) {
+        match self.part {
+            StreamPart::PageBatch(body_length) => {
+                if let Some(batch) = PageBatchHeader::parse(header) {
+                    self.count_batch(&batch, body_length);
+                }
+            }
+            // libxc's other records come before the first batch and after the last, but not between
+            // two batches.
+            StreamPart::LibxcRecord => {
+                let have_pages_begun = matches!(self.round, CopyRound::Pages { number: 1.., .. });
+                let is_batch = little_endian_word(header, 0) == Some(LIBXC_PAGE_DATA);
+                if have_pages_begun && !is_batch {
+                    self.round = CopyRound::AllPagesSent;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds a batch to the current round, or begins a new round with it.
+    fn count_batch(&mut self, batch: &PageBatchHeader, body_length: u64) {
         let CopyRound::Pages { number, bytes } = &mut self.round else {
             return;
         };
-        if let (StreamPart::PageBatch(length), Some(first)) = (self.part, header.last_chunk()) {
-            let page = u64::from_le_bytes(*first) & PAGE_NUMBER;
-            // A new round begins when the page numbers start again, or after a short batch.
-            if page <= self.batch_start || self.ends_round {
-                (*number, *bytes) = (number.saturating_add(1), 0);
-            }
-            *bytes += length;
-            self.batch_start = page;
-            let count = header
-                .first_chunk()
-                .map_or(0, |word| u32::from_le_bytes(*word));
-            let count = u64::from(count);
-            // Only the last batch of a round is short. Its count is not believed if the record is
-            // too long for so many pages. The 8 bytes are the count itself and its padding.
-            let is_count_plausible = length <= 8 + count * PAGE_ENTRY;
-            self.ends_round = count < FULL_BATCH && is_count_plausible;
-        } else if *number > 0 && !header.starts_with(&LIBXC_PAGE_DATA.to_le_bytes()) {
-            // Other records come before the first page, and after the last. The pages have begun
-            // (`number` is not 0), so all of them are sent.
-            self.round = CopyRound::AllPagesSent;
+        // The frame numbers ascend within a round. So a new round begins when they start again, or
+        // after a batch that has ended the previous round.
+        if batch.first_frame <= self.first_frame || self.ends_round {
+            *number = number.saturating_add(1);
+            *bytes = 0;
         }
+        *bytes += body_length;
+        self.first_frame = batch.first_frame;
+        self.ends_round = batch.is_short(body_length);
+    }
+}
+
+impl PageBatchHeader {
+    fn parse(header: &[u8]) -> Option<PageBatchHeader> {
+        let first_entry: &[u8; 8] = header.get(BATCH_COUNT_BYTES as usize..)?.first_chunk()?;
+        Some(PageBatchHeader {
+            page_count: u64::from(little_endian_word(header, 0)?),
+            first_frame: u64::from_le_bytes(*first_entry) & FRAME_MASK,
+        })
+    }
+
+    /// Whether the batch has fewer pages than a full one, and so is the last of its round. A body
+    /// that is longer than so many pages could fill contradicts the count, which is not believed
+    /// then.
+    fn is_short(&self, body_length: u64) -> bool {
+        let longest_body = BATCH_COUNT_BYTES + self.page_count * BYTES_PER_PAGE;
+        self.page_count < FULL_BATCH && body_length <= longest_body
     }
 }
 
@@ -201,6 +249,7 @@ impl StreamPart {
     /// The length of this header in bytes.
     fn length(self) -> usize {
         match self {
+            // The magic of 32 bytes, and four words.
             StreamPart::SaveFile => 48,
             StreamPart::Libxl | StreamPart::LibxcDomain => 16,
             StreamPart::LibxcImage => 24,
@@ -211,10 +260,8 @@ impl StreamPart {
 
     /// The next header, and the length of the body before it. `None`: this is not a known header.
     fn next_part(self, header: &[u8]) -> Option<(StreamPart, u64)> {
-        // The 32-bit word at an offset, in either byte order.
-        let word = |at: usize| header.get(at..)?.first_chunk().copied();
-        let little = |at| word(at).map(u32::from_le_bytes);
-        let big = |at| word(at).map(u32::from_be_bytes);
+        let little = |at: usize| little_endian_word(header, at);
+        let big = |at: usize| big_endian_word(header, at);
         match self {
             StreamPart::SaveFile => {
                 let (byte_order_at, mandatory_flags_at, config_length_at) = (32, 36, 44);
@@ -223,29 +270,35 @@ impl StreamPart {
                     && little(mandatory_flags_at)? & STREAM_V2 != 0;
                 known.then_some((StreamPart::Libxl, u64::from(little(config_length_at)?)))
             }
-            // The magic, the version and the options. No option may be set: bit 0 means big-endian,
-            // bit 1 a converted legacy stream, which ends differently.
-            StreamPart::Libxl => (header.starts_with(b"LibxlFmt") && big(8)? == 2 && big(12)? == 0)
-                .then_some((StreamPart::LibxlRecord, 0)),
-            // The header of a record has its type, and then the length of its body.
-            StreamPart::LibxlRecord => match little(0)? {
-                LIBXL_END => (little(4)? == 0).then_some((StreamPart::Over, 0)),
-                LIBXC_CONTEXT => Some((StreamPart::LibxcImage, padded(little(4)?))),
+            StreamPart::Libxl => {
+                let (version_at, options_at) = (8, 12);
+                // No option may be set: bit 0 means big-endian, and bit 1 a converted legacy
+                // stream, which ends differently.
+                let known = header.starts_with(b"LibxlFmt")
+                    && big(version_at)? == 2
+                    && big(options_at)? == 0;
+                known.then_some((StreamPart::LibxlRecord, 0))
+            }
+            StreamPart::LibxlRecord => match record_header(header)? {
+                (LIBXL_END, body) => (body == 0).then_some((StreamPart::Over, 0)),
+                (LIBXC_CONTEXT, body) => Some((StreamPart::LibxcImage, body)),
                 // From Remus or COLO, whose streams do not end like that of a migration.
-                LIBXL_CHECKPOINT_END => None,
-                _ => Some((StreamPart::LibxlRecord, padded(little(4)?))),
+                (LIBXL_CHECKPOINT_END, _) => None,
+                (_, body) => Some((StreamPart::LibxlRecord, body)),
             },
-            // A marker, the magic, the version and the options.
             StreamPart::LibxcImage => {
-                let known = header[..8] == [0xff; 8]
-                    && &header[8..12] == b"XENF"
-                    && matches!(big(12)?, 2 | 3);
-                let little_endian = header[16..18] == [0, 0];
-                (known && little_endian).then_some((StreamPart::LibxcDomain, 0))
+                let (marker, magic, options) = (&header[..8], &header[8..12], &header[16..18]);
+                let version_at = 12;
+                let known =
+                    marker == [0xff; 8] && magic == b"XENF" && matches!(big(version_at)?, 2 | 3);
+                // The only option, bit 0, means big-endian.
+                let is_little_endian = options == [0, 0];
+                (known && is_little_endian).then_some((StreamPart::LibxcDomain, 0))
             }
             StreamPart::LibxcDomain => Some((StreamPart::LibxcRecord, 0)),
-            StreamPart::LibxcRecord => match (little(0)?, padded(little(4)?)) {
+            StreamPart::LibxcRecord => match record_header(header)? {
                 (LIBXC_END, body) => Some((StreamPart::LibxlRecord, body)),
+                // A batch is read a little further, for its `PageBatchHeader`.
                 (LIBXC_PAGE_DATA, body @ BATCH_HEADER..) => Some((StreamPart::PageBatch(body), 0)),
                 (_, body) => Some((StreamPart::LibxcRecord, body)),
             },
@@ -255,9 +308,23 @@ impl StreamPart {
     }
 }
 
-/// The length of a body with its padding to eight bytes.
-fn padded(length: u32) -> u64 {
-    u64::from(length).next_multiple_of(8)
+/// The type of a record of libxl or libxc, and the length of its body with the padding to eight
+/// bytes.
+fn record_header(header: &[u8]) -> Option<(u32, u64)> {
+    let record_type = little_endian_word(header, 0)?;
+    let length = little_endian_word(header, 4)?;
+    Some((record_type, u64::from(length).next_multiple_of(8)))
+}
+
+/// The 32-bit word at an offset. Only the `Libxl` and `LibxcImage` headers are big-endian.
+fn big_endian_word(header: &[u8], at: usize) -> Option<u32> {
+    let word: &[u8; 4] = header.get(at..)?.first_chunk()?;
+    Some(u32::from_be_bytes(*word))
+}
+
+fn little_endian_word(header: &[u8], at: usize) -> Option<u32> {
+    let word: &[u8; 4] = header.get(at..)?.first_chunk()?;
+    Some(u32::from_le_bytes(*word))
 }
 
 /// A stream as Xen 4.17 writes it, with `memory` bytes of zeros, which look like END records.

@@ -24,9 +24,12 @@ pub(crate) enum SyncCause {
     Timer,
     /// A command may have changed the list.
     Command,
-    /// `check --sync`: the operator confirms the configs of these domUs.
+    /// `check --sync`.
     Operator {
+        /// The operator confirms the configs of these domUs. A standby takes them even if it has a
+        /// config that seems newer.
         domus: Vec<DomuName>,
+        /// The only standby to send to. `None`: all of them.
         peer: Option<HostName>,
     },
 }
@@ -59,8 +62,9 @@ pub(crate) enum DeliveryResult {
     /// The host has an older release, or `xm`.
     TakesNoList,
     Failed(String),
-    /// Only drbd.conf names the host, and it has never answered. That is no problem: such a host
-    /// need not have a migration key or this program.
+    /// The attempt has failed, but no table entry names the host, and it has never taken a list.
+    /// That is no problem: a host that only drbd.conf names need not have a migration key or this
+    /// program.
     NoStandby,
 }
 
@@ -75,22 +79,22 @@ pub(crate) fn is_due(
     let Some(last) = last.filter(|last| last.digest == digest) else {
         return true;
     };
-    let is_complete = match &last.result {
+    let needs_retry = match &last.result {
         // A receipt lists only what is wrong.
-        DeliveryResult::Received(receipt) => *receipt == ListReceipt::default(),
-        DeliveryResult::TakesNoList | DeliveryResult::NoStandby => true,
-        DeliveryResult::Failed(_) => false,
+        DeliveryResult::Received(receipt) => *receipt != ListReceipt::default(),
+        DeliveryResult::Failed(_) => true,
+        DeliveryResult::TakesNoList | DeliveryResult::NoStandby => false,
     };
     match cause {
         SyncCause::Operator { .. } => true,
-        SyncCause::Command => !is_complete,
-        SyncCause::Timer => !is_complete || now.0.abs_diff(last.at.0) >= RESEND_AFTER_SECONDS,
+        SyncCause::Command => needs_retry,
+        SyncCause::Timer => needs_retry || now.0.abs_diff(last.at.0) >= RESEND_AFTER_SECONDS,
     }
 }
 
 impl OwnList {
-    /// The problem to report if the receipts name domUs that started at boot according to earlier
-    /// lists, and that this host has forgotten since.
+    /// A standby may know from earlier lists that a domU starts at boot, while this host has
+    /// forgotten that. Returns one problem for all such domUs in the receipts, if there are any.
     pub(crate) fn lost_starts_at_boot(&self) -> Option<HostProblem> {
         let mut domus = BTreeSet::new();
         for delivery in self.deliveries.values() {
@@ -123,12 +127,10 @@ impl OwnList {
     /// Whether the table entry of a listed domU names the host, or the host has taken the list
     /// before.
     pub(crate) fn is_standby(&self, host: &HostName) -> bool {
-        let entries = self
-            .list
-            .current_records()
-            .flat_map(|(_, listed)| &listed.entry);
-        let mut hosts = entries.flat_map(|entry| &entry.hosts);
-        self.past_recipients.contains(host) || hosts.any(|other| other.same_host(host))
+        let records = self.list.current_records();
+        let table_entries = records.filter_map(|(_, listed)| listed.entry.as_ref());
+        let mut table_hosts = table_entries.flat_map(|entry| &entry.hosts);
+        self.past_recipients.contains(host) || table_hosts.any(|other| other.same_host(host))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts` uses that to keep our
+//! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts.rs` uses that to keep our
 //! commands and Pacemaker from starting or moving the same domU.
 
 use crate::system::{Call, CallError, System};
@@ -19,14 +19,17 @@ pub(super) struct PacemakerResource {
     pub id: String,
     /// The resource agent, such as `ocf:xen-drbd:domu`.
     pub agent: String,
-    /// The words by which the domU can be recognised: its name, or that of its config file. If the
-    /// resource has neither, its id.
+    /// The words by which the domU can be recognised: its name, or the name of its config file
+    /// without the folder, such as `web.cfg`. If the resource has neither, its id.
     pub domu_identifiers: Vec<String>,
 }
 
+/// The path of a CIB that cannot be read or parsed, and the reason.
+type UnreadableCib = (&'static str, String);
+
 /// The domUs that Pacemaker starts and stops, with any agent. Pacemaker itself is asked only if
-/// its file cannot be read. An error has the path of that file, and the reason.
-pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'static str, String)> {
+/// its file cannot be read. If that fails too, the error is that of the file.
+pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, UnreadableCib> {
     let error = match read_file(system) {
         Ok(resources) => return Ok(resources),
         Err(error) => error,
@@ -41,7 +44,7 @@ pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'sta
 }
 
 /// Reads the first of [`PATHS`] that exists. Without any, there are no resources.
-fn read_file(system: &dyn System) -> Result<Vec<PacemakerResource>, (&'static str, String)> {
+fn read_file(system: &dyn System) -> Result<Vec<PacemakerResource>, UnreadableCib> {
     for path in PATHS {
         let bytes = match system.read(Path::new(path)) {
             Ok(bytes) => bytes,
@@ -94,6 +97,8 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
     let runs_domus = provider == "xen-drbd"
         || kind.to_ascii_lowercase().contains("xen")
         || kind == "VirtualDomain";
+    // Only `is-managed="false"` on the primitive or its template counts. Pacemaker's other ways to
+    // leave a resource alone are not read, so such a resource still counts as managed.
     let is_managed =
         nvpair_values(&nodes, "meta_attributes", &["is-managed"]).first() != Some(&"false");
     if !runs_domus || !is_managed {

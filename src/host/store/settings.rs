@@ -1,5 +1,5 @@
-//! Reads the operator's settings from the files in `/etc/default`. A wrong setting is a warning for
-//! most commands, and a finding for `check`.
+//! Reads the operator's settings from the files in `/etc/default`. The parser returns a *fault* for
+//! each wrong setting. Most commands print that as a warning, and `check` reports it as a finding.
 
 use crate::core::file_error;
 use crate::core::health::Finding;
@@ -42,6 +42,7 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
     {
         context.warn_asker(msg!("In the settings of {}:", us));
     }
+    // `warn_asker` reaches the operator on this host, or on the peer that has sent the command.
     for warning in warnings {
         context.warn_asker(warning);
     }
@@ -67,6 +68,7 @@ pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
             Ok(text) => {
                 let (_, faults) = file.parse(&text);
                 for fault in faults {
+                    // The message of a fault begins with `LINE:COLUMN: `.
                     found.push(msg!("{}:{}", file.path(), fault.message()));
                 }
             }

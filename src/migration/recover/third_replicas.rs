@@ -22,8 +22,8 @@ use std::time::Duration;
 pub(super) const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
 
 /// Connects the third replicas. Call this when both hosts of the migration have their options back.
-/// Returns whether a third host has connected. One that refuses or does not answer is no error
-/// here: it shows in the outcome of the recovery.
+/// Returns whether a third host has accepted the command to connect. One that refuses or does not
+/// answer is no error here: it shows in the outcome of the recovery.
 pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> CommandResult<bool> {
     let here = session.inspect_here()?;
     let has_third_replica = here
@@ -37,26 +37,34 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
         return Ok(false);
     };
     let context = session.context;
+    let ends = [&here, &there];
     let mut has_connected = false;
     for (host, resource) in disconnected_thirds(&here, &there, migration) {
-        let connect = Action::Connect(resource.clone());
-        let actions = [Action::RestoreOptions(resource.clone()), connect.clone()];
-        let third = RemoteHost::new(context.system, &session.us, &host);
         // This host checks whether the third one may connect. That one may have an older release,
         // which would connect without any check.
-        let snapshot = third.inspect(&session.domu, std::slice::from_ref(resource));
-        let ends = [&here, &there];
-        let is_wanted = |snapshot: &DomuSnapshot| {
-            !may_be_backup(snapshot, resource, ends) && may_join(snapshot, resource, ends)
+        let third_host = RemoteHost::new(context.system, &session.us, &host);
+        let Ok(third) = third_host.inspect(&session.domu, std::slice::from_ref(resource)) else {
+            continue;
         };
-        if snapshot.as_ref().is_ok_and(is_wanted) && third.act(&session.domu, &actions).is_ok() {
-            context.step(msg!("  {}: {}", host, connect.message()));
-            has_connected = true;
-            // The hosts of the migration may be StandAlone towards it. A failure shows in the
-            // outcome.
-            for step in [Step::there(connect.clone()), Step::here(connect)] {
-                let _ = session.execute(&migration.to, &[step]);
-            }
+        if may_be_backup(&third, resource, ends) || !may_join(&third, resource, ends) {
+            continue;
+        }
+
+        let connect = Action::Connect(resource.clone());
+        let actions = [Action::RestoreOptions(resource.clone()), connect.clone()];
+        let result = third_host.act(&session.domu, &actions);
+        if result.is_err() {
+            continue;
+        }
+        context.step(msg!("  {}: {}", host, connect.message()));
+        has_connected = true;
+
+        // The two hosts of the migration may be StandAlone towards the third, so they connect too.
+        // Each step is run alone, so that a failure does not skip the other. It shows in the
+        // outcome.
+        let partner = &migration.to;
+        for step in [Step::there(connect.clone()), Step::here(connect)] {
+            let _ = session.execute(partner, &[step]);
         }
     }
     if has_connected {
@@ -75,12 +83,15 @@ fn disconnected_thirds<'a>(
     let mut thirds = BTreeSet::new();
     for snapshot in here.replicas.iter().chain(&there.replicas) {
         let resource = &snapshot.replica.resource;
+        if !migration.affected_resources.contains(resource) {
+            continue;
+        }
         for link in snapshot.links() {
-            if migration.affected_resources.contains(resource)
-                && link.has_connection_name()
-                && !link.is_connected()
-                && !link.leads_to(&here.host)
-                && !link.leads_to(&there.host)
+            // Only DRBD 9 has third replicas, and its kernel module names each connection.
+            let is_disconnected = link.has_connection_name() && !link.is_connected();
+            let leads_to_third = !link.leads_to(&here.host) && !link.leads_to(&there.host);
+            if is_disconnected
+                && leads_to_third
                 && let Some(host) = link.host()
             {
                 thirds.insert((host.clone(), resource));
@@ -90,20 +101,25 @@ fn disconnected_thirds<'a>(
     thirds
 }
 
-/// Whether the operator may have disconnected a third replica on purpose, as a backup: it is
-/// StandAlone towards both hosts, and the options of the migration are not the reason. Such a
-/// replica is connected only by a `recover` of its own.
+/// Whether the operator may have disconnected a third replica on purpose, to keep its older data as
+/// a backup. It is then StandAlone towards both `ends` of the migration. Such a replica is left
+/// alone here. To connect it, the operator runs `recover` once more, for example on its host.
 fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
     let Some(resource) = third.replica(name) else {
         return false;
     };
-    let is_standalone_towards = |end: &&DomuSnapshot| {
+    // It still has the migration's `allow-two-primaries`, which explains the lost connection.
+    if resource.is_temporarily_dual_primary() {
+        return false;
+    }
+    // A tiebreaker has no data to keep.
+    if resource.configured.has_no_disk_at_all() {
+        return false;
+    }
+    ends.iter().all(|end| {
         let links = resource.links_towards(&end.host);
         links.iter().all(DrbdLink::is_standalone)
-    };
-    !resource.is_temporarily_dual_primary()
-        && !resource.configured.has_no_disk_at_all()
-        && ends.iter().all(is_standalone_towards)
+    })
 }
 
 /// Whether `may_connect` lets the third replica connect to both hosts of the migration. `ends`
@@ -111,16 +127,14 @@ fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot
 fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
     let [here, _] = ends;
     ends.iter().all(|end| {
-        let mut link_end = LinkEnd::of(end, name, &third.host);
-        // Older releases do not tell their `after-sb` policies, so those of this host count, too.
+        let mut towards_third = LinkEnd::of(end, name, &third.host);
+        // The partner or the third host may have an older release, which does not tell its
+        // `after-sb` policies. So those of this host count too. `may_connect` considers the
+        // policies of both sides alike, so it is enough to add them to one.
         if let Some(replica_here) = here.replica(name) {
-            link_end = link_end.with_policies_of(replica_here);
+            towards_third = towards_third.with_policies_of(replica_here);
         }
-        may_connect(
-            &link_end,
-            &LinkEnd::of(third, name, &end.host),
-            ConnectIntent::KeepBothSides,
-        )
-        .is_ok()
+        let from_third = LinkEnd::of(third, name, &end.host);
+        may_connect(&towards_third, &from_third, ConnectIntent::KeepBothSides).is_ok()
     })
 }

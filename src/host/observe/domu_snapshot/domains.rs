@@ -1,0 +1,166 @@
+//! Adds to a snapshot what the toolstack tells of the domU's domains. There are two sources:
+//!
+//! * The *block devices* (`xl block-list`) show whether a domain has its disks connected.
+//! * The *stored config* (`xl list -l`) is the configuration that the toolstack keeps for a domain.
+//!   It has the disks, bridges and guest type, and may differ from the domU's config file.
+
+use super::SnapshotPurpose;
+use crate::core::asked::IfRequested;
+use crate::core::drbd::Role;
+use crate::core::snapshot::{DiskSnapshot, DomainNameKind, DomainSnapshot, DomuSnapshot};
+use crate::core::xen::{Domain, Toolstack};
+use crate::host::observe::inspect::{DisksOfDomain, HostState};
+use crate::host::store::caps;
+use crate::system::System;
+use crate::xen::{self, XenError};
+use std::path::Path;
+
+impl HostState {
+    /// Completes each of `snapshot.domains`. From their stored configs it also sets the `disks`,
+    /// `bridges_used` and `needs` of the snapshot.
+    pub(super) fn add_domain_facts(
+        &self,
+        system: &dyn System,
+        purpose: SnapshotPurpose,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        // The block devices are only needed to check a domU at the end of its migration, on its
+        // target. Neither the source nor a report on many domUs does that.
+        let wants_block_devices = purpose != SnapshotPurpose::Sending && !self.is_for_many_domus;
+
+        // The domains are taken out, so that each can be changed together with the snapshot.
+        let mut domains = std::mem::take(&mut snapshot.domains);
+        for observed in &mut domains {
+            if wants_block_devices {
+                self.add_block_devices(system, observed, &mut snapshot.read_errors);
+            }
+            observed.has_lost_xl_monitor =
+                self.toolstack == Toolstack::Xl && xen::has_lost_monitor(system, &observed.domain);
+            observed.has_migration_cap = caps::is_set(system, &snapshot.domu, observed.domain.id);
+
+            // After an arrival the stored config is read only if a disk seems to be missing. It may
+            // show that this is harmless: an HVM guest need not connect its block devices, and the
+            // domU may not use a resource that is Secondary.
+            if purpose != SnapshotPurpose::Arrival || seems_to_miss_a_disk(observed, snapshot) {
+                self.add_stored_config(system, observed, snapshot);
+            }
+        }
+        snapshot.domains = domains;
+    }
+
+    fn add_block_devices(
+        &self,
+        system: &dyn System,
+        observed: &mut DomainSnapshot,
+        read_errors: &mut Vec<String>,
+    ) {
+        let blocks = xen::block_devices(system, self.toolstack, observed.domain.id);
+        // It is no error if the domain has ended since it was listed, or if it is a temporary one
+        // of a migration, such as `web--incoming`.
+        if let Err(error) = &blocks
+            && observed.name_kind == DomainNameKind::Plain
+            && !matches!(error, XenError::UnknownDomain(_))
+        {
+            read_errors.push(error.to_string());
+        }
+        observed.block_devices = blocks.ok();
+    }
+
+    /// Adds the facts from the stored config of one domain, to that domain and to the snapshot. Of
+    /// several domains, the first that has disks gives the disks. The bridges and needs are those
+    /// of the last one that can be read.
+    fn add_stored_config(
+        &self,
+        system: &dyn System,
+        observed: &mut DomainSnapshot,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        let stored = match self.stored_config_of_domain(system, observed.domain.id) {
+            Ok(stored) => stored,
+            Err(error) => {
+                // Only the domain that runs the domU has to be readable. Any other may be in the
+                // middle of its creation or its end.
+                let runs_the_domu = observed.name_kind == DomainNameKind::Plain
+                    && observed.domain.state.is_executing();
+                if runs_the_domu {
+                    snapshot.read_errors.push(error.to_string());
+                }
+                return;
+            }
+        };
+        observed.domain.uuid = xen::uuid(system, self.toolstack, &snapshot.xen_version, &stored);
+        observed.guest_type = stored.kind;
+        if snapshot.disks.known().is_none_or(Vec::is_empty) {
+            let disks = self.running_disks(system, &stored.disks, &mut snapshot.read_errors);
+            snapshot.disks = IfRequested::Known(disks);
+        }
+        snapshot.bridges_used = IfRequested::Known(stored.bridges);
+        snapshot.needs = stored.needs;
+        // A boot file that is missing here too is not required of another host.
+        let exists = |path: &String| system.access(Path::new(path)).is_ok();
+        snapshot.needs.boot_files.retain(exists);
+    }
+
+    /// Each domain of this host with its disks. Unlike for the domU of a snapshot, a disk that
+    /// cannot be understood is no error here: it is left out, or counts as one outside DRBD.
+    pub(crate) fn domains_with_disks(
+        &self,
+        system: &dyn System,
+    ) -> impl Iterator<Item = (&Domain, &[DiskSnapshot])> {
+        let all = self.domain_disks.get_or_init(|| {
+            let read = |stored: &xen::StoredDomainConfig| {
+                Some(DisksOfDomain {
+                    id: stored.id?,
+                    disks: self.disks_without_guesses(system, &stored.disks),
+                })
+            };
+            self.details_of_all_domains(system)
+                .iter()
+                .filter_map(read)
+                .collect()
+        });
+        // The disks are matched by id, because up to Xen 4.4 `xl list -l` prints the name that a
+        // domain was created with.
+        all.iter().filter_map(|of_domain| {
+            let domain = self
+                .domains
+                .iter()
+                .find(|domain| domain.id == of_domain.id)?;
+            Some((domain, of_domain.disks.as_slice()))
+        })
+    }
+
+    fn stored_config_of_domain(
+        &self,
+        system: &dyn System,
+        id: u32,
+    ) -> Result<xen::StoredDomainConfig, XenError> {
+        let mut all_domains = self.details_of_all_domains(system).iter();
+        // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
+        // why.
+        match all_domains.find(|stored| stored.id == Some(id)) {
+            Some(stored) => Ok(stored.clone()),
+            None => xen::stored_config(system, self.toolstack, id),
+        }
+    }
+
+    /// The stored configs of all domains. Empty if they cannot be read.
+    pub(in crate::host::observe) fn details_of_all_domains(
+        &self,
+        system: &dyn System,
+    ) -> &[xen::StoredDomainConfig] {
+        let call = xen::argv::list_long(self.toolstack, None);
+        let read =
+            || xen::parse_all_stored_configs(self.toolstack, system.run(&call)).unwrap_or_default();
+        self.domain_details.get_or_init(read)
+    }
+}
+
+/// Whether a block device of the domain is not connected, or a replica is not Primary. At this step
+/// the snapshot has only the replicas that the caller or the state entry has named.
+fn seems_to_miss_a_disk(observed: &DomainSnapshot, snapshot: &DomuSnapshot) -> bool {
+    let mut replicas = snapshot.replicas.iter();
+    let mut blocks = observed.block_devices.iter().flatten();
+    replicas.any(|resource| resource.replica.role != Role::Primary)
+        || blocks.any(|block| !block.is_connected())
+}

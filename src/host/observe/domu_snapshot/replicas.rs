@@ -1,0 +1,160 @@
+//! Adds to a snapshot what DRBD shows of the domU's disks, and which other domUs use them.
+//!
+//! A snapshot keeps two lists of such users. `resources_used_by_others` is about the domU's own
+//! resources, and `disk_users` about its volumes and images on shared resources.
+
+use super::SnapshotPurpose;
+use crate::core::asked::IfRequested;
+use crate::core::names::{DomuName, ResourceName, unique};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind, resources_of};
+use crate::host::observe::generations;
+use crate::host::observe::inspect::HostState;
+use crate::host::observe::shared_resources::resources_below;
+use crate::system::System;
+
+impl HostState {
+    /// Adds the domU's replicas, and what else DRBD knows about them. `snapshot` must have its
+    /// disks and its config already.
+    pub(super) fn add_drbd_facts(
+        &self,
+        system: &dyn System,
+        known_resources: &[ResourceName],
+        purpose: SnapshotPurpose,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        let is_arrival = purpose == SnapshotPurpose::Arrival;
+        self.add_replicas(system, known_resources, snapshot);
+        self.add_other_replicas_of_config(snapshot);
+        let disks_of_config = snapshot
+            .config_requirements()
+            .into_iter()
+            .flat_map(|requirements| &requirements.disks);
+        snapshot.shared_replicas =
+            self.shared_replicas(snapshot.disks.iter().chain(disks_of_config));
+        if !is_arrival {
+            snapshot.disk_users = self.conflicting_disk_users(system, snapshot);
+        }
+        self.add_guests_of_disconnected_resources(system, snapshot);
+        if is_arrival {
+            return;
+        }
+        self.add_absent_hosts(system, snapshot);
+        // For many domUs, a caller that needs the data generations reads them all together.
+        if !self.is_for_many_domus {
+            self.drbd
+                .add_generations(system, generations::replicas_of(snapshot));
+        }
+    }
+
+    /// Adds the replicas of the domU's resources: those of its disks, those whose options a
+    /// migration has changed, and the `known_resources`.
+    fn add_replicas(
+        &self,
+        system: &dyn System,
+        known_resources: &[ResourceName],
+        snapshot: &mut DomuSnapshot,
+    ) {
+        let with_changed_options = snapshot
+            .state_entry
+            .iter()
+            .flat_map(|entry| &entry.resources_to_restore);
+        let of_disks = snapshot
+            .disks
+            .iter()
+            .filter_map(|disk| disk.resource.as_ref());
+        let names = unique(of_disks.chain(with_changed_options).chain(known_resources)).into_iter();
+        let replicas = names.filter_map(|name| {
+            self.drbd
+                .replica_with_options_from(system, name, self.drbd_options.get())
+        });
+        snapshot.replicas = replicas.collect();
+    }
+
+    /// Adds the replicas that only the config names, because the running domain does not use them.
+    fn add_other_replicas_of_config(&self, snapshot: &mut DomuSnapshot) {
+        if let IfRequested::Known(Some(config)) = &mut snapshot.config
+            && let Some(requirements) = &mut config.requirements
+        {
+            for name in resources_of(&requirements.disks) {
+                if !snapshot
+                    .replicas
+                    .iter()
+                    .any(|resource| resource.replica.resource == *name)
+                {
+                    requirements
+                        .other_replicas
+                        .extend(self.drbd.replica_without_options(name));
+                }
+            }
+        }
+    }
+
+    /// For each resource of the domU that is disconnected, adds the domUs that run on top of it
+    /// here. It may have a split brain, and the advice for that must spare all of them.
+    fn add_guests_of_disconnected_resources(
+        &self,
+        system: &dyn System,
+        snapshot: &mut DomuSnapshot,
+    ) {
+        // Besides a shared resource, one of the domU itself can have volumes or images of guests.
+        let may_carry_guests = |name: &ResourceName| {
+            snapshot.shared_replica(name).is_some()
+                || (snapshot.replica(name).is_some() && self.has_guest_on_top(system, name))
+        };
+        let guests = self.guests_while_disconnected(system, may_carry_guests);
+        snapshot.guests_while_disconnected = guests;
+    }
+
+    /// Adds what this host knows about absent hosts: which of them count as dead, and which of them
+    /// its disks are ahead of. That is for a peer which is still connected, so it only matters for
+    /// a resource with at least three hosts.
+    fn add_absent_hosts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
+        let with_thirds: Vec<ResourceName> = snapshot
+            .all_replicas()
+            .filter(|resource| has_third_host(resource))
+            .map(|resource| resource.replica.resource.clone())
+            .collect();
+        if with_thirds.is_empty() {
+            return;
+        }
+        snapshot.dead_hosts = self
+            .drbd
+            .valid_dead_declarations(system, |name| with_thirds.contains(name));
+        for name in &with_thirds {
+            for host in self.drbd.hosts_behind(system, name) {
+                snapshot.ahead_of_absent_hosts.push((name.clone(), host));
+            }
+        }
+    }
+
+    /// The other domUs that have a domain here and use a resource of `replicas`, each with that
+    /// resource.
+    pub(super) fn other_users_of_resources(
+        &self,
+        system: &dyn System,
+        domu: &DomuName,
+        replicas: &[ResourceSnapshot],
+    ) -> Vec<(ResourceName, DomuName)> {
+        let mut users = Vec::new();
+        for (domain, disks) in self.domains_with_disks(system) {
+            let is_own_domain = domain_name_kind(domu, &domain.name).is_some();
+            if is_own_domain {
+                continue;
+            }
+            let Ok(user) = domain.name.parse::<DomuName>() else {
+                continue;
+            };
+            // A disk either is a resource, or lies on top of some, as a logical volume does.
+            for resource in unique([resources_of(disks), resources_below(disks)].concat()) {
+                if replicas.iter().any(|r| r.replica.resource == *resource) {
+                    users.push((resource.clone(), user.clone()));
+                }
+            }
+        }
+        users
+    }
+}
+
+fn has_third_host(resource: &ResourceSnapshot) -> bool {
+    resource.configured.peers.len() > 1
+}

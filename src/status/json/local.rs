@@ -1,0 +1,232 @@
+//! The output of `status --json`: what this host alone shows of its domUs.
+
+use super::{TableLineJson, print, problem_notes, table_line_json};
+use crate::core::advice::Note;
+use crate::core::drbd::{Replica, Role};
+use crate::core::exit::Failure;
+use crate::core::file_error;
+use crate::core::fleet::{Domu, DomuState, Location};
+use crate::core::inventory::{HostProblem, UnmanagedDomain};
+use crate::core::message::Message;
+use crate::core::migrate_tab;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::status_file::MigrationState;
+use crate::fleet::{LocalStatus, table_faults};
+use crate::host::context::Context;
+use crate::msg;
+use crate::status::dead_hosts::{self, DeadHostJson};
+use serde::Serialize;
+use std::collections::HashSet;
+
+/// The output of `status --json`.
+#[derive(Serialize)]
+struct StatusJson<'a> {
+    version: u32,
+    host: &'a HostName,
+    toolstack: &'a str,
+    domus: Vec<LocalDomuJson<'a>>,
+    /// The errors in migrate-tab.txt.
+    faults: Vec<Message>,
+    #[serde(rename = "unseen")]
+    read_errors: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<&'a str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    dead_hosts: Vec<DeadHostJson<'a>>,
+    /// The running domains for which this program does nothing.
+    #[serde(rename = "left_out", skip_serializing_if = "<[_]>::is_empty")]
+    unmanaged_domains: &'a [UnmanagedDomain],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    problems: Vec<HostProblem>,
+}
+
+/// One domU in `status --json`.
+#[derive(Serialize)]
+struct LocalDomuJson<'a> {
+    domu: &'a DomuName,
+    host: Option<&'a HostName>,
+    state: String,
+    /// The hosts of its entry in the table.
+    #[serde(rename = "partners")]
+    table_hosts: &'a [HostName],
+    resources: Vec<ResourceJson<'a>>,
+    /// Since when its entry in the state file has had its state.
+    since: Option<String>,
+    /// The state of that entry.
+    #[serde(rename = "record")]
+    migration_state: Option<MigrationState>,
+    notes: Vec<Note>,
+    /// A text such as "running on beta", if this host is only the domU's standby.
+    #[serde(rename = "standby")]
+    standby_remark: Option<Message>,
+    shown: TableLineJson<'a>,
+}
+
+/// One DRBD resource of a domU in `status --json`.
+#[derive(Serialize)]
+struct ResourceJson<'a> {
+    name: &'a ResourceName,
+    role: &'a Role,
+    peers: Vec<PeerJson<'a>>,
+    /// The disk state of each volume here, such as `UpToDate`.
+    disks: Vec<String>,
+}
+
+/// One peer of a resource in `status --json`.
+#[derive(Serialize)]
+struct PeerJson<'a> {
+    name: &'a str,
+    role: &'a Role,
+    connection: String,
+    /// The disk state of each volume on the peer.
+    disks: Vec<String>,
+}
+
+/// Prints `status --json`.
+pub(in crate::status) fn print_local(
+    context: Context<'_>,
+    status: &LocalStatus,
+    domus: &[Domu<'_>],
+    problems: Vec<HostProblem>,
+) -> Result<(), Failure> {
+    let (here, table) = (&status.fleet.here, &status.host_state.table);
+    let faults = table_faults(context.system, &status.host_state, None);
+    let faulty_lines: HashSet<u32> = faults.iter().map(|fault| fault.line).collect();
+    let report = StatusJson {
+        version: 1,
+        host: &here.host,
+        toolstack: here.toolstack.program(),
+        domus: domus
+            .iter()
+            .map(|domu| local_domu(status, domu, &faulty_lines))
+            .collect(),
+        faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
+        read_errors: &here.read_errors,
+        maintenance: here.maintenance.as_deref(),
+        dead_hosts: dead_hosts::json(here),
+        unmanaged_domains: &here.unmanaged_domains,
+        problems,
+    };
+    print(context, &report)
+}
+
+/// `faulty_lines` are the numbers of the lines in the table that have an error.
+fn local_domu<'a>(
+    status: &LocalStatus,
+    domu: &'a Domu<'a>,
+    faulty_lines: &HashSet<u32>,
+) -> LocalDomuJson<'a> {
+    let here = domu.here();
+    let (state, host) = local_state_and_host(status, domu);
+    let mut notes = problem_notes(domu);
+    for fact in local_facts(status, domu, faulty_lines) {
+        notes.push(Note::new(fact, None));
+    }
+    LocalDomuJson {
+        domu: &domu.name,
+        host,
+        state,
+        table_hosts: here.table_hosts.unwrap_or_default(),
+        resources: here
+            .disks
+            .iter()
+            .map(|disk| resource_json(disk.replica))
+            .collect(),
+        since: here.state_entry.map(|entry| entry.since.to_string()),
+        migration_state: here.state_entry.map(|entry| entry.state),
+        notes,
+        shown: table_line_json(domu),
+        standby_remark: domu
+            .primary_host_if_standby()
+            .map(|host| msg!("running on {}", host)),
+    }
+}
+
+/// The keys `state` and `host` of a domU in `status --json`.
+fn local_state_and_host<'a>(
+    status: &LocalStatus,
+    domu: &'a Domu<'a>,
+) -> (String, Option<&'a HostName>) {
+    let here = domu.here();
+    match (&domu.location, here.state_entry) {
+        (Location::On(host, domain), _) => (domain.state.describe().to_string(), Some(*host)),
+        // No domain shows where it is, and it is on its way: the word is that of the state file.
+        (_, Some(entry)) if entry.state.is_in_flight() => (entry.state.to_string(), None),
+        // It has migrated from here to a host that was not asked.
+        _ if here.sent_to().is_some() && domu.state() == DomuState::Away => {
+            ("away".to_string(), domu.location.host())
+        }
+        // A domain is here all the same, such as a `web--incoming` that a migration has left.
+        _ if !here.domains.is_empty() => ("left over".to_string(), None),
+        // It has no domain here, but this host knows the name, for example from its table.
+        _ if status.knows(domu) => ("absent".to_string(), None),
+        // This host has nothing under that name, which may be a typing error.
+        _ => ("unknown".to_string(), None),
+    }
+}
+
+/// The notes about a domU beside its problems: who has locked it, which disks are not replicated,
+/// where its home is, and whether its entry in the table is faulty or missing.
+fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32>) -> Vec<Message> {
+    let here = domu.here();
+    let mut facts = Vec::new();
+    if let Some(snapshot) = here.snapshot {
+        facts.extend(
+            snapshot
+                .active_lock_holder()
+                .map(|holder| msg!("locked by {}", holder)),
+        );
+        for disk in snapshot.disks.iter().filter(|disk| disk.is_local()) {
+            let (vdev, target) = (&disk.vdev, &disk.target);
+            facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
+        }
+    }
+    if here.has_state(MigrationState::Visiting) && here.running_domain().is_some() {
+        facts.extend(here.home().map(|home| msg!("its home is {}", home)));
+    }
+    facts.extend(table_entry_fact(status, domu, faulty_lines));
+    facts
+}
+
+/// The note for a domU whose entry in the table has an error, or that needs an entry and has none.
+fn table_entry_fact(
+    status: &LocalStatus,
+    domu: &Domu<'_>,
+    faulty_lines: &HashSet<u32>,
+) -> Option<Message> {
+    let (here, table) = (domu.here(), &status.host_state.table);
+    let path = migrate_tab::PATH;
+    // The parser may have rejected the domU's line. A line that it has accepted can be among the
+    // `faulty_lines` too, because `table_faults` checks the entries further.
+    let accepted_line = table.entry(&domu.name).map(|entry| entry.line);
+    if let Some(line) = table.faulty_line(&domu.name).or(accepted_line) {
+        let is_faulty = faulty_lines.contains(&line);
+        return is_faulty.then(|| msg!("{} line {}: error, entry ignored", path, line));
+    }
+    // A domU with a state entry, such as a visitor, needs no entry in the table.
+    let needs_entry = here.state_entry.is_none() && here.domain().is_some();
+    needs_entry.then(|| msg!("no entry in {}", path))
+}
+
+fn resource_json(replica: &Replica) -> ResourceJson<'_> {
+    let peers = replica.peers.iter().map(|peer| PeerJson {
+        name: &peer.name,
+        role: &peer.role,
+        connection: peer.connection.to_string(),
+        disks: peer
+            .volumes
+            .iter()
+            .map(|volume| volume.disk.to_string())
+            .collect(),
+    });
+    ResourceJson {
+        name: &replica.resource,
+        role: &replica.role,
+        peers: peers.collect(),
+        disks: replica
+            .volumes
+            .iter()
+            .map(|volume| volume.disk.to_string())
+            .collect(),
+    }
+}
