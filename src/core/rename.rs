@@ -16,12 +16,12 @@ pub(crate) struct HostRename<'a> {
 impl HostRename<'_> {
     /// Why this cannot be a rename: the names are equal, or something shows that they are two
     /// hosts. `configured`: the hosts of drbd.conf, which has no names if its sections are
-    /// `floating`. `keyless`: those of them that have a disk and no key here.
+    /// `floating`. `without_key`: those of them that have a disk, and no migration key here.
     pub(crate) fn objection(
         self,
         this_host: &HostName,
         configured: &[HostName],
-        keyless: &[HostName],
+        without_key: &[HostName],
     ) -> Option<Note> {
         let (old, new) = (self.old, self.new);
         if old == new {
@@ -41,9 +41,10 @@ impl HostRename<'_> {
                 [advice],
             ));
         }
-        // drbd.conf must have the new name if this host was renamed, or a peer with a disk in it.
-        // Such a peer would be a keyless host, because its key is still under its old name.
-        let needs_new_name = new.same_host(this_host) || !keyless.is_empty();
+        // drbd.conf must have the new name if this host was renamed, or a peer with a disk. Once
+        // drbd.conf has a peer's new name, that peer seems to have no key, as its key still has the
+        // old name. So any peer without a key may be the renamed one.
+        let needs_new_name = new.same_host(this_host) || !without_key.is_empty();
         let lacks_new_name = !configured.is_empty() && !has_host(configured, new);
         let what = if has_host(configured, old) {
             msg!("drbd.conf still has a host {}.", old)
@@ -115,16 +116,17 @@ pub(crate) fn peer_of_key(line: &str) -> Option<HostName> {
 /// Finds `NAME` in the line of a migration key, `command="…/migrate2 --peer NAME" ssh-…`. Returns
 /// its offset in the line, and the name.
 fn peer_in_line(line: &str) -> Option<(usize, &str)> {
+    const COMMAND_OPTION: &str = "command=\"";
     if line.trim_start().starts_with('#') {
         return None;
     }
-    let (_, rest) = line.split_once("command=\"")?;
+    let (before, rest) = line.split_once(COMMAND_OPTION)?;
     let (command, _) = rest.split_once('"')?;
     let (program, arguments) = command.split_once(" --peer")?;
+    // `value` is the rest of the command, beginning with the name.
     let value = arguments.strip_prefix([' ', '='])?;
-    // `rest` is the end of the line and begins with the command. `value` is the end of the command.
-    let command_end = line.len() - rest.len() + command.len();
-    let start = command_end - value.len();
+    let command_start = before.len() + COMMAND_OPTION.len();
+    let start = command_start + (command.len() - value.len());
     let name = value.split(' ').next()?;
     program.contains("migrate2").then_some((start, name))
 }

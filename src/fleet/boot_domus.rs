@@ -29,7 +29,8 @@ pub(super) fn expected_to_run(
         let file = config.path.rsplit('/').next().unwrap_or_default();
         // The boot state is trusted only for a domU with a resource of its own. On a shared
         // resource, a domU that has run here may have been started elsewhere since.
-        let should_run = !config.resources.is_empty() && boot_state.should_run_here(domu, file);
+        let has_own_resource = !config.resources.is_empty();
+        let should_run = has_own_resource && boot_state.should_run_here(domu, file);
         // Nothing has shown yet that it runs elsewhere, or that it may start here.
         let is_waiting = boot_state.is_waiting_to_start(domu);
         if (should_run || is_waiting) && !host_state.has_moved_elsewhere(system, domu) {
@@ -68,11 +69,11 @@ pub(super) fn unusable_configs(
     // Nor does a config that could be read and has a disk on DRBD.
     let mut harmless_paths = HashSet::new();
     for config in host_state.all_configs(system) {
-        // A `one_host_disk` is a disk on a shared resource that only one host at a time can use. So
-        // it lies on DRBD, even if `all_resources` lacks its resource. It is reported as a problem
-        // of its own, see `domus_with_unusable_disk`.
+        // `all_resources` lacks the resource below a disk that only one host at a time can use,
+        // such as a thin volume. That disk lies on DRBD all the same.
         let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
         if is_on_drbd || accounted_for.contains(&config.domu) {
+            // `other_paths` are the further files that define the same domU.
             harmless_paths.extend(config.other_paths.iter().chain([&config.path]));
         }
     }

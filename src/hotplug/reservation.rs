@@ -6,6 +6,8 @@
 //! guest meanwhile, and no second promotion is needed, which DRBD might refuse.
 //!
 //! A process in the background demotes the resource if the disk is not attached after all.
+//! `block-drbd add` also makes a reservation while it promotes a resource, so that the same process
+//! cleans up if the script is killed.
 
 use crate::core::message::Message;
 use crate::core::names::ResourceName;
@@ -31,7 +33,8 @@ pub(super) enum ReservedFor {
     Reboot,
     /// pygrub has read the disk. Whether the guest may start is still to be decided.
     Bootloader,
-    /// `block-drbd add` is changing DRBD's options and role, and may be killed meanwhile.
+    /// `block-drbd add` is changing DRBD's options and role, and may be killed meanwhile. The
+    /// process in the background then restores the options too.
     Claim,
 }
 
@@ -64,10 +67,12 @@ impl Reservation {
         }
     }
 
+    /// Whether the disk may still be attached, so that the resource has to stay Primary.
     pub(crate) fn is_valid(&self, system: &dyn System) -> bool {
         match self.xl {
             Some(xl) => xl.may_still_attach(system),
             None => {
+                // The clock may have been set back since, so the difference counts either way.
                 let age_in_seconds = Moment::from(system.now()).0.abs_diff(self.since.0);
                 age_in_seconds < SECONDS_WITHOUT_XL
             }
@@ -83,11 +88,13 @@ fn path(name: &ResourceName) -> String {
     format!("/run/xen-migrate/disk-{name}.json")
 }
 
-/// All reservations of a resource, also those that are no longer valid.
+/// All reservations of a resource, also those that are no longer valid. A file that is missing or
+/// damaged counts as empty.
 pub(super) fn read(system: &dyn System, name: &ResourceName) -> Vec<Reservation> {
     serde_json::from_str(&caller::read_text_or_empty(system, &path(name))).unwrap_or_default()
 }
 
+/// Replaces all reservations of a resource.
 pub(super) fn write(
     resource: &LockedResource<'_>,
     reservations: &[Reservation],

@@ -4,10 +4,14 @@
 //! The domU's *route* is the list of hosts that it may go to, in order of preference. It comes from
 //! its entry in the table, and for a visitor or a domU that was taken over it has the way home. A
 //! host that could take the domU may still have *drawbacks*, such as that it is about to go down.
-//! The second half of this file explains why a domU has no route.
+//! The submodule `no_route` explains why a domU has no route.
+
+mod no_route;
+
+pub(crate) use no_route::{advice_to_add_entry, no_entry_failure};
 
 use crate::cli::xen_migrate::MigrateFlags;
-use crate::core::advice::{Advice, Note};
+use crate::core::advice::Advice;
 use crate::core::batch::planner::{PlanRules, Planner};
 use crate::core::batch::{
     BatchPlan, BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning,
@@ -15,7 +19,7 @@ use crate::core::batch::{
 use crate::core::command::OwnCommand;
 use crate::core::exit::{CommandResult, Exit, Failure};
 use crate::core::file_error::Fault;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, running_twice_warning};
+use crate::core::fleet::{DiskOnHost, DomuOnHost};
 use crate::core::migrate_options::{BadOption, CheckedOptions};
 use crate::core::migrate_tab::{self, Table};
 use crate::core::migration::precheck;
@@ -23,21 +27,17 @@ use crate::core::migration::route::Route;
 use crate::core::names::DomuName;
 use crate::core::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::status_file::MigrationState;
 use crate::core::status_file::StateEntry;
-use crate::core::storage::own_resource_advice;
-use crate::fleet;
 use crate::host::context::Context;
-use crate::host::observe::inspect;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};
-use crate::host::store::{domu_lock, status_file};
-use crate::migration::placement;
-use crate::migration::session;
-use crate::migration::session::{BothSnapshots, Session};
-use crate::migration::{checks, events, route, send};
+use crate::host::store::status_file;
+use crate::migration::route::unlisted_target_objection;
+use crate::migration::session::{BothSnapshots, Session, host_state};
+use crate::migration::{checks, events, placement, send};
 use crate::msg;
-use crate::system::{System, To};
+use crate::system::To;
+use no_route::no_route_failure;
 
 /// Migrates the domU to `to`, or else to the first host of its route that accepts it.
 pub(crate) fn run(
@@ -53,21 +53,19 @@ pub(crate) fn run(
     let us = hostname::host(system)?;
     let route = find_route(context, &table, &us, domu, to, flags)?;
 
-    let mut others = route.hosts.iter().filter(|host| !host.same_host(&us));
-    // If the route has no host but this one, `start_session_to` refuses that.
-    let first = others.next().unwrap_or(&route.hosts[0]);
-    let second = others.next();
+    // A table entry can name this host too. If it names no other, `start_session_to` refuses.
+    let first = other_hosts(&route, &us).next().unwrap_or(&route.hosts[0]);
     let mut session = send::start_session_to(context, &us, domu, first)?;
     let snapshots = send::inspect(&mut session, flags.transfer())?;
     let (here, there) = &snapshots;
     let options = route.options(here.toolstack, flags.transfer());
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
-    // `there` is `None` only without a migration key, and then no host can be inspected. One that
-    // does not answer is `Some(Err(_))`.
-    let can_compare_hosts = there.is_some();
-    // A domU that cannot leave would be refused for every host alike.
+
+    // With several hosts in the route, the best one is chosen. That needs a migration key: `there`
+    // is `None` without one. And a domU that cannot leave would be refused for every host alike.
+    let has_key = there.is_some();
     let is_ready = is_ready_to_leave(here);
-    if route.hosts.len() > 1 && is_ready && can_compare_hosts {
+    if route.hosts.len() > 1 && has_key && is_ready {
         let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options, flags)?;
         for (host, why) in &planned.rejected_hosts {
             context.warn(msg!("Warning: not to {}: {}", host, why));
@@ -76,22 +74,32 @@ pub(crate) fn run(
         return send::send_inspected(session, snapshots, &planned.to, &options, flags);
     }
 
-    // There is nothing to choose, so the first host is tried. A `to` that no person has typed comes
-    // from a command for several domUs, which has warned of an emptied target already.
-    let has_warned = to.is_some() && context.typed_command.is_none();
-    if is_ready && !has_warned {
+    // There is nothing to choose, so the first host is tried. A command for several domUs runs this
+    // one with a target and `--json`, which does not count as typed. It has warned already.
+    let has_caller_warned = to.is_some() && context.typed_command.is_none();
+    if is_ready && !has_caller_warned {
         warn_if_emptied(context, &snapshots);
     }
-    send::send_inspected(session, snapshots, first, &options, flags).map_err(|failure| {
-        let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
-        match second {
-            Some(next) if refused => failure.with_advice(Advice::Do(msg!(
-                "Another host in its entry: {}",
-                OwnCommand::Migrate { domu, to: next }
-            ))),
-            _ => failure,
-        }
-    })
+    let second = other_hosts(&route, &us).nth(1);
+    send::send_inspected(session, snapshots, first, &options, flags)
+        .map_err(|failure| suggest_next_host(failure, domu, second))
+}
+
+/// The hosts of the route without this one, in order.
+fn other_hosts<'a>(route: &'a Route<'_>, us: &'a HostName) -> impl Iterator<Item = &'a HostName> {
+    route.hosts.iter().filter(move |host| !host.same_host(us))
+}
+
+/// Adds the advice to try the `next` host, if the migration has failed without changing anything.
+fn suggest_next_host(failure: Failure, domu: &DomuName, next: Option<&HostName>) -> Failure {
+    let refused = matches!(failure.exit, Exit::Refused | Exit::Unreachable);
+    match next {
+        Some(next) if refused => failure.with_advice(Advice::Do(msg!(
+            "Another host in its entry: {}",
+            OwnCommand::Migrate { domu, to: next }
+        ))),
+        _ => failure,
+    }
 }
 
 /// Whether the domU runs here, and its last migration has left nothing for `recover`.
@@ -112,34 +120,50 @@ fn find_route<'a>(
     let status_file = status_file::read(context.system, us)?;
     let fallback_hosts = placement::fallback_hosts(context, domu)?;
     // A visitor has a route too, but a plain `migrate` does not use it: typed on both hosts, the
-    // same command would send the domU there and back. So a domU without an entry moves only if a
-    // target is named, the move is cold, it was taken over, or its disk has failed here.
-    let is_move_meant =
-        table.entry(domu).is_some() || to.is_some() || flags.cold || !fallback_hosts.is_empty();
+    // same command would send the domU there and back. So a domU without an entry moves only if
+    // something else shows that this is meant. `has_failed_disk` is last, as it inspects the host.
+    let is_taken_over = !fallback_hosts.is_empty();
+    let is_move_meant = || {
+        table.entry(domu).is_some()
+            || to.is_some()
+            || flags.cold
+            || is_taken_over
+            || has_failed_disk(context, domu)
+    };
     let route = Route::of(
         us,
         table.entry(domu),
         status_file.state_entry(domu),
         &fallback_hosts,
     );
-    let Some(mut route) = route.filter(|_| is_move_meant || has_failed_disk(context, domu)) else {
-        return Err(no_route_failure(
-            context,
-            &session::host_state(context)?,
-            domu,
-        ));
+    let Some(route) = route.filter(|_| is_move_meant()) else {
+        return Err(no_route_failure(context, &host_state(context)?, domu));
     };
-    if let Some(to) = to {
-        let Some(only) = route.restricted_to(to) else {
-            let here = session::host_state(context)?;
-            let objection =
-                route::unlisted_target_objection(context, &here, domu, &route.hosts, to, flags);
-            let text = msg!("{}.", objection.what);
-            return Err(Failure::new(Exit::Usage, text).with_advice(objection.advice));
-        };
-        route = only;
+    let Some(to) = to else {
+        return Ok(route);
+    };
+    if let Some(restricted) = route.restricted_to(to) {
+        return Ok(restricted);
     }
-    Ok(route)
+    let here = host_state(context)?;
+    let objection = unlisted_target_objection(context, &here, domu, &route.hosts, to, flags);
+    let text = msg!("{}.", objection.what);
+    Err(Failure::new(Exit::Usage, text).with_advice(objection.advice))
+}
+
+/// Whether a disk of the domU has failed here. A host with a failed disk is refused as a target, so
+/// such a visitor is in no danger of being sent there and back.
+fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
+    let snapshot = host_state(context).ok().and_then(|here| {
+        here.snapshot(context.system, domu, &[], SnapshotPurpose::General)
+            .ok()
+    });
+    snapshot.is_some_and(|snapshot| {
+        DomuOnHost::of(&snapshot)
+            .disks
+            .iter()
+            .any(DiskOnHost::has_failed)
+    })
 }
 
 /// Warns if `migrate ALL` has emptied the target, which may therefore be about to go down. A
@@ -156,7 +180,8 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
 
 /// Chooses the target, and returns the move with the snapshots of this host and that target. The
 /// hosts of the route are inspected in turn, until one has no drawbacks. If none is found, the best
-/// is taken. `first_snapshots` are those for the first host, which is inspected already.
+/// is taken. `first_snapshots` are for the first host other than this one, which the caller has
+/// inspected already.
 fn choose_target(
     session: &mut Session<'_>,
     route: &Route<'_>,
@@ -179,6 +204,7 @@ fn choose_target(
             continue;
         }
         session.connect_peer(to);
+        // The first host that gets here is the one of `first_snapshots`.
         let (here, there) = match unused_snapshots.take() {
             Some(snapshots) => snapshots,
             None => send::inspect(session, flags.transfer())?,
@@ -191,8 +217,10 @@ fn choose_target(
             Some(Err(error)) => planner.ruled_out_target(&here, to, error.objection()),
             None => planner.ruled_out_target(&here, to, precheck::no_key_objection(to)),
         });
-        let planned = planner.plan_for_one(&source, &choices).moves.pop();
-        if let Some(planned) = planned.filter(|planned| planned.drawbacks == Drawbacks::default()) {
+        // If the best host so far has no drawbacks, it is this one: an earlier one would have ended
+        // the loop.
+        let best = planner.plan_for_one(&source, &choices).moves.pop();
+        if let Some(planned) = best.filter(|planned| planned.drawbacks == Drawbacks::default()) {
             return Ok((planned, (here, there)));
         }
     }
@@ -258,103 +286,4 @@ pub(crate) fn print_other_faults(context: Context<'_>, count: usize) {
         );
         context.warn(text);
     }
-}
-
-/// Whether a disk of the domU has failed here. A host with a failed disk is refused as a target, so
-/// such a visitor is in no danger of being sent there and back.
-fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
-    let snapshot = session::host_state(context).ok().and_then(|host_state| {
-        host_state
-            .snapshot(context.system, domu, &[], SnapshotPurpose::General)
-            .ok()
-    });
-    snapshot.is_some_and(|snapshot| {
-        DomuOnHost::of(&snapshot)
-            .disks
-            .iter()
-            .any(DiskOnHost::has_failed)
-    })
-}
-
-/// The failure for a domU that has no route, with the most specific reason that can be found.
-fn no_route_failure(
-    context: Context<'_>,
-    host_state: &inspect::HostState,
-    domu: &DomuName,
-) -> Failure {
-    let usage = |text| Failure::new(Exit::Usage, text);
-    if let Some(line) = host_state.table.faulty_line(domu) {
-        let path = migrate_tab::PATH;
-        return usage(msg!(
-            "The entry of {} has an error ({}:{}).",
-            domu,
-            path,
-            line
-        ));
-    }
-    let entry = host_state.status_file.state_entry(domu);
-    if let Some(entry) = entry.filter(|entry| entry.state == MigrationState::Visiting) {
-        let home = entry.home.as_ref().unwrap_or(&entry.host);
-        let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
-        return usage(msg!("{} is visiting; its home is {}.", domu, home)).with_advice(advice);
-    }
-    // A domU on its way home must not get the advice below to add an entry: a second one could be
-    // started from that.
-    if let Some(entry) = entry.filter(|entry| entry.state.is_in_flight()) {
-        return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
-            Some(holder) => session::locked_failure(domu, &holder),
-            None => session::unfinished_migration_failure(entry),
-        };
-    }
-    if !host_state.domains.iter().any(|d| d.name == domu.as_str()) {
-        return fleet::domu_not_found(context, host_state, domu);
-    }
-    let snapshot = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending);
-    if let Ok(snapshot) = snapshot {
-        let only_here = snapshot.why_tied_to_this_host();
-        let only_here = only_here.map(|why| Note::new(why, [own_resource_advice()]));
-        if let Some(note) = running_twice_warning(&snapshot).or(only_here) {
-            return Failure::with_subject(Exit::Usage, domu, note);
-        }
-    }
-    no_entry_failure(context.system, host_state, domu)
-}
-
-/// The failure of a command for a domU without an entry in the table.
-pub(crate) fn no_entry_failure(
-    system: &dyn System,
-    host_state: &inspect::HostState,
-    domu: &DomuName,
-) -> Failure {
-    let what = if host_state.table.is_missing {
-        msg!("There is no {}.", migrate_tab::PATH)
-    } else {
-        msg!("{} has no entry in {}.", domu, migrate_tab::PATH)
-    };
-    Failure::new(Exit::Usage, what)
-        .with_advice(advice_to_add_entry(system, host_state, domu))
-        .with_advice(Advice::If(
-            msg!("its home is another host"),
-            OwnCommand::Rebalance.to_string(),
-        ))
-}
-
-/// How to get an entry for the domU. `init` writes one only for a domU that runs here.
-pub(crate) fn advice_to_add_entry(
-    system: &dyn System,
-    host_state: &inspect::HostState,
-    domu: &DomuName,
-) -> Advice {
-    if host_state.has_domain(domu) {
-        let init = OwnCommand::InitWrite.to_string();
-        return Advice::If(msg!("its home is here"), init);
-    }
-    Advice::Do(match fleet::other_host_of_domu(system, host_state, domu) {
-        Some(host) => msg!(
-            "It is running on {}. If its home is here, add a line: {}",
-            host,
-            format!("{domu} {host} --live")
-        ),
-        None => msg!("If its home is here, add a line: {} PEER --live", domu),
-    })
 }

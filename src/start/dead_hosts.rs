@@ -2,8 +2,8 @@
 //! host has not come back: [`wait_for_drbd`] before the decision to start, and
 //! [`check_still_absent`] after the promotion.
 //!
-//! A declaration is saved with DRBD's bitmap UUIDs for that host. A connection replaces them, so it
-//! counts only while the metadata still has the same ones.
+//! A declaration is saved with DRBD's bitmap UUIDs for that host. A connection replaces them, so
+//! the declaration counts only while the metadata still has the same ones.
 
 use crate::core::dead_host::DeadPeer;
 use crate::core::message::Message;
@@ -18,6 +18,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Gives DRBD the time to connect to a host that was declared dead and is up again. `resources` are
 /// disks of the domU that is to start. The wait ends when each has a connected peer, after
 /// [`CONNECT_TIMEOUT`], or at a signal.
+///
+/// Any peer counts, so nothing is waited for if a third host is connected. In either case the
+/// caller then probes the dead host over ssh.
 pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[&ResourceName]) {
     let until = system.clock() + CONNECT_TIMEOUT;
     let mut replicas = drbd.replicas.clone();

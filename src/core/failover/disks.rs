@@ -3,9 +3,12 @@
 //! [`permit`] and [`check_missed_writes`] can refuse the failover of a domU. The other functions
 //! word the warnings that the operator reads before confirming it.
 //!
-//! The rules depend on who asks. `failover DOMU` names the domU, and may start it from old data;
-//! its permit has the cause [`StartCause::Failover`]. Any other failover, such as `failover ALL`,
-//! needs the newest data, or the operator's consent to data that may be the newest.
+//! The data of a disk here is the newest ([`is_newest`]), may be the newest ([`may_be_newest`]), or
+//! is older. What is good enough depends on who asks:
+//!
+//! * `failover DOMU` names the domU, and may start it even from older data, after a warning.
+//! * Any other failover, such as `failover ALL`, needs the newest data. With the operator's
+//!   consent, data that may be the newest will do.
 
 use super::FailoverRefusal;
 use crate::core::command::OwnCommand;
@@ -26,7 +29,7 @@ pub struct LocalFacts {
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
     pub disks_ahead_of_absent_hosts: Vec<ResourceName>,
-    /// The operator of `failover ALL` has accepted disks that may be old.
+    /// The operator of `failover ALL` has accepted data that may be the newest, but need not be.
     pub accepts_old_data: bool,
 }
 
@@ -39,7 +42,7 @@ pub(super) fn permit<'a>(
         Ok(permit) => permit,
         Err(decision) => return Err(refusal_for(decision, here)),
     };
-    if !may_use_old_data(permit) {
+    if !is_failover_by_name(permit) {
         let mut disks = local.disks.iter().filter_map(|name| here.disk(name));
         if let Some(disk) = disks.find(|disk| !is_good_enough(disk, local)) {
             return Err(FailoverRefusal::DataMayBeOld(disk.name().clone()));
@@ -48,21 +51,41 @@ pub(super) fn permit<'a>(
     Ok(permit)
 }
 
-/// Only `failover DOMU` may start a domU from old data. `failover ALL` may not.
-fn may_use_old_data(permit: &Permit) -> bool {
+/// Whether this is `failover DOMU`, the only failover that may start a domU from older data.
+fn is_failover_by_name(permit: &Permit) -> bool {
     permit.cause() == StartCause::Failover
+}
+
+/// Whether a failover that does not name the domU, such as `failover ALL`, may use this disk.
+fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
+    is_newest(disk, local) || (local.accepts_old_data && may_be_newest(disk))
+}
+
+/// Whether the disk here has the newest data, as far as this host can tell.
+fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
+    let is_up_to_date =
+        disk.replica.is_up_to_date() || local.disks_ahead_of_absent_hosts.contains(disk.name());
+    // That is not enough for a StandAlone Secondary. Without fencing it stays UpToDate, however
+    // long another host goes on without it.
+    is_up_to_date && !disk.may_have_stale_data()
+}
+
+/// Whether the data here may be the newest: each volume is UpToDate or Consistent.
+fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {
+    let mut volumes = disk.replica.volumes.iter();
+    volumes.all(|volume| volume.disk.may_be_newest())
 }
 
 /// Turns the gate's decision against a start into the refusal of the failover.
 fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
     match decision {
-        // `Exists`: the domU has a domain here. It is healthy if it runs under its own name.
+        // The domU has a domain here that does not run, or has another name from a migration.
         Decision::Exists(found) if !found.is_healthy => {
             FailoverRefusal::DomainHere(found.evidence.to_message())
         }
-        // A healthy `Ignored`: a disk is Primary on another host, and this host has no unexplained
-        // Primary role for it. For a domU that is only on shared resources it means something else:
-        // another host has said that it runs the domU.
+        // The gate leaves the domU to another host. `is_healthy`: a disk is Primary there, and not
+        // here as well. A domU that is only on shared resources is left out, because for it
+        // `Ignored` comes from another host's answer, and not from a role.
         Decision::Ignored(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
             let primary = here.links().find(|link| link.is_primary());
             FailoverRefusal::PeerIsPrimary {
@@ -86,9 +109,10 @@ pub(super) fn check_missed_writes(
         if !mismatch.has_missed_writes_on(domu.here().host) {
             continue;
         }
-        if !may_use_old_data(permit) {
+        if !is_failover_by_name(permit) {
             return Err(FailoverRefusal::DataMayBeOld(mismatch.resource().clone()));
         }
+        // The mismatch reads "DRBD web on beta may have writes that alpha lacks".
         warnings.push(msg!(
             "WARNING: {}. They will be lost, unless you first run: {}",
             mismatch.message(),
@@ -98,30 +122,11 @@ pub(super) fn check_missed_writes(
     Ok(warnings)
 }
 
-/// Whether a failover that does not name the domU, such as `failover ALL`, may use this disk.
-fn is_good_enough(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
-    is_newest(disk, local) || (local.accepts_old_data && may_be_newest(disk))
-}
-
-/// Whether the disk here has the newest data, as far as this host can tell. UpToDate is not enough:
-/// without fencing, a StandAlone Secondary stays so however long another host goes on without it.
-fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
-    let is_up_to_date =
-        disk.replica.is_up_to_date() || local.disks_ahead_of_absent_hosts.contains(disk.name());
-    is_up_to_date && !disk.may_have_stale_data()
-}
-
-/// Whether no disk state here rules out that the data is the newest.
-fn may_be_newest(disk: &DiskOnHost<'_>) -> bool {
-    let mut volumes = disk.replica.volumes.iter();
-    volumes.all(|volume| volume.disk.may_be_newest())
-}
-
 fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
     !disk.links.is_empty() && disk.links.iter().all(DrbdLink::is_connected)
 }
 
-/// Warnings about the data that is lost if the domU is still running elsewhere.
+/// The warnings about the data that the failover of a domU may lose, for all of its disks.
 pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> Vec<Message> {
     let mut warnings = Vec::new();
     // `local.disks` lacks the shared resources, which need the same warnings.
@@ -134,7 +139,7 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
     }
     let mut disconnected = disks.filter(|disk| !is_connected_to_all(disk));
     warnings.extend(quorum_warning(disconnected.clone()));
-    // Data that is not known to be the newest suggests that the dead host has outlived this one.
+    // If the data here is not known to be the newest, the dead host may have gone on alone.
     if disconnected.any(|disk| !is_newest(disk, local)) {
         warnings.push(mutual_failover_warning());
     }
@@ -146,7 +151,7 @@ pub(super) fn data_loss_warnings(here: &DomuOnHost<'_>, local: &LocalFacts) -> V
 pub(crate) fn quorum_warning<'a>(
     mut disks: impl Iterator<Item = &'a DiskOnHost<'a>>,
 ) -> Option<Message> {
-    if !disks.any(|disk| disk.configured.is_some_and(|file| file.quorum)) {
+    if !disks.any(|disk| disk.configured.is_some_and(|configured| configured.quorum)) {
         return None;
     }
     Some(msg!(
@@ -154,16 +159,17 @@ pub(crate) fn quorum_warning<'a>(
     ))
 }
 
-/// The warning for the case that the host that is now dead has outlived this one earlier. It may
-/// then have gone on without this host, and may have declared it dead.
+/// The warning for the case that this host was down or cut off first, and the one that is now dead
+/// has gone on without it. That host may have declared this one dead, and then does not wait for it
+/// when it boots.
 pub(crate) fn mutual_failover_warning() -> Message {
     msg!(
         "WARNING: the dead host may have gone on without this one. If it comes back\nand cannot reach this host, it may start its domUs again.\nKeep it off until the link works."
     )
 }
 
-/// Warns of tiebreakers that were not asked. A shared resource is not promoted, so a tiebreaker
-/// that still sees the dead host cannot object.
+/// Warns of the tiebreakers of shared resources that have not answered. Such a host may still see
+/// the dead one. It could object to a promotion, but a failover promotes no shared resource.
 pub(crate) fn unasked_tiebreaker_warnings(fleet: &Fleet, here: &DomuOnHost<'_>) -> Vec<Message> {
     let mut warnings = Vec::new();
     for disk in &here.disks {
@@ -187,12 +193,12 @@ pub(crate) fn unasked_tiebreaker_warnings(fleet: &Fleet, here: &DomuOnHost<'_>) 
 /// The warning for protocol A or B, with which a write is complete before the peer has it on its
 /// disk.
 pub(crate) fn async_protocol_warning(disk: &DiskOnHost<'_>) -> Option<Message> {
-    let file = disk.configured?;
+    let configured = disk.configured?;
     let protocol = disk
         .links
         .iter()
         .filter(|link| !link.is_connected() && !link.is_diskless)
-        .filter_map(|link| file.peer_on(link.host()?)?.protocol.as_ref())
+        .filter_map(|link| configured.peer_on(link.host()?)?.protocol.as_ref())
         .find(|protocol| matches!(protocol, Protocol::A | Protocol::B))?;
     Some(msg!(
         "WARNING: {} uses protocol {}: writes that the guest saw completed may be missing here.",
@@ -205,10 +211,10 @@ pub(crate) fn async_protocol_warning(disk: &DiskOnHost<'_>) -> Option<Message> {
 fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Message> {
     let (replica, name) = (disk.replica, disk.name());
     if is_connected_to_all(disk) {
-        // DRBD compares the disks when it connects, so usually nothing is lost. But it skips a
-        // peer's disk that is not attached, and so cannot tell whether the peer wrote to that disk
-        // while they were disconnected. While connected, a Primary without a disk writes to the
-        // disk here.
+        // DRBD compares the disks when it connects, so usually nothing is lost. The exception is a
+        // peer whose disk is not attached. What that peer has written while connected is on the
+        // disk here. But DRBD cannot tell whether its disk has writes from a time when they were
+        // apart.
         let (peer, volume) = replica.uncompared_peer_volume()?;
         return Some(msg!(
             "{} is {} on {}. Only what was written there while DRBD was\ndisconnected will be lost.",

@@ -13,16 +13,20 @@ use serde::{Deserialize, Serialize};
 /// The notes that a host keeps about one domU.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuNotes {
+    /// The last `stop` or `start` that this host knows of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<StopMark>,
     /// The last config that a peer has sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<ReceivedConfig>,
+    /// Set while this host keeps the domU in place of its home.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub takeover: Option<Takeover>,
-    /// Since that takeover, the domU has run on the disks that this host has outside DRBD.
+    /// Since that takeover, the domU has run on the disks that this host has outside DRBD. So
+    /// they hold its data, and later starts may use them although this is not its home.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_accepted_local_disks: bool,
+    /// What failovers have left behind: at most one note for each resource and dead host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<AbandonedData>,
 }
@@ -51,10 +55,10 @@ impl AbandonedData {
 
 impl DomuNotes {
     /// Replaces what was noted of that disk on that host.
-    pub(crate) fn add_abandoned_data(&mut self, old: AbandonedData) {
+    pub(crate) fn add_abandoned_data(&mut self, data: AbandonedData) {
         self.abandoned
-            .retain(|known| known.resource != old.resource || !known.host.same_host(&old.host));
-        self.abandoned.push(old);
+            .retain(|known| known.resource != data.resource || !known.host.same_host(&data.host));
+        self.abandoned.push(data);
     }
 }
 
@@ -84,7 +88,8 @@ pub struct StopMark {
     /// Of two marks, that with the higher number counts.
     pub serial: u64,
     pub since: Moment,
-    /// The user, or the host on which it was typed.
+    /// Who has asked for it: a user, a peer or Pacemaker. If that is not known, it is the host on
+    /// which the command ran.
     pub by: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

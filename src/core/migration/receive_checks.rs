@@ -17,16 +17,12 @@ pub(crate) fn may_promote(
 ) -> Result<(), Message> {
     let name = &resource.replica.resource;
     let source = resource.replica.peers.iter().find(|peer| is_source(peer));
-    let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
-    // On more than two hosts, DRBD 9 has options for each connection. Otherwise those of the whole
-    // resource count.
-    let options = towards_source.or(resource.options.as_ref());
-    let has_fencing = options.is_some_and(|options| options.fencing.prevents_lone_promotion());
-    // If no connection leads to a source, the next check reports that instead.
-    let lacks_connection_to_source = source.is_none() && !resource.connections.is_empty();
-    // DRBD 8.3 cannot be given fencing at run time.
-    let needs_fencing = !lacks_connection_to_source && version != Some(DrbdVersion::V83);
-    if needs_fencing && !has_fencing {
+    // DRBD 8.3 cannot be given fencing at run time, so that is left to its drbd.conf.
+    let can_set_fencing = version != Some(DrbdVersion::V83);
+    // Where each connection has options of its own, only those towards the source count. Without a
+    // source there are none to check, and the second error is the one to report.
+    let can_check_fencing = source.is_some() || resource.connections.is_empty();
+    if can_set_fencing && can_check_fencing && !has_fencing(resource, source) {
         return Err(msg!(
             "fencing is not set for {} here: after a cut link it could become Primary alone",
             name
@@ -40,6 +36,15 @@ pub(crate) fn may_promote(
         ));
     }
     Ok(())
+}
+
+/// Whether fencing keeps this host from becoming Primary while it cannot reach the source.
+fn has_fencing(resource: &ResourceSnapshot, source: Option<&Peer>) -> bool {
+    let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
+    // On more than two hosts, DRBD 9 has options for each connection. Otherwise those of the whole
+    // resource count.
+    let options = towards_source.or(resource.options.as_ref());
+    options.is_some_and(|options| options.fencing.prevents_lone_promotion())
 }
 
 /// Whether the source may hear that the target is ready. Until then it can resume the domU. The

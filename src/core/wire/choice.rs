@@ -24,16 +24,19 @@ const KIB: u64 = 1024;
 const BUSY_LINK: u64 = 2048 * KIB;
 
 /// With so many bytes on their way after compression, the link has work for longer than zstd takes
-/// for a piece.
+/// for a piece. It cannot be compared with [`BUSY_LINK`], which counts bytes before compression.
 const FULL_LINK: u64 = 1536 * KIB;
 
 /// zstd is used only when so many pieces in a row have found the link busy. By then, LZ4 has had
 /// the time to empty it.
 const BUSY_PIECES: u32 = 16;
 
-/// After a piece has had to wait ([`Backlog::has_waited`]), the link counts as full for so many
-/// pieces, and as busy for [`BUSY_PIECES`].
-const FULL_PIECES: u32 = 4;
+/// After a piece has had to wait ([`Backlog::has_waited`]), the link counts as busy for so many
+/// pieces. A single wait thus does not make it busy for long enough to get zstd.
+const BUSY_PIECES_AFTER_WAIT: u32 = BUSY_PIECES;
+
+/// After a piece has had to wait, the link counts as full for so many pieces.
+const FULL_PIECES_AFTER_WAIT: u32 = 4;
 
 /// After pieces that compression did not make shorter, at most so many are sent without trying it.
 const MOST_SKIPPED: u32 = 16;
@@ -114,12 +117,13 @@ impl PackingChooser {
         } else {
             self.pieces_since_wait.saturating_add(1)
         };
-        if backlog.in_flight < BUSY_LINK && self.pieces_since_wait >= BUSY_PIECES {
+        if backlog.in_flight < BUSY_LINK && self.pieces_since_wait >= BUSY_PIECES_AFTER_WAIT {
             self.busy_pieces = 0;
             return Packing::Plain;
         }
         self.busy_pieces = self.busy_pieces.saturating_add(1);
-        let is_full = self.unconfirmed.wire >= FULL_LINK || self.pieces_since_wait < FULL_PIECES;
+        let is_full =
+            self.unconfirmed.wire >= FULL_LINK || self.pieces_since_wait < FULL_PIECES_AFTER_WAIT;
         if is_full && self.busy_pieces > BUSY_PIECES {
             Packing::Zstd
         } else {
@@ -179,12 +183,13 @@ impl Backoff {
         } else {
             self.failures.saturating_add(1)
         };
+        // A single failure skips nothing. Every second one in a row skips one piece more.
         self.to_skip = (self.failures / 2).min(MOST_SKIPPED);
     }
 }
 
-/// Whether a sample of the piece is mostly zeros. Empty pages take less time to compress than to
-/// encrypt.
+/// Whether at least 15 in 16 bytes of a sample of the piece are zero. Empty pages take less time to
+/// compress than to encrypt.
 fn is_mostly_empty(piece: &[u8]) -> bool {
     // The step is a prime, so that the sample does not always meet the same field of a table.
     let sample = piece.iter().step_by(509);

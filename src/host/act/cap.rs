@@ -2,12 +2,16 @@
 //!
 //! A slower guest dirties less memory, which shortens its pause at the handover. Its *own cap* is
 //! the one that the operator has given it, and *our cap* the one that the migration sets. Both are
-//! in a [`CapRecord`] on file, so that [`lift_leftover_cap`] can clean up after a crash.
+//! in a [`CapRecord`], which is saved in the domU's *cap file*.
+//!
+//! A [`Throttle`] sets and lifts our cap. It runs in the transport of `xl migrate`. Our cap can
+//! still be left behind: the transport may be killed, or the guest may reboot and take the cap
+//! along to its new domain. [`lift_leftover_cap`] then cleans up by the cap file.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
 use crate::core::pause::cap::{CapRecord, Slowdown};
-use crate::core::xen::Toolstack;
+use crate::core::xen::{Domain, Toolstack};
 use crate::host::store::caps;
 use crate::msg;
 use crate::system::System;
@@ -19,11 +23,11 @@ use std::time::Duration;
 pub(crate) struct Throttle<'a> {
     system: &'a dyn System,
     domu: DomuName,
-    id: u32,
+    domain_id: u32,
     vcpus: u32,
     /// How long a cap may stall a vCPU.
     longest_stall: Duration,
-    /// What was done to the cap. `None`: the domain has its own cap.
+    /// What is in the cap file, while our cap may be in force. `None`: the domain has its own cap.
     record: Option<CapRecord>,
     /// The cap that was set last. `None` if none was set, or the last attempt has failed.
     last_set: Option<u32>,
@@ -33,14 +37,14 @@ impl<'a> Throttle<'a> {
     pub(crate) fn new(
         system: &'a dyn System,
         domu: &DomuName,
-        id: u32,
+        domain_id: u32,
         vcpus: u32,
         longest_stall: Duration,
     ) -> Throttle<'a> {
         Throttle {
             system,
             domu: domu.clone(),
-            id,
+            domain_id,
             vcpus,
             longest_stall,
             record: None,
@@ -53,19 +57,7 @@ impl<'a> Throttle<'a> {
         self.adopt_operators_cap()?;
         let mut record = match self.record.clone() {
             Some(record) => record,
-            None => {
-                let found =
-                    scheduler::scheduler_and_cap(self.system, self.id).map_err(xen_error)?;
-                let (scheduler, original_cap) =
-                    found.ok_or_else(|| msg!("its scheduler is neither credit nor credit2"))?;
-                CapRecord {
-                    scheduler,
-                    original_cap,
-                    migration_caps: Vec::new(),
-                    id: self.id,
-                    is_lifted: false,
-                }
-            }
+            None => self.first_record()?,
         };
         let lowest_cap = record.scheduler.lowest_cap(self.vcpus, self.longest_stall);
         let slowdown = record.slowdown(percent, lowest_cap);
@@ -78,13 +70,27 @@ impl<'a> Throttle<'a> {
         self.record = Some(record);
         // If `set_cap` fails, it is not known which cap is in force.
         self.last_set = None;
-        scheduler::set_cap(self.system, scheduler, self.id, cap).map_err(xen_error)?;
+        scheduler::set_cap(self.system, scheduler, self.domain_id, cap).map_err(xen_error)?;
         self.last_set = Some(cap);
         Ok(slowdown)
     }
 
-    /// Gives the domain its own cap back. The record stays for [`lift_leftover_cap`]: a guest that
-    /// reboots may have taken the cap along.
+    /// The record for a domain that still has its own cap.
+    fn first_record(&self) -> Result<CapRecord, Message> {
+        let found = scheduler::scheduler_and_cap(self.system, self.domain_id).map_err(xen_error)?;
+        let (scheduler, original_cap) =
+            found.ok_or_else(|| msg!("its scheduler is neither credit nor credit2"))?;
+        Ok(CapRecord {
+            scheduler,
+            original_cap,
+            migration_caps: Vec::new(),
+            id: self.domain_id,
+            is_lifted: false,
+        })
+    }
+
+    /// Gives the domain its own cap back. The cap file stays, because a guest that has rebooted may
+    /// have our cap in its new domain.
     pub(crate) fn lift(&mut self) -> Result<(), Message> {
         // Our cap must be removed in any case, so an error here is only logged.
         if let Err(why) = self.adopt_operators_cap() {
@@ -95,8 +101,14 @@ impl<'a> Throttle<'a> {
         let Some(record) = &mut self.record else {
             return Ok(());
         };
-        scheduler::set_cap(self.system, record.scheduler, self.id, record.original_cap)
-            .map_err(xen_error)?;
+        scheduler::set_cap(
+            self.system,
+            record.scheduler,
+            self.domain_id,
+            record.original_cap,
+        )
+        .map_err(xen_error)?;
+        // From now on, `lift_leftover_cap` takes any cap of this domain for the operator's.
         record.is_lifted = true;
         if let Err(why) = caps::write(self.system, &self.domu, record) {
             self.system.log(&file_error(&self.domu, &why).english());
@@ -105,11 +117,13 @@ impl<'a> Throttle<'a> {
         Ok(())
     }
 
-    /// Has [`lift_leftover_cap`] remove the record on file, so that a later cap of the operator is
-    /// not taken for ours. If that fails, or our cap has not been lifted, the record is left to
-    /// `xen-migrate`, which tries again and reports a failure.
+    /// Removes the cap file, so that a later cap of the operator is not taken for ours. If that
+    /// fails, or our cap has not been lifted, the file stays. The `xen-migrate` that has started
+    /// the migration then tries again, and reports a failure.
     pub(crate) fn finish(self) {
-        if self.record.is_none() {
+        let has_own_cap = self.record.is_none();
+        if has_own_cap {
+            // This also checks the new domain of a guest that has rebooted.
             let _ = lift_leftover_cap(self.system, &self.domu);
         }
     }
@@ -119,7 +133,7 @@ impl<'a> Throttle<'a> {
         let (Some(record), Some(last_set)) = (&mut self.record, self.last_set) else {
             return Ok(());
         };
-        let read = || scheduler::cap(self.system, record.scheduler, self.id);
+        let read = || scheduler::cap(self.system, record.scheduler, self.domain_id);
         // A failed read is tried once more.
         let cap = read().or_else(|_| read()).map_err(xen_error)?;
         if cap != last_set {
@@ -132,44 +146,59 @@ impl<'a> Throttle<'a> {
     }
 }
 
-/// Removes a cap that a migration has left. True if there was one. The caller has the domU's lock.
+/// Removes our cap where a migration has left it, and then the cap file. Returns whether a domain
+/// had our cap. The caller has the domU's lock.
 ///
-/// The domain is found by its name: it keeps the cap when it reboots, under a new id. In between
-/// there is none, so the record stays until the guest is seen again.
+/// The domain is found by its name, because it keeps the cap when it reboots under a new id. During
+/// a reboot there is no complete domain to check, so the cap file then stays for a later call.
 pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
     let Some(record) = caps::read(system, domu).map_err(|why| file_error(domu, &why))? else {
         return Ok(false);
     };
     let mut was_left = false;
-    // The record is needed until a domain is found that will not get our cap later.
-    let mut is_any_cap_final = false;
+    let mut has_seen_built_domain = false;
     for domain in xen::domains(system, Toolstack::Xl).map_err(xen_error)? {
         let is_of_domu = domain.name == domu.as_str() || domain.name == domu.migrated_away_name();
         if !is_of_domu || domain.state.dying {
             continue;
         }
-        let mut had_our_cap = false;
-        // The scheduler is read again, because the domain may have been moved to another CPU pool.
-        if let Some((scheduler, cap)) =
-            scheduler::scheduler_and_cap(system, domain.id).map_err(xen_error)?
-            && record.is_leftover_cap(domain.id, cap)
-        {
-            scheduler::set_cap(system, scheduler, domain.id, record.original_cap)
-                .map_err(xen_error)?;
-            had_our_cap = true;
-        }
+        let had_our_cap = lift_cap_if_ours(system, &record, domain.id)?;
         was_left |= had_our_cap;
-        // A paused domain may still be under construction after a reboot, and gets its cap last
-        // (`libxl__build_post`). It is past that if it is the one that was slowed, or had our cap.
-        let is_paused = domain.state.paused && domain.state.shutdown.is_none();
-        let is_paused_and_built = is_paused && (record.id == domain.id || had_our_cap);
-        is_any_cap_final |=
-            domain.state.is_executing() || domain.state.is_suspended() || is_paused_and_built;
+        has_seen_built_domain |= is_built(&domain, &record, had_our_cap);
     }
-    if is_any_cap_final {
+    if has_seen_built_domain {
         caps::remove(system, domu).map_err(|why| file_error(domu, &why))?;
     }
     Ok(was_left)
+}
+
+/// Gives the domain its own cap back if it has ours. Returns whether it had.
+fn lift_cap_if_ours(
+    system: &dyn System,
+    record: &CapRecord,
+    domain_id: u32,
+) -> Result<bool, Message> {
+    // The scheduler is read again, because the domain may have been moved to another CPU pool.
+    let found = scheduler::scheduler_and_cap(system, domain_id).map_err(xen_error)?;
+    let Some((scheduler, cap)) = found else {
+        return Ok(false);
+    };
+    if !record.is_leftover_cap(domain_id, cap) {
+        return Ok(false);
+    }
+    scheduler::set_cap(system, scheduler, domain_id, record.original_cap).map_err(xen_error)?;
+    Ok(true)
+}
+
+/// Whether this is the guest's domain, and `xl` has built it. After a reboot, `xl` builds the new
+/// domain paused, and sets its cap last (`libxl__build_post`). Until then it may still get our cap.
+fn is_built(domain: &Domain, record: &CapRecord, had_our_cap: bool) -> bool {
+    if domain.state.is_executing() || domain.state.is_suspended() {
+        return true;
+    }
+    // A paused domain is known to be built if it is the one that was slowed, or has got our cap.
+    let is_paused = domain.state.paused && domain.state.shutdown.is_none();
+    is_paused && (record.id == domain.id || had_our_cap)
 }
 
 fn xen_error(why: xen::XenError) -> Message {

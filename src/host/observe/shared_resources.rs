@@ -1,13 +1,13 @@
-//! Answers questions about the shared resources of this host: those with two Primaries, on which
-//! domUs have their volumes or images. A config does not name such a resource, so these functions
-//! work out which domUs lie on which of them.
+//! Works out which domUs have their volumes or images on top of which DRBD resources of this host.
+//! A config names only the volume or the image, and not the resource below it. Usually that is a
+//! shared resource, which allows two Primaries.
 //!
 //! A domU's disk (`DiskSnapshot`) is a DRBD resource of its own (`resource` is set), lies *on top
 //! of* the resources in its `stack`, or is outside DRBD. For a disk that is missing, such as a
 //! volume that is not active, `may_be_on` has the resources on which it could appear.
 
 use crate::core::advice::Advice;
-use crate::core::drbd::Role;
+use crate::core::drbd::{ResourceConfig, Role};
 use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DiskSnapshot, DomuSnapshot, ResourceSnapshot};
@@ -21,7 +21,8 @@ use crate::xen;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl DrbdState {
-    /// Whether DRBD holds back all requests to a resource below this disk.
+    /// Whether DRBD holds back all requests to a resource below this disk. Reading the disk would
+    /// then hang.
     pub(crate) fn is_suspended(&self, stack: &DiskStack) -> bool {
         let mut replicas = stack
             .resources
@@ -31,21 +32,21 @@ impl DrbdState {
     }
 }
 
+// The resources, and the disks on them.
 impl HostState {
     /// Whether any resource in drbd.conf allows two Primaries.
     pub(super) fn may_share_a_resource(&self) -> bool {
-        let mut files = self.drbd.conf.resources.iter();
-        files.any(|file| file.options.two_primaries)
+        let mut resources = self.drbd.conf.resources.iter();
+        resources.any(|resource| resource.options.two_primaries)
     }
 
     pub(crate) fn allows_two_primaries(&self, name: &ResourceName) -> bool {
-        let file = self.drbd.configured_resource(name);
-        file.is_some_and(|file| file.options.two_primaries)
+        let configured = self.drbd.configured_resource(name);
+        configured.is_some_and(|resource| resource.options.two_primaries)
     }
 
-    /// The resources on which the disk `path` could lie: those that allow two Primaries, and that
-    /// no domU of `configs` has to itself. A domU has a resource to itself if it writes to its only
-    /// volume, unless that volume holds the volume group or a cluster file system for `path`.
+    /// The resources on which the missing disk `path` could appear: those that allow two Primaries,
+    /// and are not just the disk of a domU in `configs`.
     pub(super) fn shareable_resources(
         &self,
         system: &dyn System,
@@ -53,53 +54,25 @@ impl HostState {
         configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
         let mut names = Vec::new();
-        for file in &self.drbd.conf.resources {
-            let name = &file.resource;
-            let writes = |config: &ConfigSummary| {
-                config.resources.contains(name) && !config.read_only.contains(name)
-            };
-            let is_owned = || match &file.volumes[..] {
-                [only] if configs.iter().any(writes) => {
-                    !block_layers::may_contain_disk(system, &only.disk, path)
-                }
-                // No domU writes to it, or it has several volumes, of which any may hold `path`.
-                _ => false,
-            };
-            if file.options.two_primaries && !is_owned() {
-                names.push(file.resource.clone());
+        for resource in &self.drbd.conf.resources {
+            if resource.options.two_primaries
+                && !is_only_a_domus_disk(system, resource, path, configs)
+            {
+                names.push(resource.resource.clone());
             }
         }
         names
     }
 
-    /// Whether this is a writable disk that only one host at a time can use, although a resource
-    /// below it allows two Primaries. Being Primary here is then no proof that the other host does
-    /// not use the disk.
+    /// Whether this is a *one-host disk*: it is writable, and only one host at a time can use it,
+    /// although a resource below it allows two Primaries. A thin volume is an example. Being
+    /// Primary here is then no proof that the other host does not use the disk.
     pub(super) fn is_tied_to_one_primary(&self, disk: &DiskSnapshot) -> bool {
         let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             return false;
         };
         let mut resources = stack.resources.iter();
         disk.is_writable_disk() && resources.any(|name| self.allows_two_primaries(name))
-    }
-
-    /// Whether some domU has a volume or an image on this resource.
-    pub(crate) fn has_guest_on_top(&self, system: &dyn System, name: &ResourceName) -> bool {
-        // A host without shared resources is normally not searched. But a resource with only one
-        // Primary can have guests on top too, and the advice for a split brain must spare them. So
-        // a disconnected Primary is always checked.
-        let is_disconnected_primary = self
-            .drbd
-            .kernel_replica(name)
-            .is_some_and(|replica| replica.role == Role::Primary && !replica.is_connected());
-        if !self.may_share_a_resource() && !is_disconnected_primary {
-            return false;
-        }
-        let lies_on_it = |config: &ConfigSummary| {
-            config.shared_resources.contains(name)
-                || resources_below(&config.one_host_disk).contains(&name)
-        };
-        self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
     }
 
     /// The advice that makes those resources usable on which a missing disk of this domU may lie.
@@ -112,8 +85,11 @@ impl HostState {
             .all_configs(system)
             .iter()
             .find(|config| config.domu == *domu);
+        let Some(missing_disk) = config.and_then(|config| config.missing_disk.as_ref()) else {
+            return Vec::new();
+        };
         let mut advice = Vec::new();
-        for name in resources_below(config.and_then(|config| config.missing_disk.as_ref())) {
+        for name in resources_below([missing_disk]) {
             advice.extend(how_to_prepare(
                 name,
                 self.drbd.kernel_replica(name),
@@ -123,17 +99,8 @@ impl HostState {
         advice
     }
 
-    /// Whether a config here has a disk on a shared resource.
-    pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
-        self.may_share_a_resource()
-            && self
-                .all_configs(system)
-                .iter()
-                .any(|config| !config.shared_resources.is_empty())
-    }
-
-    /// The resources with two Primaries below these disks. A disk that only one host can use counts
-    /// too, because it must not cross a split brain either.
+    /// The resources with two Primaries below these disks. Those below a one-host disk count too,
+    /// because after their split brain that disk may have old data as well.
     pub(super) fn shared_replicas<'d>(
         &self,
         disks: impl IntoIterator<Item = &'d DiskSnapshot>,
@@ -145,7 +112,8 @@ impl HostState {
             .collect()
     }
 
-    /// The resources that allow two Primaries, and whose data here differs from that of a peer.
+    /// The resources that allow two Primaries, and whose data here differs from that of a peer. A
+    /// host that is about to start a domU learns from them whether it has missed writes.
     pub(super) fn differing_replicas(&self) -> Vec<ResourceSnapshot> {
         let mut found = Vec::new();
         for replica in &self.drbd.replicas {
@@ -155,8 +123,40 @@ impl HostState {
         }
         found
     }
+}
 
-    /// For each wanted resource that is not connected: the domUs that run on top of it here.
+// The domUs on top of the resources.
+impl HostState {
+    /// Whether a config here has a disk on a shared resource.
+    pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
+        self.may_share_a_resource()
+            && self
+                .all_configs(system)
+                .iter()
+                .any(|config| !config.shared_resources.is_empty())
+    }
+
+    /// Whether some domU has a volume or an image on this resource, by its config or its domain.
+    pub(crate) fn has_guest_on_top(&self, system: &dyn System, name: &ResourceName) -> bool {
+        // The domUs are searched only on a host that may have a shared resource, or if this
+        // resource may be in a split brain. A resource with one Primary can have guests on top too,
+        // and the advice for its split brain must spare them.
+        let is_disconnected_primary = self
+            .drbd
+            .kernel_replica(name)
+            .is_some_and(|replica| replica.role == Role::Primary && !replica.is_connected());
+        if !self.may_share_a_resource() && !is_disconnected_primary {
+            return false;
+        }
+        let lies_on_it = |config: &ConfigSummary| {
+            config.shared_resources.contains(name)
+                || resources_below(config.one_host_disk.iter()).contains(&name)
+        };
+        self.all_configs(system).iter().any(lies_on_it) || !self.guests_on(system, name).is_empty()
+    }
+
+    /// For each wanted resource that is not connected: the domUs that run on top of it here. The
+    /// advice for a split brain must spare them.
     pub(crate) fn guests_while_disconnected(
         &self,
         system: &dyn System,
@@ -170,16 +170,6 @@ impl HostState {
             }
         }
         found
-    }
-
-    /// Whether the domU has just finished a reboot: it had no domain when the snapshot was taken,
-    /// but its `xl` monitor now has a complete one, and waits for that to end. On a shared resource
-    /// DRBD does not show that the domU is in use, so nothing else would keep another host from
-    /// starting it.
-    pub(super) fn has_just_rebooted(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
-        snapshot.domains.is_empty()
-            && self.may_share_a_resource()
-            && xen::has_waiting_monitor(system, snapshot.domu.as_str())
     }
 
     /// The domUs here that write to a disk on top of this resource, sorted by name.
@@ -196,6 +186,40 @@ impl HostState {
         }
         Vec::from_iter(guests)
     }
+
+    /// Whether the domU has finished a reboot since the snapshot was taken. The snapshot has no
+    /// domain of it, but its `xl` monitor now watches one.
+    ///
+    /// This is checked only where a resource may be shared. DRBD does not show there that the domU
+    /// is in use, so another host could take it for stopped, and start it.
+    pub(super) fn has_just_rebooted(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
+        snapshot.domains.is_empty()
+            && self.may_share_a_resource()
+            && xen::has_waiting_monitor(system, snapshot.domu.as_str())
+    }
+}
+
+/// Whether the resource is just the disk of a domU in `configs`, so that the missing disk `path`
+/// cannot lie on it.
+fn is_only_a_domus_disk(
+    system: &dyn System,
+    resource: &ResourceConfig,
+    path: &str,
+    configs: &[ConfigSummary],
+) -> bool {
+    // Of several volumes, any may hold `path`.
+    let [volume] = &resource.volumes[..] else {
+        return false;
+    };
+    let name = &resource.resource;
+    let writes_to_it = |config: &ConfigSummary| {
+        config.resources.contains(name) && !config.read_only.contains(name)
+    };
+    if !configs.iter().any(writes_to_it) {
+        return false;
+    }
+    // Although a domU writes to it, it may hold the volume group or cluster file system of `path`.
+    !block_layers::may_contain_disk(system, &volume.disk, path)
 }
 
 /// The domU that writes through this domain. `None` for the extra domains of a migration, which

@@ -1,0 +1,220 @@
+//! Finds the domUs whose saved decision is out of date, and says what their state is now.
+//!
+//! The daemon stops checking a domU once its result is *final*: for example, it was started, has
+//! run on a peer for a while, is off, or has a faulty config. The domU may be migrated, shut down
+//! or started afterwards. So [`find_changes`] asks the gate again, without acting on its
+//! [`Decision`], which is one of these:
+//!
+//! * `Claim`: the domU is down, and may be started. `Wait`: that is not certain.
+//! * `Exists`: it is on this host. `Migrated`: the state file has it on another.
+//! * `Ignored`: it is left alone, because another host uses it, or it was stopped on purpose.
+//! * `Fault`: its config cannot be used.
+
+use super::input::StatusInput;
+use crate::core::advice::Note;
+use crate::core::autostart::boot_state::{DecisionEntry, StartOutcome};
+use crate::core::diagnostic::Diagnostic;
+use crate::core::fleet::DomuState;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::snapshot::DiskSnapshot;
+use crate::core::start::how_to_start::{DownDomu, WhyDown, how_to_start};
+use crate::core::start::{Decision, PeerAnswers, StartCause};
+use crate::core::storage::is_shared_only;
+use crate::core::table_cell::TableCell;
+use crate::fleet::LocalStatus;
+use crate::host::context::Context;
+use crate::host::observe::inspect::{self, HostState};
+use crate::host::start_facts::WantedStart;
+use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::msg;
+use crate::start::inquiry::StartInquiry;
+use std::collections::BTreeMap;
+
+/// A domU that nobody checks any more, and that was migrated, shut down or started since its last
+/// check.
+pub(super) struct ChangedDomu {
+    domu: DomuName,
+    /// What the gate decides now.
+    pub decision: Decision,
+    /// The domU's state, as in `xen-migrate status`.
+    state: DomuState,
+    runs_here: bool,
+}
+
+/// The changed domUs, by config file, like those of the boot state.
+pub(super) type ChangesByFile = BTreeMap<String, ChangedDomu>;
+
+/// A decision that differs from the last one in the boot state.
+struct DifferingDecision {
+    file: String,
+    domu: DomuName,
+    decision: Decision,
+}
+
+/// The domUs whose state has changed since their last check. `is_wanted` selects among the config
+/// files. `None`: this host could not be inspected.
+pub(super) fn find_changes(
+    context: Context<'_>,
+    input: &StatusInput,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Option<ChangesByFile> {
+    let (system, boot_state) = (context.system, &input.boot_state);
+    if boot_state.domus.is_empty() {
+        return Some(BTreeMap::new());
+    }
+    let is_somebody_checking = input.daemon.is_some() || input.round_holder.is_some();
+    let host_state = inspect::host_state(system, context.toolstack).ok()?;
+    let mut inquiry = StartInquiry::new(system, &host_state);
+    let mut differing = Vec::new();
+    for (file, parsed) in autostart_files::configs(system, &host_state).ok()? {
+        // A comparison needs a saved decision, and a valid config from which to decide again.
+        let (Some(last), Ok(planned)) = (boot_state.last_entry(&file), parsed) else {
+            continue;
+        };
+        // The daemon or the running round keeps the decision about a waiting domU up to date.
+        let is_still_checked = is_somebody_checking && !last.is_final();
+        if !is_wanted(&file) || is_still_checked {
+            continue;
+        }
+        let start = WantedStart::with_saved_trust_quorum(&planned, StartCause::Boot, boot_state);
+        let mut decision =
+            start.preview_decision(system, &host_state, boot_state, &PeerAnswers::default());
+        if needs_other_hosts(&planned, last, &decision) {
+            let answers = inquiry.ask(system, &host_state, &planned);
+            decision = start.preview_decision(system, &host_state, boot_state, &answers);
+        }
+        if !still_holds(last, &decision) {
+            differing.push(DifferingDecision {
+                file,
+                domu: planned.domu,
+                decision,
+            });
+        }
+    }
+    with_present_states(context, host_state, differing)
+}
+
+/// Adds to each decision what `xen-migrate status` shows of its domU. `None`: the domUs could not
+/// be inspected.
+fn with_present_states(
+    context: Context<'_>,
+    host_state: HostState,
+    differing: Vec<DifferingDecision>,
+) -> Option<ChangesByFile> {
+    // Without any name, `LocalStatus` would inspect all domUs.
+    if differing.is_empty() {
+        return Some(BTreeMap::new());
+    }
+    let names: Vec<DomuName> = differing.iter().map(|found| found.domu.clone()).collect();
+    let status = LocalStatus::of(context, host_state, &names).ok()?;
+    let mut changes = BTreeMap::new();
+    // `status` has the domUs in the order of `names`.
+    for (found, domu) in differing.into_iter().zip(status.domus()) {
+        let change = ChangedDomu {
+            domu: domu.name.clone(),
+            decision: found.decision,
+            state: domu.state(),
+            runs_here: domu.here().running_domain().is_some(),
+        };
+        changes.insert(found.file, change);
+    }
+    Some(changes)
+}
+
+/// Whether the decision that this host has made `alone` may change with the answers of the others.
+fn needs_other_hosts(planned: &PlannedStart, last: &DecisionEntry, alone: &Decision) -> bool {
+    match alone {
+        // The domU is on this host.
+        Decision::Exists(_) => false,
+        // The roles of a shared resource do not show where a domU runs.
+        _ if is_shared_only(&planned.disks) => true,
+        // DRBD allows a start, but in two cases an answer is likely to forbid it.
+        Decision::Claim(_) => {
+            // The last check may have found the domU running on another host, with other disks than
+            // its config here names. That is a `Fault`, which the disks here do not show.
+            let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
+            // If another host is the domU's home, a disk outside DRBD has its data there.
+            let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
+            was_fault || has_local_disk
+        }
+        Decision::Wait(_) | Decision::Migrated(_) | Decision::Ignored(_) | Decision::Fault(_) => {
+            false
+        }
+    }
+}
+
+/// Whether a decision that is made now says the same as the last one in the boot state.
+fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
+    // The domU was started here, and is still here. Nothing has changed if it runs.
+    let was_started = matches!(
+        last.outcome,
+        StartOutcome::Started(_) | StartOutcome::Forced(_)
+    );
+    if was_started && let Decision::Exists(found) = now {
+        return found.is_healthy;
+    }
+    // The reason for a decision counts too if it may name the host that has the domU, or if it says
+    // what the domU still waits for. Otherwise only the column STATE is compared.
+    let may_name_host = matches!(now, Decision::Ignored(_) | Decision::Migrated(_));
+    let was_waiting = !last.is_final();
+    let outcome_now = StartOutcome::Decided(now.clone());
+    if may_name_host || was_waiting {
+        last.outcome == outcome_now
+    } else {
+        last.outcome.state_cell() == outcome_now.state_cell()
+    }
+}
+
+/// The present state of a domU and the reason for it, for `status` and `explain`.
+pub(super) struct CurrentStatus {
+    /// The column STATE.
+    pub state: TableCell,
+    /// The domU's name, the column REASON, and the advice.
+    pub diagnostic: Diagnostic,
+}
+
+impl CurrentStatus {
+    /// The status according to the outcome of a check. No reason is shown for a domU that runs
+    /// here, unless a failover has started it.
+    pub(super) fn of_outcome(name: &str, outcome: &StartOutcome) -> CurrentStatus {
+        let mut diagnostic = outcome.diagnostic(name);
+        if outcome.runs_here_unforced() {
+            diagnostic.note = Note::default();
+        }
+        CurrentStatus {
+            state: outcome.state_cell(),
+            diagnostic,
+        }
+    }
+
+    /// The status of a domU that has changed since its last check.
+    pub(super) fn of_changed(change: &ChangedDomu) -> CurrentStatus {
+        let outcome = StartOutcome::Decided(change.decision.clone());
+        let mut status = CurrentStatus::of_outcome(change.domu.as_str(), &outcome);
+        // For `Claim` and `Wait` that status is "waiting". But nobody is going to start this domU,
+        // so they get the state that `xen-migrate status` shows.
+        match &change.decision {
+            // It is down and could be started, so say how.
+            Decision::Claim(_) => {
+                let down = DownDomu::on_this_host(&change.domu, WhyDown::MaybeOnPurpose);
+                status.diagnostic.note = Note::new(Message::default(), [how_to_start(down)]);
+                status.state = change.state.cell();
+            }
+            // This table is about this host, so "unknown" and "running" are replaced by words that
+            // say that the domU is not here. Those keep the colour of "waiting".
+            Decision::Wait(_) => match &change.state {
+                DomuState::Unknown => status.state.text = msg!("not here"),
+                DomuState::Running if !change.runs_here => {
+                    status.state.text = msg!("running on peer");
+                }
+                state => status.state = state.cell(),
+            },
+            Decision::Fault(_)
+            | Decision::Exists(_)
+            | Decision::Migrated(_)
+            | Decision::Ignored(_) => {}
+        }
+        status
+    }
+}

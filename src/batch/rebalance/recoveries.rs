@@ -1,0 +1,164 @@
+//! Chooses the domUs for which `rebalance` runs `recover`, and the hosts on which it does.
+//!
+//! `recover` is run for two reasons: before the migrations can be planned, to clean up
+//! ([`domus_to_recover`]), and after the resyncs, to make replicas agree ([`domus_to_repair`]).
+//! Nothing is printed here. A domU that is left out for a problem is reported by `visitors`.
+
+use crate::cli::xen_migrate::RebalanceArgs;
+use crate::core::drbd::mismatch::ReplicaMismatch;
+use crate::core::fleet::{Domu, Fleet, Problem};
+use crate::core::names::{DomuName, HostName};
+use crate::core::status_file::MigrationState;
+use crate::host::context::Context;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
+
+/// One run of `recover`.
+pub(super) struct RecoveryTask {
+    pub domu: DomuName,
+    /// The host on which it is run.
+    pub host: HostName,
+}
+
+/// The runs of `recover` for the domUs for which `status` advises it, in order.
+pub(super) fn domus_to_recover(
+    context: Context<'_>,
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+) -> Vec<RecoveryTask> {
+    let managed_domus = ExternallyManagedDomus::read(context.system);
+    let mut to_recover = Vec::new();
+    let mut split_resources = Vec::new();
+    for domu in fleet.domus() {
+        let problems = domu.problems();
+        if is_left_alone(&domu, args, &managed_domus) {
+            continue;
+        }
+        // The operator may have disconnected a standby to keep it as a backup. `recover` would
+        // connect it, and so overwrite it.
+        if domu.disconnected_standby().is_some() {
+            continue;
+        }
+        if problems.iter().any(|found| needs_a_person(&found.problem)) {
+            continue;
+        }
+        // The operator must first check that the domU does not run twice. If it were listed here,
+        // the question whether to recover would come before that warning.
+        if problems
+            .iter()
+            .any(|found| is_suspected_to_run_twice(&found.problem))
+        {
+            continue;
+        }
+        let Some(found) = problems.iter().find(|found| found.problem.needs_recover()) else {
+            continue;
+        };
+        // All domUs of a shared resource have its split brain. Only the first of them is recovered.
+        if let Problem::SharedSplit(split) = &found.problem {
+            if split_resources.contains(&split.resource) {
+                continue;
+            }
+            split_resources.push(split.resource.clone());
+        }
+        for host in hosts_to_recover_on(&domu, &found.host) {
+            to_recover.push(RecoveryTask {
+                domu: domu.name.clone(),
+                host: host.clone(),
+            });
+        }
+    }
+    to_recover
+}
+
+/// The hosts on which `recover` has to run for a domU whose problem is on `reporter`, in order.
+///
+/// Usually that is only `reporter`. But `recover` ends only the migrations of its own host. Suppose
+/// that beta was sending the domU to gamma when gamma died, and that alpha has then started it in a
+/// failover. Beta and gamma must each end their migration, and then alpha can tell them where the
+/// domU is.
+fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'a HostName> {
+    let Some(runner) = domu.current_host() else {
+        return vec![reporter];
+    };
+    let mut hosts = Vec::new();
+    // First come the other hosts with an unfinished migration in which `reporter` has no part.
+    for on in &domu.hosts {
+        let has_other_migration = on
+            .state_entry
+            .is_some_and(|entry| entry.is_unfinished() && !entry.host.same_host(reporter));
+        if on.host != reporter && has_other_migration {
+            hosts.push(on.host);
+        }
+    }
+    hosts.push(reporter);
+    // The host that runs the domU comes last, if it still has to tell the others where the domU is.
+    // With two hosts there is no third one to tell.
+    let has_third_host = domu.hosts.len() > 2;
+    let is_cleanup_pending = runner.has_state(MigrationState::Here);
+    if has_third_host && is_cleanup_pending && !hosts.contains(&runner.host) {
+        hosts.push(runner.host);
+    }
+    hosts
+}
+
+/// The runs of `recover` for the domUs with connected replicas that disagree, where it is known
+/// which of them is right.
+///
+/// That happens with three or more disks. A host that returns begins a resync from each peer. When
+/// the first one ends, DRBD cancels the others, and their blocks stay marked as out of sync.
+pub(super) fn domus_to_repair(
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+    managed_domus: &ExternallyManagedDomus,
+) -> Vec<RecoveryTask> {
+    let mut repairs = Vec::new();
+    for domu in fleet.domus() {
+        let Some(mismatch) = domu
+            .mismatches()
+            .into_iter()
+            .find(ReplicaMismatch::is_repairable)
+        else {
+            continue;
+        };
+        // `recover` is run here only if the repair is all that it has to do. So it does not connect
+        // a standby that is kept as a backup: a StandAlone disk is a problem that `needs_recover`.
+        let has_obstacle = domu
+            .problems()
+            .iter()
+            .any(|found| needs_a_person(&found.problem) || found.problem.needs_recover());
+        if !has_obstacle && !is_left_alone(&domu, args, managed_domus) {
+            repairs.push(RecoveryTask {
+                domu: domu.name.clone(),
+                host: domu.host_to_repair_on(&mismatch).clone(),
+            });
+        }
+    }
+    repairs
+}
+
+/// Whether the domU is named in `--except`, or Pacemaker or libvirt may be managing it.
+fn is_left_alone(
+    domu: &Domu<'_>,
+    args: &RebalanceArgs,
+    managed_domus: &ExternallyManagedDomus,
+) -> bool {
+    args.except.contains(&domu.name) || managed_domus.contains(&domu.name)
+}
+
+/// Whether only the operator can decide what to do about a problem: the domU was seen on two hosts,
+/// or the tables leave in doubt where its home is.
+pub(super) fn needs_a_person(problem: &Problem) -> bool {
+    problem.is_running_twice()
+        || matches!(
+            problem,
+            Problem::TwoHomes(..) | Problem::RehomedWhileAway(_)
+        )
+}
+
+/// Whether DRBD suggests that the domU also runs on a host that was not seen. Unlike those of
+/// [`needs_a_person`], these problems are for `recover`, once the operator has looked at that host.
+fn is_suspected_to_run_twice(problem: &Problem) -> bool {
+    matches!(
+        problem,
+        Problem::ProbablyRunningTwice(_) | Problem::MayRunTwice(_)
+    )
+}
