@@ -93,12 +93,12 @@ pub(crate) fn start_with_answered_hosts(
     if let Some(history_entry) = history_entry {
         history_entry.end(if is_started { Exit::Done } else { Exit::Failed });
     }
-    if let Some(why) = save_error {
-        return Err(failed(why));
-    }
     // A start by Pacemaker records no takeover: it has its own rules for absent hosts.
     if is_started && !cause.is_for_cluster() {
         record_start(context, &host_state, planned, &inquiry.last_snapshots);
+    }
+    if let Some(why) = save_error {
+        return Err(failed(why));
     }
     report_outcome(context, &host_state.host, domu, outcome)
 }
