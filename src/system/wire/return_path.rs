@@ -68,9 +68,6 @@ impl ReturnPath {
 
     /// Closes the path, unless xl may have heard that the target is ready: then it is too late to
     /// end the stream. Returns whether this call has closed it.
-    ///
-    /// If the target sends no receipts, its answers do not go through the filter. That it is ready
-    /// is then not noticed, and the path is always closed.
     pub(super) fn close_unless_target_ready(&self) -> bool {
         let given_up = self
             .lock()
@@ -95,8 +92,10 @@ impl OpenPath {
             let Some(bytes) = read_some(&mut self.from_ssh, &mut buffer) else {
                 return false;
             };
+            // Even without receipts, the filter has to notice that the target is ready.
+            let filtered = self.filter.split(bytes);
             let (answers, newly_confirmed) = match &self.receipt_sender {
-                Some(_) => self.filter.split(bytes),
+                Some(_) => filtered,
                 None => (bytes.to_vec(), 0),
             };
             self.confirmed += newly_confirmed;
@@ -112,5 +111,31 @@ impl OpenPath {
             }
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::fd::OwnedFd;
+    use std::sync::mpsc::channel;
+
+    /// Whether a stop closes the path after the target has printed this.
+    fn is_closed_after(printed: &[u8], receipt_sender: Option<Sender<u64>>) -> bool {
+        let (from_ssh, mut ssh) = std::io::pipe().unwrap();
+        let (_xl, to_xl) = std::io::pipe().unwrap();
+        let (from_ssh, to_xl) = (OwnedFd::from(from_ssh), OwnedFd::from(to_xl));
+        let path = ReturnPath::new(from_ssh.into(), to_xl.into(), receipt_sender);
+        ssh.write_all(printed).unwrap();
+        assert_eq!(path.forward_answers(), Some(0));
+        path.close_unless_target_ready()
+    }
+
+    #[test]
+    fn a_stop_closes_the_path_only_until_the_target_is_ready_with_receipts_or_without() {
+        for receipt_sender in [Some(channel().0), None] {
+            assert!(is_closed_after(b"banner\n", receipt_sender.clone()));
+            assert!(!is_closed_after(b"banner\nready", receipt_sender));
+        }
     }
 }
