@@ -46,7 +46,10 @@ struct DrbdObjectId {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Events2State {
     resources: BTreeMap<ResourceName, Objects>,
+    /// The line `exists -` was read.
     end_seen: bool,
+    /// The first line about a known object that lacked its name, peer or volume. It spoils the
+    /// whole state. A line of an unknown kind ([`UNRECOGNIZED_LINE`]) concerns only its resource.
     not_understood: Option<String>,
 }
 
@@ -155,16 +158,17 @@ impl Events2State {
                 objects.retain(|id, _| !is_removed(id));
             }
         }
-        // A late `destroy` must not bring a resource back.
+        // The keys of a `destroy` are not kept. That would bring back the object, and its resource
+        // if that is gone already.
         if verb != "destroy" {
             let objects = self.resources.entry(name).or_default();
-            let words = keys
+            let values = keys
                 .iter()
-                .map(|(key, word)| (key.to_string(), word.to_string()));
+                .map(|(key, value)| (key.to_string(), value.to_string()));
             objects
                 .entry(DrbdObjectId { peer, volume })
                 .or_default()
-                .extend(words);
+                .extend(values);
         }
         Some(())
     }
@@ -174,15 +178,8 @@ impl Events2State {
 fn replica(name: &ResourceName, objects: &Objects) -> Replica {
     let mut replica = Replica::unknown(name);
     let mut peers: BTreeMap<&str, Peer> = BTreeMap::new();
-    for (
-        DrbdObjectId {
-            peer: node_id,
-            volume,
-        },
-        words,
-    ) in objects
-    {
-        let get = |key: &str| words.get(key).map(String::as_str);
+    for (object, values) in objects {
+        let get = |key: &str| values.get(key).map(String::as_str);
         let word = |key: &str| get(key).unwrap_or(NOT_REPORTED);
         // A word that is neither yes nor no counts as unknown.
         let flag = |key: &str| match get(key) {
@@ -191,7 +188,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
             _ => None,
         };
         let role = get("role").map_or(Role::Unknown, Role::from);
-        let peer = node_id.as_ref().map(|id| {
+        let peer = object.peer.as_ref().map(|id| {
             let peer = peers.entry(id).or_insert_with(|| Peer {
                 // 8.4 leaves the name out while StandAlone (seen on 8.4.11).
                 name: UNNAMED_PEER.to_string(),
@@ -205,7 +202,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
             peer
         });
         // The arms are the objects `resource`, `device`, `connection` and `peer-device`.
-        match (peer, *volume) {
+        match (peer, object.volume) {
             (None, None) => {
                 replica.role = role;
                 replica.may_promote = flag("may_promote");
@@ -226,6 +223,7 @@ fn replica(name: &ResourceName, objects: &Objects) -> Replica {
                 number,
                 disk: word("peer-disk").into(),
                 replication: word("replication").into(),
+                // A client has no disk on purpose.
                 client: flag("peer-client") == Some(true),
                 out_of_sync_kib: match get("out-of-sync") {
                     Some(kib) => kib.parse().ok(),

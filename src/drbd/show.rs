@@ -23,11 +23,12 @@ pub struct ShowOutput(Vec<Section>);
 impl ShowOutput {
     /// Parses the output. `None` if it is incomplete.
     pub fn parse(text: &str) -> Option<ShowOutput> {
-        sections(text).map(ShowOutput)
+        parse_sections(text).map(ShowOutput)
     }
 
     /// The options of one resource. Of several connections (9) or volumes (8.4) the weakest
-    /// `fencing` counts, and two Primaries are allowed if any connection allows them.
+    /// `fencing` counts, and two Primaries are allowed if any connection allows them. `None` if
+    /// the resource is not up.
     ///
     /// `allowed_in_file` is whether drbd.conf allows two Primaries. It counts if the kernel has no
     /// net options: DRBD 8.x drops them with the connection, and reads drbd.conf when it connects.
@@ -74,6 +75,7 @@ impl ShowOutput {
             .collect()
     }
 
+    /// Whether the output has the resource, which means that it is up.
     pub fn has(&self, resource: &str) -> bool {
         self.section(resource).is_some()
     }
@@ -86,16 +88,17 @@ impl ShowOutput {
 /// The name and the options of a connection (9). `None` if it has no name.
 fn named_options(connection: &Section) -> Option<(String, Options)> {
     let net = connection.subsections("net").next()?;
-    let name = net.subsections("_name").next()?.words.get(1)?;
+    let name = net.value("_name")?;
     let options = Options {
         two_primaries: net.two_primaries(),
         fencing: net.fencing().unwrap_or(Fencing::DontCare),
     };
-    Some((name.clone(), options))
+    Some((name.to_string(), options))
 }
 
 /// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
-/// minors. `None`: it is not up. `allowed_in_file`: see [`ShowOutput::resource_options`].
+/// minors. `None`: it is not up, or an output is incomplete. `allowed_in_file`: see
+/// [`ShowOutput::resource_options`].
 pub(crate) fn options_of_minors(texts: &[String], allowed_in_file: bool) -> Option<Options> {
     if texts.is_empty() {
         return None;
@@ -105,7 +108,7 @@ pub(crate) fn options_of_minors(texts: &[String], allowed_in_file: bool) -> Opti
     let mut fencings = Vec::new();
     for text in texts {
         let minor = Section {
-            sections: sections(text)?,
+            sections: parse_sections(text)?,
             ..Section::default()
         };
         // A minor without this section is not up.
@@ -189,7 +192,7 @@ const MAX_DEPTH: usize = 20;
 
 /// Parses the text, and returns its outermost sections. `None` if the text ends inside a section,
 /// because an option may be missing.
-fn sections(text: &str) -> Option<Vec<Section>> {
+fn parse_sections(text: &str) -> Option<Vec<Section>> {
     // The sections that have begun and not ended. The first stands for the whole text.
     let mut open = vec![Section::default()];
     // The words of the statement that is being read.

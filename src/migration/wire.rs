@@ -25,14 +25,15 @@ use crate::peer::ssh;
 use crate::system::To;
 use crate::xen;
 
-/// One migration through `migrate2` on the target.
+/// What it takes to build the transport of one migration, whose other end is `migrate2`.
 pub struct XlTransport<'a> {
     pub from: &'a HostName,
     pub to: &'a HostName,
     pub domu: &'a DomuName,
+    /// What the target checks.
     pub checks: &'a ReceiveChecks,
     /// The shared resources of the domU, which `send-stream` checks on this host before the
-    /// handover. `checks` is what the target does.
+    /// handover.
     pub shared: &'a [&'a ResourceName],
     /// The abilities of the target. `None`: it has an older version.
     pub abilities: Option<WireAbilities>,
@@ -92,7 +93,8 @@ impl XlTransport<'_> {
         if system.has_aes() && self.abilities.is_none_or(|target| target.aes) {
             words.extend(ssh::prefer_aes(system, self.to));
         }
-        words.extend(ssh::arguments(system, self.from, self.to, None));
+        let control_socket = None;
+        words.extend(ssh::arguments(system, self.from, self.to, control_socket));
         words.extend(protocol::receive_words_before_the_host(
             self.from,
             self.domu,
@@ -105,7 +107,7 @@ impl XlTransport<'_> {
 
 /// Warns of the options that cannot be kept, because the stream does not pass through this program.
 pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_max_pause: bool) {
-    for name in options_needing_transport(options) {
+    for name in options_needing_send_stream(options) {
         warn_of_bypass(context, name);
     }
     if has_max_pause {
@@ -113,6 +115,7 @@ pub(super) fn warn_if_bypassed(context: Context<'_>, options: WireOptions, has_m
     }
 }
 
+/// Warns of one such option. The operator sees that even if a peer has asked for the migration.
 pub(super) fn warn_of_bypass(context: Context<'_>, option: &str) {
     let text = msg!(
         "Warning: {} has no effect with xm, with xl's option -s, or without a migration key.",
@@ -126,14 +129,14 @@ pub(super) fn options_for_source(context: Context<'_>, source: &DomuSnapshot) ->
     if source.capabilities().supports(Ability::FramedStream) {
         return context.wire;
     }
-    for name in options_needing_transport(context.wire) {
+    for name in options_needing_send_stream(context.wire) {
         warn_of_older_version(context, &source.host, name);
     }
     WireOptions::default()
 }
 
 /// The names of the options that a plain stream does not fulfil.
-fn options_needing_transport(options: WireOptions) -> impl Iterator<Item = &'static str> {
+fn options_needing_send_stream(options: WireOptions) -> impl Iterator<Item = &'static str> {
     let compress = (options.compress == Some(Compression::Always)).then_some("compress");
     let bwlimit = options.limit().map(|_| "bwlimit");
     compress.into_iter().chain(bwlimit)

@@ -28,6 +28,7 @@ pub(super) fn run(
     let domus = fleet.domus_including(&named);
     let missing = MissingHosts::new(context.system, &fleet, &domus);
     *report = problems(&fleet, &domus, &missing);
+    // Also report what would stay down if one of the hosts died now.
     let rehearsal = rehearsal::rehearse(context.system, &fleet, &domus);
     rehearsal::add_to_report(report, &rehearsal, &fleet);
     if args.json {
@@ -48,6 +49,7 @@ pub(super) fn run(
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
     let is_known = |name: &DomuName| domus.iter().any(|domu| domu.name == *name);
     Ok(if domus.iter().any(runs_twice) {
+        // This code means that a person must look at the hosts.
         Exit::Undecided
     } else if !fleet.have_all_answered() {
         Exit::Unreachable
@@ -90,7 +92,7 @@ fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
 }
 
 /// Names the hosts that only other hosts know and that gave no answer. They need not accept this
-/// host's key, so that is no problem to report.
+/// host's key, so this is only a remark, and does not count as a problem.
 pub(super) fn print_hosts_not_included(context: Context<'_>, fleet: &Fleet) {
     for stranger in &fleet.unrelated_hosts {
         if let Err(no_answer) = &stranger.answer {
@@ -118,11 +120,14 @@ pub(super) fn problems<'a>(
         domu_problems.extend(problems);
     }
     let mut report = ProblemReport::default();
+    // This adds the states of the domUs, which decide how urgent their problems are.
     report.add_domus(domus);
     for inventory in fleet.inventories() {
         let host = &inventory.host;
         report.add_read_errors(host, &inventory.read_errors);
-        let lost_entries = fleet.lost_entries_problem(inventory, None);
+        // The host's current list of domUs is not at hand, so this goes by the other hosts' files.
+        let current_list = None;
+        let lost_entries = fleet.lost_entries_problem(inventory, current_list);
         for problem in inventory.problems.iter().chain(&lost_entries) {
             // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();

@@ -65,7 +65,7 @@ pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Cra
 /// What a monitor is doing, by the end of its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MonitorState {
-    /// The monitor's domain is complete, and has not shut down.
+    /// The monitor's domain has been created, and has not shut down.
     Waiting,
     /// The monitor has decided on a restart, and does not wait for the new domain yet. Only the log
     /// shows a restart by `on_poweroff="restart"` or by `rename-restart`.
@@ -90,6 +90,7 @@ pub(crate) fn has_waiting_monitor(system: &dyn System, name: &str) -> bool {
         let Some((pid, MonitorState::Waiting)) = last_state(log) else {
             return false;
         };
+        // The log may have grown since it was read, so only the beginning is compared.
         is_xl(system, pid) && read_or_empty(system, &format!("/proc/{pid}/fd/2")).starts_with(log)
     })
 }
@@ -110,6 +111,7 @@ fn last_state(log: &str) -> Option<(u32, MonitorState)> {
         .find(|line| line.starts_with("Action for shutdown reason"));
     let state = match action {
         None => MonitorState::Waiting,
+        // This also matches `rename-restart`.
         Some(line) if line.ends_with("restart") => MonitorState::Restarting,
         Some(_) => MonitorState::Finishing,
     };

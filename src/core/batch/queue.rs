@@ -40,10 +40,11 @@ pub struct Queues {
 }
 
 impl Queues {
-    /// Queues the migrations. `moves`: the target and the size of each migration. `jobs`: how many
-    /// may run at the same time; by default one for each target.
-    pub fn new(targets: usize, moves: &[(usize, u64)], jobs: Option<usize>) -> Queues {
-        let mut waiting = vec![Vec::new(); targets];
+    /// Queues the migrations. `moves`: the target and the size of each migration; one whose target
+    /// is not below `target_count` is ignored. `jobs`: how many may run at the same time; by
+    /// default one for each target.
+    pub fn new(target_count: usize, moves: &[(usize, u64)], jobs: Option<usize>) -> Queues {
+        let mut waiting = vec![Vec::new(); target_count];
         for (number, (target, size)) in moves.iter().enumerate() {
             if let Some(queue) = waiting.get_mut(*target) {
                 queue.push(QueuedMove {
@@ -63,7 +64,7 @@ impl Queues {
             .max(1);
         let jobs = jobs.unwrap_or(targets_in_use).max(1);
         Queues {
-            running: vec![Vec::new(); targets],
+            running: vec![Vec::new(); target_count],
             waiting,
             jobs_per_target: jobs.div_ceil(targets_in_use),
             jobs,
@@ -96,8 +97,11 @@ impl Queues {
         for target in self.free_targets() {
             candidates.extend(self.waiting[target].iter().map(|next| (*next, target)));
         }
+        if candidates.is_empty() {
+            return None;
+        }
         let mut waiting = self.waiting.iter().flatten();
-        if !candidates.is_empty() && waiting.any(|queued| can_end_in_time(queued.number)) {
+        if waiting.any(|queued| can_end_in_time(queued.number)) {
             candidates.retain(|(queued, _)| can_end_in_time(queued.number));
         }
         let (next, target) = candidates.into_iter().min()?;
@@ -138,7 +142,8 @@ impl Queues {
         self.jobs
     }
 
-    /// The order of the migrations with `--jobs 1`, in which a plan is printed.
+    /// The order of the migrations if each ends before the next begins, as with `--jobs 1`. A plan
+    /// is printed in this order.
     pub(crate) fn sequential_order(mut self) -> Vec<usize> {
         let mut order = Vec::new();
         while let Some(next) = self.begin_next() {

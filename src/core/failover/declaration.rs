@@ -4,11 +4,14 @@
 //! disk, and *counts* for a disk only while that disk is *ahead* of the dead host: it has begun a
 //! DRBD data generation that the host has not seen (see [`crate::core::dead_host`]).
 //!
-//! This module goes through all domUs, and collects in a [`Declaration`] which disks may be
-//! covered, what else has to be recorded, and what the operator must be told. A *survivor* is a
-//! host that has answered. A domU is *left down* if the failover does not start it because it was,
-//! or may have been, stopped on purpose.
+//! This module only plans. It goes through all domUs, and collects in a [`Declaration`] which disks
+//! may be covered, what else has to be done, and what the operator must be told.
+//! `failover/declare.rs` then looks which of those disks are ahead, and saves the result.
+//!
+//! A domU is *left down* if the failover does not start it because it was, or may have been,
+//! stopped on purpose. The *runner* of a domU is the host on which it runs.
 
+use crate::core::dead_host::DeadHost;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DrbdLink, Fleet, Orphans};
 use crate::core::inventory::ConfigSummary;
@@ -20,6 +23,8 @@ use crate::core::placement::events::{PlacementChange, PlacementEvent, changes};
 pub(crate) struct Declaration {
     /// The hosts that are declared dead.
     pub hosts: Vec<HostName>,
+
+    // What the declaration covers.
     /// The disks for which the declaration may count. It does for those of them that are ahead of
     /// one of the dead hosts.
     pub disks: Vec<ResourceName>,
@@ -27,32 +32,39 @@ pub(crate) struct Declaration {
     pub domus: Vec<DomuName>,
     /// Each of these disks with its domU.
     pub disk_owners: Vec<(ResourceName, DomuName)>,
-    /// The running domUs that may be those of a dead host, and that no host would start at boot.
-    pub domus_without_autostart: Vec<DomuName>,
-    /// The disks of the domUs that are down, and whose data here may be old. The declaration must
-    /// not cover them, because the daemon would then start such a domU. Only a failover of that
-    /// domU may add them.
+
+    // What it must not cover.
+    /// The disks of the domUs that are down, and whose data here may be old. If the declaration
+    /// covered them, the daemon would start such a domU. Only a failover of that domU may add them.
     pub possibly_stale_disks: Vec<ResourceName>,
-    /// The takeovers of the domUs that run or are left down, and whose homes are or may be dead.
-    pub takeovers: Vec<PlacementChange>,
-    /// Each running domU whose migration waits for a dead host, with the host that has it.
-    pub interrupted_migrations: Vec<(DomuName, HostName)>,
-    /// The domUs that are left down, with their newest data here. Their disks must begin a data
-    /// generation before the declaration can count for them.
-    pub domus_left_down: Vec<DomuName>,
-    /// A part of the previous list: the domUs for which one of `hosts` did not count as dead
-    /// before. They may have run on that host while DRBD was disconnected.
-    pub possibly_stale_domus: Vec<DomuName>,
-    /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
-    /// that.
-    pub other_absent_hosts: Vec<HostName>,
-    /// The other survivors that do not have the declaration, and need it for a disk that this host
-    /// lacks.
-    pub survivors_to_notify: Vec<HostName>,
     /// Each tiebreaker of a shared resource, with that resource. The declaration cannot count for
     /// such a host: it has no disk, so no metadata would show that it has been back and runs a
     /// domU.
     pub shared_tiebreakers: Vec<(HostName, ResourceName)>,
+
+    // What else the failover does.
+    /// The domUs that are left down, with their newest data here. Their disks are made Primary for
+    /// a moment, so that they get ahead and the declaration can count for them.
+    pub domus_left_down: Vec<DomuName>,
+    /// The takeovers to save for the domUs that run or are left down. A change is empty if its domU
+    /// turns out to need none.
+    pub takeovers: Vec<PlacementChange>,
+    /// The migrations to recover, because they wait for a dead host: each domU with its runner.
+    pub interrupted_migrations: Vec<(DomuName, HostName)>,
+
+    // What the operator is told.
+    /// Those of `domus_left_down` for which one of `hosts` did not count as dead before. Nothing
+    /// hints at newer data there. But if such a domU did run on that host while DRBD was
+    /// disconnected, those writes are lost when the disks here get ahead.
+    pub possibly_stale_domus: Vec<DomuName>,
+    /// The running domUs that may be those of a dead host, and that no host would start at boot.
+    pub domus_without_autostart: Vec<DomuName>,
+    /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
+    /// that.
+    pub other_absent_hosts: Vec<HostName>,
+    /// The other hosts on which the operator has to repeat the declaration, because they have a
+    /// disk that this host lacks.
+    pub survivors_to_notify: Vec<HostName>,
     /// This run has already declared the hosts dead for another domU, and has said so. Only
     /// `failover/running.rs` sets this, to avoid a repeated message.
     pub is_addition: bool,
@@ -61,7 +73,7 @@ pub(crate) struct Declaration {
 /// Whether a domU is down after the death of the hosts, and what is known of its data here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DomuAfterDeath {
-    /// It runs on a survivor, or does not depend on a dead host.
+    /// It runs on a host that has answered, or does not depend on a dead host.
     NoOrphan,
     /// It is left down, and its newest data is here.
     LeftDownWithNewestData,
@@ -103,31 +115,25 @@ impl Declaration {
 
     /// Adds everything that follows for one domU from the death of the hosts.
     fn add_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, orphans: &Orphans) {
-        let here = domu.here();
-        let case = DomuAfterDeath::of(domu, orphans, &self.hosts);
-        if case == DomuAfterDeath::DownWithUnprovedData {
-            let disks = here.disks.iter().map(DiskOnHost::name).cloned();
-            self.possibly_stale_disks.extend(disks);
-        } else {
-            self.cover_disks_of(domu);
+        match DomuAfterDeath::of(domu, orphans, &self.hosts) {
+            DomuAfterDeath::NoOrphan => self.cover_disks_of(domu),
+            DomuAfterDeath::LeftDownWithNewestData => {
+                self.cover_disks_of(domu);
+                self.take_over_domu_left_down(domu);
+                self.add_domu_left_down(fleet, domu);
+            }
+            DomuAfterDeath::DownWithUnprovedData => self.leave_out_disks_of(domu),
         }
-
         if let Some(runner) = domu.current_host() {
-            self.add_running_domu(fleet, domu, runner);
-        } else if case == DomuAfterDeath::LeftDownWithNewestData && !domu.is_taken_over() {
-            // This host keeps the domU, if its home is or may be one of the dead hosts. A domU that
-            // is taken over already is left out, because its takeover would pass to this host.
-            self.takeovers.push(takeover(domu, here.host, &self.hosts));
+            if has_interrupted_migration(runner, &self.hosts) {
+                self.interrupted_migrations
+                    .push((domu.name.clone(), runner.host.clone()));
+            }
+            self.take_over_running_domu(fleet, domu, runner);
         }
-        if case == DomuAfterDeath::LeftDownWithNewestData {
-            self.add_domu_left_down(fleet, domu);
-        }
-
         self.add_other_absent_hosts(fleet, domu);
-        for survivor in survivors_to_notify(fleet, domu, &self.hosts) {
-            add_host(&mut self.survivors_to_notify, survivor);
-        }
-        self.add_shared_tiebreakers(here);
+        self.add_survivors_to_notify(fleet, domu);
+        self.add_shared_tiebreakers(domu.here());
     }
 
     /// Lets the declaration cover the disks that the domU has on this host.
@@ -140,35 +146,51 @@ impl Declaration {
         self.domus.push(domu.name.clone());
     }
 
-    /// Adds a domU that runs on the survivor `runner`, which takes it over if its home is dead.
-    fn add_running_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, runner: &DomuOnHost<'_>) {
-        if has_interrupted_migration(runner, &self.hosts) {
-            self.interrupted_migrations
-                .push((domu.name.clone(), runner.host.clone()));
-        }
+    fn leave_out_disks_of(&mut self, domu: &Domu<'_>) {
+        let disks = domu.here().disks.iter().map(DiskOnHost::name).cloned();
+        self.possibly_stale_disks.extend(disks);
+    }
 
+    /// Lets the runner take the domU over if its home is dead, so that the runner starts it at
+    /// boot. If it is unclear whether the home is dead, the operator is warned instead.
+    fn take_over_running_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, runner: &DomuOnHost<'_>) {
         let config = config_on(fleet, runner.host, &domu.name);
         let has_config_in =
             |folder: &str| config.is_some_and(|config| config.path.starts_with(folder));
-        // If its home is not known, a domU belongs to the host that runs it, unless its config
-        // there is a copy that a home has sent.
-        let is_of_dead_home = match domu.home() {
+        let is_home_dead = match domu.home() {
             Some(home) => has_host(&self.hosts, home),
+            // Nothing names the home. But a copy of the config was sent by a home, so the domU is
+            // not the runner's own.
             None => has_config_in(CONFIG_COPIES_FOLDER),
         };
-        let may_be_of_dead_home =
-            has_replica_on_dead_host(runner, &self.hosts) && domu.home().is_none();
-        let starts_at_boot = domu.is_taken_over() || has_config_in(BOOT_FOLDER);
-        if is_of_dead_home {
+        if is_home_dead {
             self.takeovers
-                .push(takeover(domu, runner.host, &self.hosts));
-        } else if may_be_of_dead_home && !starts_at_boot {
+                .push(takeover_if_needed(domu, runner.host, &self.hosts));
+            return;
+        }
+
+        // If nothing names the home, any host with a replica could be it, also a dead one.
+        let may_home_be_dead =
+            domu.home().is_none() && has_replica_on_dead_host(runner, &self.hosts);
+        // A host starts at boot what it has taken over, and what is in its boot folder.
+        let starts_at_boot = domu.is_taken_over() || has_config_in(BOOT_FOLDER);
+        if may_home_be_dead && !starts_at_boot {
             self.domus_without_autostart.push(domu.name.clone());
         }
     }
 
-    /// Adds a domU that is left down, and whose newest data is here. If its home is another host
-    /// that has answered, the domU is that host's business instead.
+    /// Lets this host keep a domU that is left down, in place of a dead home.
+    fn take_over_domu_left_down(&mut self, domu: &Domu<'_>) {
+        // Only a runner takes over a domU that runs. And a domU that some host has taken over
+        // already stays with that host: a new takeover here would end the one there.
+        if domu.current_host().is_none() && !domu.is_taken_over() {
+            self.takeovers
+                .push(takeover_if_needed(domu, domu.here().host, &self.hosts));
+        }
+    }
+
+    /// Plans that the disks of a domU that is left down get ahead of the dead hosts. If its home is
+    /// another host that has answered, the domU is that host's business instead.
     fn add_domu_left_down(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
         let here = domu.here();
         let has_other_home = domu
@@ -186,12 +208,29 @@ impl Declaration {
 
     /// Adds the hosts that a start of the domU would still wait for after this declaration.
     fn add_other_absent_hosts(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
+        // This list goes only by the declarations of this host. A start also accepts those of the
+        // others.
         for host in &domu.here().absent_hosts_not_declared_dead() {
             if !has_host(&self.hosts, host)
                 && fleet.may_be_dead(host)
-                && !is_declared_dead(domu, host)
+                && !is_declared_dead_anywhere(domu, host)
             {
                 add_host(&mut self.other_absent_hosts, host);
+            }
+        }
+    }
+
+    /// Adds the other hosts that need a declaration of their own. The one here covers only the
+    /// disks of this host, so a start that needs another disk would still wait for the dead host.
+    fn add_survivors_to_notify(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
+        // The first of the hosts is this one.
+        for other in &domu.hosts[1..] {
+            let has_other_disk = other
+                .disks
+                .iter()
+                .any(|disk| domu.here().disk(disk.name()).is_none());
+            if has_other_disk && needs_declaration(fleet, other, &domu.name, &self.hosts) {
+                add_host(&mut self.survivors_to_notify, other.host);
             }
         }
     }
@@ -208,87 +247,84 @@ impl Declaration {
 }
 
 fn has_replica_on_dead_host(on_host: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
-    on_host
-        .links()
-        .any(|link| dead.iter().any(|host| link.leads_to(host)))
+    on_host.links().any(|link| leads_to_any(link, dead))
 }
 
-/// Whether the host that runs a domU has an unfinished migration of it that waits for a dead host,
-/// and that the declaration helps to end. A migration is *in flight* until its end is recorded. It
-/// is *unfinished* until DRBD's options are restored as well.
+fn leads_to_any(link: &DrbdLink<'_>, hosts: &[HostName]) -> bool {
+    hosts.iter().any(|host| link.leads_to(host))
+}
+
+/// Whether the runner has an unfinished migration of the domU that waits for a dead host, and that
+/// `recover` can end once the declaration is saved.
 fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
-    let Some(entry) = runner.state_entry else {
+    let Some(entry) = runner.state_entry.filter(|entry| entry.is_unfinished()) else {
         return false;
     };
-    // An entry in flight names the other end of its migration. Any other may not: that of a visitor
-    // names the host that it came from, also after a failed migration to another one. So it may
-    // wait for any dead host with a replica.
-    let waits_for_dead_host = has_host(dead, &entry.host)
-        || (has_replica_on_dead_host(runner, dead) && !entry.state.is_in_flight());
-    // The declaration does not cover a disk that is StandAlone, so it would not help to end the
-    // migration.
+    // A declaration never counts for a disk that is StandAlone towards the dead host, so it would
+    // not help `recover`.
     let is_standalone_to_dead_host = runner
         .links()
-        .any(|link| link.is_standalone() && dead.iter().any(|host| link.leads_to(host)));
-    entry.is_unfinished() && waits_for_dead_host && !is_standalone_to_dead_host
+        .any(|link| link.is_standalone() && leads_to_any(link, dead));
+    if is_standalone_to_dead_host {
+        return false;
+    }
+    if has_host(dead, &entry.host) {
+        return true;
+    }
+    // An entry in flight names the other end of its migration, and that host is not dead.
+    if entry.state.is_in_flight() {
+        return false;
+    }
+    // Only the cleanup is left, and the entry need not name the host that it waits for. Say a
+    // visitor from alpha has failed to migrate on to gamma: its entry names alpha again. So any
+    // dead host with a replica may be the one.
+    has_replica_on_dead_host(runner, dead)
 }
 
-/// The records that let `host` keep the domU in place of the `lost` hosts. No takeover begins
-/// unless the home is, or may be, one of them.
-fn takeover(domu: &Domu<'_>, host: &HostName, lost: &[HostName]) -> PlacementChange {
+/// The records that let `keeper` keep the domU in place of its home. No takeover begins unless the
+/// home is, or may be, one of the `dead` hosts.
+fn takeover_if_needed(domu: &Domu<'_>, keeper: &HostName, dead: &[HostName]) -> PlacementChange {
     changes(
         domu,
         PlacementEvent::RunsOn {
-            host,
-            lost_hosts: lost,
+            host: keeper,
+            lost_hosts: dead,
         },
     )
 }
 
-/// The other hosts that need the declaration too: they have a disk of the domU that this host
-/// lacks, and would wait for a dead host.
-fn survivors_to_notify<'a>(fleet: &Fleet, domu: &Domu<'a>, dead: &[HostName]) -> Vec<&'a HostName> {
-    let mut survivors = Vec::new();
-    // The first of the hosts is this one.
-    for on_host in &domu.hosts[1..] {
-        let has_other_disk = on_host
-            .disks
-            .iter()
-            .any(|disk| domu.here().disk(disk.name()).is_none());
-        let waits_for = |host: &HostName| {
-            has_host(dead, host) && lacks_declaration(fleet, on_host, &domu.name, host)
-        };
-        if has_other_disk
-            && on_host
-                .absent_hosts_not_declared_dead()
-                .iter()
-                .any(waits_for)
-        {
-            survivors.push(on_host.host);
-        }
-    }
-    survivors
-}
-
-/// Whether the survivor has no declaration that `dead` is dead, or one that leaves out the domU
-/// although it runs there. For a domU that is down, the declaration may be unable to count, so
-/// repeating it would not help.
-fn lacks_declaration(
+/// Whether a start of the domU on the `other` host would wait for one of the `dead` hosts, and a
+/// declaration there would change that.
+fn needs_declaration(
     fleet: &Fleet,
-    survivor: &DomuOnHost<'_>,
+    other: &DomuOnHost<'_>,
     domu: &DomuName,
-    dead: &HostName,
+    dead: &[HostName],
 ) -> bool {
-    let inventory = fleet.inventory_of(survivor.host);
-    let mut declarations = inventory.iter().flat_map(|inventory| &inventory.dead_hosts);
-    let declaration = declarations.find(|declaration| declaration.host.same_host(dead));
-    declaration
-        .is_none_or(|known| survivor.running_domain().is_some() && !known.domus.contains(domu))
+    let mut waited_for = other.absent_hosts_not_declared_dead();
+    waited_for.retain(|host| has_host(dead, host));
+    waited_for.iter().any(|dead_host| {
+        match saved_declaration(fleet, other.host, dead_host) {
+            None => true,
+            // Repeating it would add a domU that runs there. One that is down may be left out
+            // again, because its data may be old.
+            Some(saved) => other.running_domain().is_some() && !saved.domus.contains(domu),
+        }
+    })
 }
 
-/// Whether any host that has answered has declared `host` dead for a disk of the domU. A start asks
-/// the others for their declarations.
-fn is_declared_dead(domu: &Domu<'_>, host: &HostName) -> bool {
+/// The declaration about `dead_host` that `host` has saved.
+fn saved_declaration<'a>(
+    fleet: &'a Fleet,
+    host: &HostName,
+    dead_host: &HostName,
+) -> Option<&'a DeadHost> {
+    let mut declarations = fleet.inventory_of(host)?.dead_hosts.iter();
+    declarations.find(|declaration| declaration.host.same_host(dead_host))
+}
+
+/// Whether any host that has answered has declared `host` dead for a disk of the domU.
+fn is_declared_dead_anywhere(domu: &Domu<'_>, host: &HostName) -> bool {
     let mut dead = domu.disks().flat_map(|disk| &disk.dead_hosts);
     dead.any(|dead| dead.same_host(host))
 }
@@ -308,16 +344,17 @@ fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
             && !disk.replica.is_standalone()
             && disk
                 .configured
-                .is_some_and(|file| !file.lacks_quorum(disk.replica))
+                .is_some_and(|config| !config.lacks_quorum(disk.replica))
     };
-    let mut absent_replicas = here
-        .links()
-        .filter(|link| !link.is_connected() && !link.is_diskless);
     // A domU that has left this host, or is migrating, may have written its last data elsewhere.
     let may_have_moved = here.sent_to().is_some() || domu.is_in_migration();
+    // An absent host that is not declared dead may have newer data.
+    let are_only_dead_hosts_absent = here
+        .links()
+        .filter(|link| !link.is_connected() && !link.is_diskless)
+        .all(|link| link.host().is_some_and(|host| has_host(dead, host)));
     here.can_start()
         && !may_have_moved
         && here.disks.iter().all(has_good_data)
-        // An absent host that is not declared dead may have newer data.
-        && absent_replicas.all(|link| link.host().is_some_and(|host| has_host(dead, host)))
+        && are_only_dead_hosts_absent
 }

@@ -57,12 +57,12 @@ pub enum Problem {
     /// No domU, config or DRBD resource has this name.
     NotFound,
     Stopped,
-    /// No disk that is attached is known to have its last writes.
+    /// The domU is stopped, and its best replicas are Outdated: they may lack its last writes.
     StoppedWithOlderDisk {
         resource: ResourceName,
         /// The hosts on which the resource is Outdated.
         outdated: Vec<HostName>,
-        /// How to bring back a detached disk that may have them.
+        /// How to attach a failed disk again, which may have those writes.
         attach: Option<Advice>,
     },
     /// The domU's disks have gone back to what a dead host had.
@@ -80,15 +80,18 @@ pub enum Problem {
     /// have not said whether they run it.
     NotRunningHere,
 
-    // The mark of `stop` and `start`. Each has the host on which to repeat that command.
-    /// This host was not told of the domU's stop, and may start it.
+    // The stop mark.
+    /// This host was not told of the domU's stop, and may start it. `stop` has to be repeated on
+    /// the given host.
     MissedStop(HostName),
     /// This host was not told of the domU's start, and would keep it off in a failover.
     MissedStart {
+        /// The host on which `start` has to be repeated.
         repeat_on: HostName,
         is_running: bool,
     },
-    /// The stop mark on this host cannot be read. The string says why.
+    /// The stop mark on this host cannot be read. The string says why. A `stop` or `start` on the
+    /// given host would write it anew.
     DamagedMark(String, HostName),
 
     // The state file.
@@ -100,7 +103,7 @@ pub enum Problem {
         /// The host without which `recover` can do nothing.
         waits_for: Option<HostName>,
     },
-    /// The domU was started here while the given host was dead.
+    /// The domU was started here while the given host was dead, and that host is still to be told.
     PeerNotNotified(HostName),
     /// The domU runs here, but the state file says that it is on the given host.
     RunsHereButRecordedOn(HostName),
@@ -155,9 +158,11 @@ pub enum Problem {
     ConfigHasDiskOf(ResourceName, DomuName),
     PrimaryWithoutDomu(ResourceName, PrimaryFix),
     DualPrimary(ResourceName, PrimaryFix),
+    /// Dual-primary mode is still enabled, and unlike with `CleanupPending` no state entry says so.
     DualPrimaryLeftEnabled(ResourceName),
     /// A disk of the domU is StandAlone, probably after a split brain.
     StandAlone,
+    /// A disk of the domU is StandAlone, and a migration or its cleanup has not ended.
     StandAloneAfterMigration,
     /// A tiebreaker is StandAlone. It has no data to lose, and its `recover` does not know the
     /// domU. The string is the command that connects it.
@@ -167,7 +172,8 @@ pub enum Problem {
     SecondWriter(DomuName, HostName),
     /// No other host has this shared resource as Primary. The given host could be promoted.
     SharedNotPromoted(ResourceName, HostName),
-    /// A volume is not active, or a file system is not mounted.
+    /// The domU is not running here, and one of its disks is not there: a volume is not active, or
+    /// a file system is not mounted.
     DiskMissing(Note),
     NotConnected {
         peer: PeerName,
@@ -180,6 +186,7 @@ pub enum Problem {
         peer: PeerName,
         can_migrate: bool,
     },
+    /// The domU reaches no usable disk, not even one with older data.
     NoDiskLeft(ResourceName),
     /// The disk here is Inconsistent, and reaches no good one.
     ResyncSourceLost(ResourceName),
@@ -273,7 +280,7 @@ pub enum PrimaryFix {
 pub enum LinkEffect {
     /// The domU runs here.
     NotReplicated(Connection),
-    /// The domU runs here, and this third host gets its writes.
+    /// The domU runs here, and a third host gets its writes. The string is its name for messages.
     StillReplicatedTo(String),
     /// The domU is not running here, although this is its home and no migration took it away.
     NotAtHome,
@@ -390,6 +397,7 @@ impl DomuProblem {
     /// What is wrong, without the advice.
     fn what(&self) -> Message {
         match &self.problem {
+            // Where the domU is.
             Problem::RunningTwice(domains) | Problem::SeenTwiceWhileMigrating(domains) => {
                 let hosts = domains
                     .iter()
@@ -418,9 +426,27 @@ impl DomuProblem {
                 former
             ),
             Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),
+            Problem::Stopped => msg!("stopped"),
+            Problem::StoppedWithOlderDisk { resource, .. } => {
+                msg!(
+                    "stopped, and the disks of {} may lack its last writes",
+                    resource
+                )
+            }
+            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.describe()),
             Problem::RunningButKeptOff => {
                 msg!("running, but marked as stopped: nothing would start it again")
             }
+            Problem::StoppedAway(host) => msg!("stopped on {}", host),
+            Problem::StoppedOrRebootingAway(host) => {
+                msg!("stopped on {}, or rebooting there", host)
+            }
+            Problem::StartedElsewhere => msg!("started on the peer, not migrated"),
+            Problem::NotRunningHere => {
+                msg!("not running here; a shared resource does not show whether it runs elsewhere")
+            }
+
+            // The stop mark.
             Problem::MissedStop(_) => {
                 msg!("{} was not told of its stop, and may start it", self.host)
             }
@@ -431,33 +457,8 @@ impl DomuProblem {
             Problem::DamagedMark(why, _) => {
                 msg!("cannot read whether it was stopped on purpose: {}", why)
             }
-            Problem::Stopped => msg!("stopped"),
-            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.describe()),
-            Problem::StoppedWithOlderDisk { resource, .. } => {
-                msg!(
-                    "stopped, and the disks of {} may lack its last writes",
-                    resource
-                )
-            }
-            Problem::StoppedAway(host) => msg!("stopped on {}", host),
-            Problem::StoppedOrRebootingAway(host) => {
-                msg!("stopped on {}, or rebooting there", host)
-            }
-            Problem::StartedElsewhere => msg!("started on the peer, not migrated"),
-            Problem::NotRunningHere => {
-                msg!("not running here; a shared resource does not show whether it runs elsewhere")
-            }
-            Problem::SharedSplit(split) => split.note().what,
-            Problem::SharedNotPromoted(name, host) => {
-                msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
-            }
-            Problem::SecondWriter(other, host) => {
-                msg!("{} on {} WRITES TO THE SAME DISK", other, host)
-            }
-            Problem::ResyncSourceLost(name) => {
-                msg!("DRBD {} is Inconsistent, and reaches no good disk", name)
-            }
-            Problem::DiskMissing(note) => note.what.clone(),
+
+            // The state file.
             Problem::Interrupted(host, interruption) => interruption.describe(host),
             Problem::CleanupPending {
                 dual_primary_resources,
@@ -486,6 +487,8 @@ impl DomuProblem {
             Problem::VisitorGone(host) => {
                 msg!("migrated here from {}, no longer running here", host)
             }
+
+            // Its domain, and the process that works on it.
             Problem::LeftoverDomain(domain) => {
                 msg!("a migration has left a domain here: {}", domain.describe())
             }
@@ -497,12 +500,16 @@ impl DomuProblem {
             Problem::NoXlMonitor => {
                 msg!("its xl process has ended, so it will not restart when it reboots")
             }
-            Problem::LockHolderSuspended(holder, _) => msg!("{} is suspended", holder),
             Problem::LeftoverCpuCap => msg!("still slowed by the CPU cap of a migration"),
+            Problem::LockHolderSuspended(holder, _) => msg!("{} is suspended", holder),
             Problem::MigrateProcessKilled => {
                 msg!("xen-migrate was killed, and xl continues the migration")
             }
+
+            // Its network.
             Problem::NoUplink { lost, .. } => lost.describe(&self.host),
+
+            // Its disks.
             Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
             Problem::RunningOnSecondary(name) => {
                 msg!("running without its disk: DRBD {} is Secondary here", name)
@@ -520,12 +527,20 @@ impl DomuProblem {
                 msg!("dual-primary mode of {} was left enabled", name)
             }
             Problem::StandAlone => msg!("DRBD is StandAlone, probably a split brain"),
-            Problem::TiebreakerStandAlone(name, _) => {
-                msg!("the tiebreaker of {} is StandAlone", name)
-            }
             Problem::StandAloneAfterMigration => {
                 msg!("DRBD is StandAlone after an interrupted migration")
             }
+            Problem::TiebreakerStandAlone(name, _) => {
+                msg!("the tiebreaker of {} is StandAlone", name)
+            }
+            Problem::SharedSplit(split) => split.note().what,
+            Problem::SecondWriter(other, host) => {
+                msg!("{} on {} WRITES TO THE SAME DISK", other, host)
+            }
+            Problem::SharedNotPromoted(name, host) => {
+                msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
+            }
+            Problem::DiskMissing(note) => note.what.clone(),
             Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.display_name),
             Problem::LocalDiskFailed { resource, peer, .. } => msg!(
                 "local disk of {} failed, running on the disk of {}",
@@ -535,17 +550,20 @@ impl DomuProblem {
             Problem::NoDiskLeft(name) => {
                 msg!("no disk of {} is left, neither here nor connected", name)
             }
+            Problem::ResyncSourceLost(name) => {
+                msg!("DRBD {} is Inconsistent, and reaches no good disk", name)
+            }
+            Problem::OnlyDiskDisconnected(name, peer) => msg!(
+                "local disk of {} failed, and {} is not connected",
+                name,
+                peer.display_name
+            ),
             Problem::NoDiskReached(name, _) => msg!(
                 "cannot read or write: {} has no disk on this host, and reaches no good one",
                 name
             ),
             Problem::OnlyOlderDisk(name, peer) => msg!(
                 "local disk of {} failed, and {} has only older data",
-                name,
-                peer.display_name
-            ),
-            Problem::OnlyDiskDisconnected(name, peer) => msg!(
-                "local disk of {} failed, and {} is not connected",
                 name,
                 peer.display_name
             ),
@@ -579,11 +597,13 @@ impl DomuProblem {
                 "replication to {} is behind (Ahead), the link is too slow",
                 peer.display_name
             ),
+            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
             Problem::NotAdjusted(_, peer) => msg!(
                 "not replicated to {}, which only drbd.conf knows",
                 peer.display_name
             ),
-            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
+
+            // What could not be seen.
             Problem::ReadError(what) => Message::plain(what),
             Problem::UnreadableConfig { path, why } => msg!("cannot read {}: {}", path, why),
         }

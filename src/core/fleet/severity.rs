@@ -11,8 +11,8 @@ use crate::core::message::Message;
 use crate::core::names::HostName;
 
 impl DomuState {
-    /// Whether the domU does not run, or nothing shows that it does. That may be intended, as with
-    /// a retired domU.
+    /// Whether the domU does not run, or nothing shows that it does. A domU that `stop` has
+    /// stopped is `Off`, and does not count. `Halted` is a domain that exists but does not run.
     fn may_be_down(&self) -> bool {
         matches!(
             self,
@@ -89,30 +89,35 @@ impl Domu<'_> {
         diagnostics
     }
 
-    /// The diagnostic for a domU that is or may be down, if none of its problems says so. That
-    /// happens because a host that does not answer is reported once for all its domUs, or because
-    /// another problem hides the stop. Monitoring must name the domU all the same.
+    /// The diagnostic for a domU that is or may be down, if none of its problems says so.
+    /// Monitoring must name such a domU all the same.
     pub(crate) fn unreported_outage(&self) -> Option<Diagnostic> {
         let what = match self.state() {
+            // A host that does not answer is reported only once, and not for each of its domUs.
             DomuState::Unreachable => "host unreachable",
-            DomuState::Stopped if self.is_stop_unreported() => "stopped",
+            DomuState::Stopped if self.is_stop_hidden() => "stopped",
             _ => return None,
         };
         let note = Note::from(Message::plain(what));
         Some(Diagnostic::new(&self.name, Severity::Critical, note))
     }
 
-    /// For a stopped domU: whether something else is reported in place of the stop.
-    fn is_stop_unreported(&self) -> bool {
+    /// For a stopped domU: whether other trouble keeps the stop from being reported as a problem.
+    fn is_stop_hidden(&self) -> bool {
         let mut problems = self.problems();
         // This problem is reported for DRBD, so it does not name the domU.
         problems.retain(|found| !matches!(found.problem, Problem::SharedSplit(_)));
-        if !problems.is_empty() {
-            // The stop is reported if one of them says just that the domU is not running.
-            return !problems.iter().any(|found| found.problem.is_only_a_stop());
+        if problems.iter().any(|found| found.problem.is_only_a_stop()) {
+            return false;
         }
-        // Without a problem, the stop may be hidden by a missing host or replica. If none is
-        // missing, the stop was passed over on purpose, as for a domU that may be retired.
+        let has_other_problem = !problems.is_empty();
+        // Without any such trouble, `problems` has passed over the stop on purpose. It does so for
+        // a domU that has no disk on DRBD, for example.
+        has_other_problem || self.misses_host_or_replica()
+    }
+
+    /// Whether a host with a disk of the domU has not answered, or DRBD lacks a replica.
+    fn misses_host_or_replica(&self) -> bool {
         self.has_unanswered_disk_host()
             || matches!(
                 self.drbd_health(),

@@ -1,5 +1,5 @@
 //! The part of `check` that plans `migrate ALL` and the evacuation at a shutdown, and warns if
-//! memory or time would run out.
+//! memory or time would run out. In `--json` the two checks are called `memory` and `deadline`.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::batch::BatchPlan;
@@ -49,9 +49,9 @@ pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
 impl HostFacts<'_> {
     /// Plans the migration of all domUs that run here, each to one of the hosts that it may go to.
     pub(crate) fn plan_migrate_all(&self, rules: PlanRules) -> BatchPlan {
-        // With `empties_source`, a target is refused if it has just been emptied and may reboot. A
-        // typed `migrate ALL` can afford that, because it fails without harm. An evacuation cannot.
-        let empties_source = !rules.is_shutdown;
+        // A typed `migrate ALL` refuses a target that has just been emptied and may reboot, because
+        // that refusal does no harm. An evacuation has to get the domUs away, so it accepts one.
+        let refuses_emptied_target = !rules.is_shutdown;
         let is_reverse = false;
         let mut planner = Planner::new(rules);
         for domu in &self.domus {
@@ -63,7 +63,7 @@ impl HostFacts<'_> {
             for host in &domu.route {
                 if let Some(there) = self.snapshot_on(host, domu) {
                     let migration = Migration {
-                        empties_source,
+                        empties_source: refuses_emptied_target,
                         has_custom_transport: domu.has_custom_transport,
                         ..Migration::planned(here, host, is_reverse, Transfer::Live, self.here.now)
                     };

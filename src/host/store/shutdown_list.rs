@@ -2,17 +2,26 @@
 //! these, and none that a person has migrated.
 //!
 //! The state file says where each domU is, and since when. This file only says that a shutdown was
-//! the reason, and the two are matched by time. Before the first migration, the names and the time
-//! of the beginning are written. At the end, each domU gets the time since which it is away. If the
-//! state file later has another time, the domU has left again for another reason.
+//! the reason, and the two are matched by time:
 //!
-//! A shutdown that is killed writes no such times, and then any later migration would count as its
-//! own. So while the host stays up, `migrate` removes its domU from the list before it begins.
+//! 1. Before the first migration, the shutdown writes when it has begun, and lists its domUs
+//!    without a time. Such a domU counts if it has left since that beginning.
+//! 2. At its end, the shutdown gives each domU the time that the state file has for it. If the
+//!    state file later has another time, the domU has left again for another reason.
+//!
+//! A shutdown that is killed never gets to step 2, so any later migration of a listed domU would be
+//! taken for the shutdown's. To prevent that, `migrate` removes its domU from the list first.
 //!
 //! What an earlier shutdown has migrated away and is still away stays on the list, with its time.
 //!
-//! The file has the lines `begun TIME` and `ended TIME` for the last shutdown, `domu NAME` for a
-//! domU without a time, and `before NAME TIME` for a domU with one.
+//! ```text
+//! begun TIME         when the last shutdown began
+//! ended TIME         when it ended
+//! domu NAME          a domU without a time
+//! before NAME TIME   a domU that is away since TIME
+//! ```
+//!
+//! The file's first line is a comment. Its `--return` is an alias of `--evacuated`.
 
 use crate::core::command::OwnCommand;
 use crate::core::damage::OwnFile;
@@ -32,18 +41,47 @@ use std::time::Duration;
 const PATH: &str = "/var/lib/xen-migrate/sent-at-shutdown";
 
 /// The domUs that a shutdown has sent away.
+///
+/// The methods that write the file take no lock of their own. They are for the command that
+/// migrates several domUs, which normally has the lock of `batch`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EvacuatedDomus {
-    /// The domUs, each with the time since which it is away. The time is `None` for a domU of the
-    /// last shutdown while that runs, if it was killed, or if the domU's migration was interrupted.
-    domus: Vec<(DomuName, Option<Moment>)>,
+    /// A domU can be listed twice, with a time and without. It counts if either fits.
+    domus: Vec<Evacuee>,
     /// When the last shutdown began.
     begun: Option<Moment>,
-    /// When the evacuation ended. `None` if it was killed, or if some migrations ended after it.
+    /// When its last migration was over. `None` leaves that open, so that a domU without a time
+    /// counts however late it has left.
     ended: Option<Moment>,
 }
 
+/// One domU on the list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Evacuee {
+    domu: DomuName,
+    /// The time that the state file has for the domU. `None` until a shutdown has seen at its end
+    /// that the migration is complete.
+    away_since: Option<Moment>,
+}
+
+impl Evacuee {
+    fn without_time(domu: DomuName) -> Evacuee {
+        Evacuee {
+            domu,
+            away_since: None,
+        }
+    }
+
+    fn with_time(domu: DomuName, since: Moment) -> Evacuee {
+        Evacuee {
+            domu,
+            away_since: Some(since),
+        }
+    }
+}
+
 impl EvacuatedDomus {
+    /// Reads the list. A missing file is an empty list.
     pub(crate) fn read(system: &dyn System) -> Result<EvacuatedDomus, Failure> {
         match system.read(Path::new(PATH)) {
             Ok(bytes) => Ok(EvacuatedDomus::parse(&String::from_utf8_lossy(&bytes))),
@@ -66,8 +104,8 @@ impl EvacuatedDomus {
         let still_away = entries
             .iter()
             .filter(|entry| self.is_away_by_shutdown(entry))
-            .map(|entry| (entry.domu.clone(), Some(entry.since)));
-        let leaving_now = domus.map(|domu| (domu, None));
+            .map(|entry| Evacuee::with_time(entry.domu.clone(), entry.since));
+        let leaving_now = domus.map(Evacuee::without_time);
         *self = EvacuatedDomus {
             domus: still_away.chain(leaving_now).collect(),
             begun: Some(Moment::from(system.now())),
@@ -83,9 +121,9 @@ impl EvacuatedDomus {
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
         let count_before = self.domus.len();
-        for domu in domus.map(|domu| (domu, None)) {
-            if !self.domus.contains(&domu) {
-                self.domus.push(domu);
+        for evacuee in domus.map(Evacuee::without_time) {
+            if !self.domus.contains(&evacuee) {
+                self.domus.push(evacuee);
             }
         }
         if self.domus.len() == count_before {
@@ -102,10 +140,10 @@ impl EvacuatedDomus {
         system: &dyn System,
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        // `add` lists them without a time. With no end either, `is_away_by_shutdown` accepts any
-        // later time.
+        // List them once more without a time, and leave the end open. Then any later time fits.
         self.ended = None;
         self.add(system, domus)?;
+        // `add` has written nothing if they were all listed like that, but `ended` has changed.
         self.write(system)
     }
 
@@ -117,20 +155,26 @@ impl EvacuatedDomus {
         system: &dyn System,
         status_file: &StateFile,
     ) -> Result<(), Failure> {
-        self.domus.retain_mut(|(domu, since)| {
-            let entry = status_file.state_entry(domu);
-            if since.is_none()
-                && let Some(entry) = entry
-                && entry.state == MigrationState::Away
-                && entry.resources_to_restore.is_empty()
-            {
-                // The migration is complete, with its cleanup.
-                *since = Some(entry.since);
+        self.domus.retain_mut(|evacuee| {
+            if evacuee.away_since.is_some() {
+                return true;
             }
-            // A domU with neither a time nor an entry in the state file has not left.
-            since.is_some() || entry.is_some()
+            // Without an entry in the state file, the domU has not left.
+            let Some(entry) = status_file.state_entry(&evacuee.domu) else {
+                return false;
+            };
+            let is_complete =
+                entry.state == MigrationState::Away && entry.resources_to_restore.is_empty();
+            if is_complete {
+                evacuee.away_since = Some(entry.since);
+            }
+            true
         });
-        let is_over = self.domus.iter().all(|(_, since)| since.is_some());
+        // An interrupted migration may be completed later by `recover`, so it keeps the end open.
+        let is_over = self
+            .domus
+            .iter()
+            .all(|evacuee| evacuee.away_since.is_some());
         self.ended = is_over.then(|| Moment::from(system.now()));
         self.write(system)
     }
@@ -138,12 +182,15 @@ impl EvacuatedDomus {
     /// The explanation for a domU that is on the list but does not come back, because it was away
     /// before the shutdown began. `None` for any other domU.
     pub(crate) fn why_not_brought_back(&self, entry: &StateEntry) -> Option<String> {
-        let is_listed_without_time = self.domus.contains(&(entry.domu.clone(), None));
         let begun = self.begun?;
-        if !is_listed_without_time || entry.since >= begun {
-            return None;
-        }
-        (entry.state == MigrationState::Away && !self.is_away_by_shutdown(entry)).then(|| {
+        let is_listed_without_time = self
+            .domus
+            .contains(&Evacuee::without_time(entry.domu.clone()));
+        let was_away_before = entry.state == MigrationState::Away && entry.since < begun;
+        // It does come back if it is also listed with the time of an earlier shutdown.
+        let stays_away =
+            is_listed_without_time && was_away_before && !self.is_away_by_shutdown(entry);
+        stays_away.then(|| {
             format!(
                 "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: {}",
                 entry.domu, entry.since, OwnCommand::Reverse(&entry.domu)
@@ -155,36 +202,38 @@ impl EvacuatedDomus {
     pub(crate) fn is_away_by_shutdown(&self, entry: &StateEntry) -> bool {
         let left_during_shutdown = self.begun.is_some_and(|begun| begun <= entry.since)
             && self.ended.is_none_or(|ended| entry.since <= ended);
-        // A time on the list must be that of the state file. A domU without one must have left
-        // while the last shutdown ran.
-        let time_fits = |since: &Option<Moment>| {
-            since.map_or(left_during_shutdown, |since| since == entry.since)
+        let time_fits = |evacuee: &Evacuee| match evacuee.away_since {
+            Some(since) => since == entry.since,
+            None => left_during_shutdown,
         };
-        let mut domus = self.domus.iter();
+        let mut listed = self.domus.iter();
         entry.state == MigrationState::Away
-            && domus.any(|(domu, since)| *domu == entry.domu && time_fits(since))
+            && listed.any(|evacuee| evacuee.domu == entry.domu && time_fits(evacuee))
     }
 
+    /// Parses the file. Lines that are not understood are skipped, and [`audit`] reports them.
     fn parse(text: &str) -> EvacuatedDomus {
         let moment = |word: &str| humantime::parse_rfc3339(word).ok().map(Moment::from);
-        let mut sent = EvacuatedDomus::default();
+        let mut list = EvacuatedDomus::default();
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
-                ["begun", time] => sent.begun = moment(time),
-                ["ended", time] => sent.ended = moment(time),
-                ["domu", name] => sent
-                    .domus
-                    .extend(name.parse().ok().map(|domu| (domu, None))),
+                ["begun", time] => list.begun = moment(time),
+                ["ended", time] => list.ended = moment(time),
+                ["domu", name] => {
+                    if let Ok(domu) = name.parse() {
+                        list.domus.push(Evacuee::without_time(domu));
+                    }
+                }
                 ["before", name, time] => {
-                    let domu = name.parse().ok().zip(moment(time));
-                    sent.domus
-                        .extend(domu.map(|(domu, since)| (domu, Some(since))));
+                    if let (Ok(domu), Some(since)) = (name.parse(), moment(time)) {
+                        list.domus.push(Evacuee::with_time(domu, since));
+                    }
                 }
                 _ => {}
             }
         }
-        sent
+        list
     }
 
     fn text(&self) -> String {
@@ -195,8 +244,8 @@ impl EvacuatedDomus {
                 text += &format!("{word} {moment}\n");
             }
         }
-        for (domu, since) in &self.domus {
-            text += &match since {
+        for Evacuee { domu, away_since } in &self.domus {
+            text += &match away_since {
                 None => format!("domu {domu}\n"),
                 Some(since) => format!("before {domu} {since}\n"),
             };
@@ -213,8 +262,8 @@ impl EvacuatedDomus {
     }
 }
 
-/// Keeps only those domUs in the file for which `stays` is true. The file is read anew, because
-/// another process may have changed it.
+/// Keeps only those domUs in the file for which `stays` is true. Several migrations may do that at
+/// the same time, so the file is locked and read anew.
 pub(crate) fn retain(
     system: &dyn System,
     stays: impl Fn(&DomuName) -> bool,
@@ -223,13 +272,13 @@ pub(crate) fn retain(
     let limit = Duration::from_millis(2500);
     let purpose = "writing what a shutdown sent away";
     let _lock = brief_lock(system, "sent-at-shutdown", purpose, limit);
-    let mut sent = EvacuatedDomus::read(system)?;
-    let count_before = sent.domus.len();
-    sent.domus.retain(|(domu, _)| stays(domu));
-    if sent.domus.len() == count_before {
+    let mut list = EvacuatedDomus::read(system)?;
+    let count_before = list.domus.len();
+    list.domus.retain(|evacuee| stays(&evacuee.domu));
+    if list.domus.len() == count_before {
         Ok(())
     } else {
-        sent.write(system)
+        list.write(system)
     }
 }
 
@@ -245,6 +294,7 @@ pub(crate) fn unlist_before_migration(context: Context<'_>, domu: &DomuName) {
     }
 }
 
+/// Reports the lines that are no comment, and from which nothing can be parsed.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_lines(OwnFile::SentAtShutdown, PATH, |line| {
         line.starts_with('#') || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
@@ -273,8 +323,8 @@ mod tests {
         let (begun, ended) = (Some(Moment(100)), Some(Moment(200)));
         let mut sent = EvacuatedDomus {
             domus: vec![
-                ("web".parse().unwrap(), None),
-                ("db".parse().unwrap(), Some(Moment(50))),
+                Evacuee::without_time("web".parse().unwrap()),
+                Evacuee::with_time("db".parse().unwrap(), Moment(50)),
             ],
             begun,
             ended,

@@ -1,0 +1,180 @@
+//! Collects the facts about a disk that is to be attached, for the decision in `core`.
+
+use crate::core::advice::{self, Advice};
+use crate::core::dead_host::DeadPeer;
+use crate::core::domu_config::disks::parse_script_target;
+use crate::core::message::Message;
+use crate::core::names::DomuName;
+use crate::core::start::DiskDoubt;
+use crate::core::start::hotplug::{
+    AttachDecision, AttachFacts, AttachReason, DiskAccessMode, decide_attach, dom0_mount_mode,
+};
+use crate::core::status_file::StateEntry;
+use crate::host::disk_doubts;
+use crate::host::observe::hostname;
+use crate::host::start_facts;
+use crate::host::store::{autostart_files, status_file};
+use crate::hotplug::caller::{self, XlProcess};
+use crate::hotplug::remove::DOM0_ID;
+use crate::hotplug::resource::LockedResource;
+use crate::msg;
+use crate::system::System;
+use crate::xen;
+use crate::xen::store::{Backend, BackendWithState};
+
+/// The placeholder in advice for a guest whose name is unknown, as with pygrub, or is no
+/// [`DomuName`].
+const UNNAMED: &str = "DOMU";
+
+/// A disk that is to be attached.
+pub(super) struct NewDisk<'a> {
+    pub system: &'a dyn System,
+    pub backend: &'a Backend,
+    /// The name of its domain.
+    pub name: &'a str,
+    pub resource: &'a LockedResource<'a>,
+    /// The minor number of its DRBD device, which is one volume of the resource.
+    pub minor: u32,
+    /// The `xl` that has called this script. `None` under xend and under libvirt.
+    pub xl: Option<XlProcess>,
+}
+
+impl<'a> NewDisk<'a> {
+    pub(super) fn new(
+        backend: &'a Backend,
+        name: &'a str,
+        resource: &'a LockedResource<'a>,
+        minor: u32,
+    ) -> Self {
+        NewDisk {
+            system: resource.system,
+            backend,
+            name,
+            resource,
+            minor,
+            xl: XlProcess::parent(resource.system),
+        }
+    }
+
+    /// Collects the facts about this disk, and decides how it is attached. Fails without a decision
+    /// if Dom0 or another guest on this host is in the way.
+    pub(super) fn decide(&self, dead_peers: &[DeadPeer]) -> Result<AttachDecision, Message> {
+        let system = self.system;
+        let domu = self.domu_or_placeholder()?;
+        // A state file that cannot be read stops only a new start, so `core` is given the error.
+        let (entry, read_errors) = match status_file::read(system, &hostname::host(system)?) {
+            Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
+            Err(why) => (None, vec![why.message_after_changes().english()]),
+        };
+        let entry = entry.as_ref();
+        self.check_not_mounted()?;
+
+        let (reason, is_shareable) = if self.is_reboot(entry) {
+            // Other users of the device are not looked for. With `rename-restart` the old domain
+            // keeps its disks, and must not be an obstacle.
+            (AttachReason::Reboot, false)
+        } else {
+            let backends = self.backends_if_needed()?;
+            let reason = self.reason_other_than_reboot(&domu, entry, &backends)?;
+            (reason, self.is_shareable_with_other_guests(&backends))
+        };
+
+        let lock_holder = start_facts::domu_lock_holder(system, &domu);
+        // Under xend the source does not wait for the target, and may have demoted its disk
+        // already. The arrival then looks like a start. The gate would refuse that because of the
+        // state entry and the lock of this very migration, so it is not shown them.
+        let is_expected_under_xend =
+            self.is_under_xend() && entry.is_some_and(|entry| entry.state.is_incoming());
+        let (state_entry, lock_holder) = if is_expected_under_xend {
+            (None, None)
+        } else {
+            (entry, lock_holder)
+        };
+
+        // The boot state tells whether `xen-drbd-auto start` was given `--trust-quorum`.
+        let trust_quorum =
+            autostart_files::try_boot_state(system).is_ok_and(|boot_state| boot_state.trust_quorum);
+        let old_data = self.old_data_doubt(&domu, reason);
+        Ok(decide_attach(&AttachFacts {
+            domu: &domu,
+            reason,
+            replica: &self.resource.replica,
+            resource_config: &self.resource.configured,
+            state_entry,
+            is_shared: is_shareable,
+            trust_quorum,
+            dead_peers,
+            lock_holder,
+            doubts: old_data.as_slice(),
+            read_errors: &read_errors,
+        }))
+    }
+
+    /// Whether xend attaches the disk, rather than xl or libvirt.
+    pub(super) fn is_under_xend(&self) -> bool {
+        self.backend.is_xend_drbd_disk
+    }
+
+    fn domu_or_placeholder(&self) -> Result<DomuName, Message> {
+        let domu: DomuName = match self.name.parse() {
+            Ok(domu) if self.backend.domid != DOM0_ID => domu,
+            _ => UNNAMED.parse()?,
+        };
+        Ok(domu)
+    }
+
+    /// Fails if Dom0 has mounted the device, in a mode that conflicts with that of this disk.
+    fn check_not_mounted(&self) -> Result<(), Message> {
+        let mounts = caller::read_text_or_empty(self.system, "/proc/self/mountinfo");
+        let mounted = dom0_mount_mode(&mounts, self.minor);
+        if mounted.is_none_or(|mode| self.backend.mode.is_compatible_with(mode)) {
+            return Ok(());
+        }
+        let see = Advice::See(format!("findmnt /dev/drbd{}", self.minor));
+        Err(msg!(
+            "it is mounted in Dom0{}",
+            advice::indented_lines(&[see])
+        ))
+    }
+
+    /// All backends of this host, or none if they cannot change the decision. Listing them takes
+    /// time while a migrating guest is paused.
+    fn backends_if_needed(&self) -> Result<Vec<BackendWithState>, Message> {
+        // Nothing uses a Secondary, and a disk for exclusive writing is never shared.
+        if !self.resource.is_primary() && self.backend.mode == DiskAccessMode::Write {
+            return Ok(Vec::new());
+        }
+        xen::store::list(self.system)
+    }
+
+    /// Whether other guests may use this disk too. That needs two things: this guest does not have
+    /// it for exclusive writing, and it does have a `drbd:` disk for exclusive writing on another
+    /// resource. That other disk keeps the guest from running twice.
+    fn is_shareable_with_other_guests(&self, backends: &[BackendWithState]) -> bool {
+        let has_own_disk = backends.iter().any(|other| {
+            other.backend.domid == self.backend.domid
+                && other.backend.mode == DiskAccessMode::Write
+                && other.has_block_drbd
+                && !self.is_on_same_resource(&other.backend)
+        });
+        self.backend.mode != DiskAccessMode::Write && self.backend.domid != DOM0_ID && has_own_disk
+    }
+
+    fn is_on_same_resource(&self, other: &Backend) -> bool {
+        let target = parse_script_target(&other.target);
+        target.is_ok_and(|(name, _)| name == *self.resource.name())
+    }
+
+    /// The doubt that the resource holds data which a failover has abandoned. Only a new start is
+    /// checked. For the other reasons the resource is in use already, here or on the source of a
+    /// migration.
+    fn old_data_doubt(&self, domu: &DomuName, reason: AttachReason) -> Option<DiskDoubt> {
+        if reason != AttachReason::Start {
+            return None;
+        }
+        let (replica, config) = (&self.resource.replica, &self.resource.configured);
+        // This script asks no other host, so only the notes of this one count.
+        let snapshots_of_others = &[];
+        disk_doubts::old_data_doubt_of(self.system, domu, replica, config, snapshots_of_others)
+    }
+}
