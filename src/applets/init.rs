@@ -31,17 +31,16 @@ const TABLE_HEADER: &str =
 
 const NEW_ENTRY_OPTIONS: &str = "--live";
 
+const ADVICE_INDENT: usize = 2;
+
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     let host_state = session::host_state(context)?;
     let mut domus = candidate_domus(context, &host_state);
-    let here = own_inventory::of(
-        context,
-        host_state.clone(),
-        &InventoryScope::default(),
-        None,
-    )?;
+    let (all_domus, asker) = (InventoryScope::default(), None);
+    let here = own_inventory::of(context, host_state.clone(), &all_domus, asker)?;
+    // Ask the other hosts about all domUs too.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = fleet::ask(system, here, &request, &[]);
     let us = host_state.host.clone();
@@ -49,7 +48,6 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let mut lines: Vec<String> = Vec::new();
     // The hosts in the new entries. Those of restored entries have been peers before.
     let mut peers: Vec<HostName> = Vec::new();
-    // Entries that this host has lost, and that its standbys still know, come first.
     let restoration = restore::plan_restoration(system, &host_state, &fleet);
     for (domu, home) in &restoration.new_homes {
         context.err(msg!(
@@ -58,6 +56,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
             home
         ));
     }
+    // Entries that this host has lost, and that its standbys still know, come first.
     for (domu, lost) in &restoration.entries {
         lines.push(table_line(domu, &lost.hosts, &lost.options.join(" ")));
     }
@@ -81,7 +80,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     if !args.write {
         let write = OwnCommand::InitWrite.as_fix();
         let text = msg!("These entries are missing in {}.", migrate_tab::PATH);
-        console.print_with_advice(To::Err, &text, &[write], 2);
+        console.print_with_advice(To::Err, &text, &[write], ADVICE_INDENT);
         return Ok(exit);
     }
     add_lines(system, migrate_tab::PATH, TABLE_HEADER, &lines)
@@ -151,7 +150,7 @@ fn hosts_for_new_entry(
             let text = msg!("{} is visiting; its home is {}.", domu, home);
             let command = OwnCommand::Rebalance.to_string();
             let bring_home = Advice::If(msg!("it should go home"), command);
-            console.print_with_advice(To::Err, &text, &[bring_home], 2);
+            console.print_with_advice(To::Err, &text, &[bring_home], ADVICE_INDENT);
         }
         return Ok(None);
     }
@@ -172,11 +171,11 @@ fn hosts_for_new_entry(
     if runs_here {
         return Ok(Some(hosts));
     }
-    // A standby has the disks and the config too, so they do not show that the home is here.
-    //
-    // On a shared resource DRBD cannot tell whether a host that has not answered runs the domU.
-    let may_run_elsewhere =
-        snapshot.is_shared_only() && !hosts.iter().all(|host| fleet.has_answered(host));
+    // The domU runs on no host that is known. Its disks and its config do not show that its home is
+    // here, because a standby has them too. So the operator has to decide.
+    let have_all_answered = || hosts.iter().all(|host| fleet.has_answered(host));
+    // On a shared resource, DRBD cannot tell whether a host that has not answered runs the domU.
+    let may_run_elsewhere = snapshot.is_shared_only() && !have_all_answered();
     let text = if may_run_elsewhere {
         msg!(
             "{} does not run here. If its home is here, add: {}",
@@ -215,7 +214,7 @@ fn print_next_steps(context: Context<'_>, us: &HostName, peers: &[HostName]) {
     }
     context
         .console
-        .print_with_advice(To::Err, &msg!("Next:"), &steps, 2);
+        .print_with_advice(To::Err, &msg!("Next:"), &steps, ADVICE_INDENT);
 }
 
 /// Creates the configs that the standbys have sent back, or without `--write` says that it could.
@@ -228,7 +227,9 @@ fn restore_configs(
         let failures = restoration.write_configs(context).map_err(failed)?;
         let again = [OwnCommand::InitWrite.as_fix_if(msg!("that is resolved"))];
         for why in &failures {
-            context.console.print_with_advice(To::Err, why, &again, 2);
+            context
+                .console
+                .print_with_advice(To::Err, why, &again, ADVICE_INDENT);
         }
         if !failures.is_empty() {
             return Ok(Exit::PartlyFailed);
@@ -236,9 +237,12 @@ fn restore_configs(
     } else if !restoration.configs.is_empty() {
         let domus = join(restoration.configs.keys(), ", ");
         let text = msg!("These domUs have their current config elsewhere: {}", domus);
-        context
-            .console
-            .print_with_advice(To::Err, &text, &[OwnCommand::InitWrite.as_fix()], 2);
+        context.console.print_with_advice(
+            To::Err,
+            &text,
+            &[OwnCommand::InitWrite.as_fix()],
+            ADVICE_INDENT,
+        );
     }
     Ok(Exit::Done)
 }

@@ -45,19 +45,20 @@ const fn inverted<const N: usize>(mut bytes: [u8; N]) -> [u8; N] {
     bytes
 }
 
-/// The commands that `symlinks.sh` carries out. The last three are for the package.
+/// The commands that `symlinks.sh` carries out.
 pub(super) const VERBS: [&str; 7] = [
     "install",
     "uninstall",
     "replace-block-drbd",
     "restore-block-drbd",
+    // For the scripts of the Debian package:
     "add-block-drbd",
     "keep-block-drbd",
     "remove-block-drbd",
 ];
 
-/// Replaces this process by `symlinks.sh`, which installs this executable. Returns only if that
-/// fails. The script gets `name` as its `$0`, and `words` as further arguments.
+/// Replaces this process by `symlinks.sh`, and returns only if that fails. The script gets `name`
+/// as its `$0`, the path of this executable as the one to install (`--from`), and then `words`.
 #[expect(
     clippy::disallowed_methods,
     reason = "this process is replaced, which `System` cannot simulate"

@@ -114,7 +114,7 @@ pub enum CheckFormat {
     Nagios,
 }
 
-// No doc comment: clap would print it as the description of the verb.
+// No doc comment: clap would print it as the description of each subcommand that has it.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct ColorOption {
     /// Colours: auto, always or never [default: auto]

@@ -2,7 +2,7 @@
 //!
 //! * A *stale mapping*: a logical volume on a shared resource is mapped here in another way than
 //!   LVM's metadata says, as after a change on the other host.
-//! * *Old data*: a failover notes the data generation that the dead host had, and that it abandons.
+//! * *Old data*: a failover abandons the data generation of the dead host, and keeps a note of it.
 //!   If the survivor's disk is replaced before that host returns, DRBD calls the old data UpToDate
 //!   again. Only the note shows that the writes since the failover are missing.
 
@@ -66,8 +66,9 @@ pub(crate) fn old_data_doubts(
     found
 }
 
-/// The doubt about one resource that has old data, or may have. If no host has a note, no program
-/// is run. This host removes its own note once all disks have newer data.
+/// The doubt about one resource, if it has old data or its generation cannot be read. DRBD is asked
+/// for the generation only if a host has a note for the resource. This host removes its own note
+/// once all disks have newer data.
 pub(crate) fn old_data_doubt_of(
     system: &dyn System,
     domu: &DomuName,
@@ -75,6 +76,7 @@ pub(crate) fn old_data_doubt_of(
     file: &ResourceConfig,
     others: &[&DomuSnapshot],
 ) -> Option<DiskDoubt> {
+    // Damaged notes count as empty here. The inventory reports them, as `damaged_marks`.
     let noted_here = domu_notes::read(system, domu).unwrap_or_default().abandoned;
     let noted_elsewhere = others.iter().flat_map(|there| there.abandoned_data());
     let noted = unique(noted_here.iter().chain(noted_elsewhere).cloned());

@@ -84,8 +84,8 @@ impl Language {
         layout::wrap_text(&self.render(message, Marking::ForLayout), hanging_indent)
     }
 
-    /// Like `wrapped_text`, for a message of one line: line breaks in the text of other programs
-    /// are replaced.
+    /// Like `wrapped_text`, for a message of one line. It may quote other programs, so line breaks
+    /// become `; `, and other control characters `?`.
     pub fn wrapped_line(&self, message: &Message, hanging_indent: usize) -> String {
         let text = self.render(message, Marking::ForLayout).replace('\n', "; ");
         layout::wrap_text(&text.replace(|c: char| c.is_control(), "?"), hanging_indent)
@@ -128,19 +128,20 @@ impl Language {
         self.catalog()?.get(english).map(String::as_str)
     }
 
-    /// The translations by their English text. `None` for English.
+    /// The translations by their English text, with no-break spaces at French punctuation. `None`
+    /// for English.
     fn catalog(&self) -> Option<&HashMap<String, String>> {
         let read = || {
             po::parse(FRENCH)
                 .unwrap_or_default()
                 .into_iter()
-                .map(|e| (e.id, po::typeset(&e.text)))
+                .map(|entry| (entry.id, po::typeset(&entry.text)))
                 .collect()
         };
         self.french.then(|| self.catalog.get_or_init(read))
     }
 
-    /// Translates each line alone, without its indentation.
+    /// Translates each line alone. Its indentation is no part of the catalog's text, and is kept.
     fn translate_sentence<'s>(&'s self, sentence: &'s str) -> Cow<'s, str> {
         if !self.french {
             return Cow::Borrowed(sentence);

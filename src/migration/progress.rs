@@ -25,8 +25,8 @@ pub(crate) struct Progress<'a> {
     pub pause: Option<Duration>,
     /// What went over the network, if the transport has reported it.
     pub wire_mib: Option<u64>,
-    /// How many bytes were sent by the last report. `None` before the first.
-    sent: Option<u64>,
+    /// How many bytes have been sent so far. `None` before the first report.
+    sent_bytes: Option<u64>,
     meter: RateMeter,
     bar: ProgressBar,
     /// Draws `bar`, which is added to it at the first report.
@@ -45,7 +45,7 @@ impl<'a> Progress<'a> {
             copying_since: began,
             pause: None,
             wire_mib: None,
-            sent: None,
+            sent_bytes: None,
             meter: RateMeter::default(),
             bar: progress_bar::migration_bar(domu.as_str(), 0),
             bars,
@@ -57,17 +57,18 @@ impl<'a> Progress<'a> {
     /// ignored, so the bar never runs backwards.
     pub(crate) fn sent(&mut self, bytes: u64, memory: u64) {
         let now = self.context.system.clock();
-        let before = self.sent.unwrap_or(0);
+        let before = self.sent_bytes.unwrap_or(0);
         let bytes = bytes.max(before);
         // The percentage is rounded down to steps of 5 %, because each change writes a file.
-        let percent = |bytes: u64| bytes * 20 / memory.max(1) * 5;
+        let twentieths = |bytes: u64| bytes * 20 / memory.max(1);
+        let percent = |bytes: u64| twentieths(bytes) * 5;
         if percent(bytes) != percent(before) {
             last_migration::note_percent(self.context.system, &self.domu, percent(bytes).min(100));
         }
-        if self.sent.is_none() {
+        if self.sent_bytes.is_none() {
             self.bar = self.bars.add(self.bar.clone());
         }
-        self.sent = Some(bytes);
+        self.sent_bytes = Some(bytes);
         self.meter.note(now, bytes, memory);
         self.bar.set_length(memory);
         self.bar.set_position(bytes);
@@ -140,7 +141,7 @@ struct Reading {
 
 impl RateMeter {
     fn note(&mut self, time: Duration, sent: u64, memory: u64) {
-        // Rounded like the percentages of a peer.
+        // A peer's percentage becomes `memory / 100 * percent`, and this has to round alike.
         let tenth = (memory / 100 * 10).max(1);
         let bytes = (sent / tenth).min(10) * tenth;
         if bytes > self.last.bytes {

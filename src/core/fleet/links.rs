@@ -1,10 +1,10 @@
 //! Finds out which host a DRBD peer is, wherever a connection has to be matched with a host.
 //!
 //! DRBD 8 does not name its only peer. DRBD 9 names each connection: after its host, unless
-//! drbd.conf gives it another name. So only drbd.conf can tell.
+//! drbd.conf gives it another name. So only drbd.conf can tell which host is at the other end.
 //!
 //! A [`DrbdLink`] joins the two views of one peer: the connection that the kernel shows, and the
-//! *section* of drbd.conf (`on HOST { … }`) that names its host. A `file` in this module is one
+//! *section* of drbd.conf (`on HOST { … }`) that names its host. A [`ResourceConfig`] is one
 //! resource as drbd.conf defines it.
 
 use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
@@ -52,10 +52,10 @@ pub fn links<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) -> V
 /// A resource that is connected to `host`, which proves that `host` is up.
 pub(crate) fn resource_connected_to<'a>(
     replicas: &'a [Replica],
-    files: &[ResourceConfig],
+    configured: &[ResourceConfig],
     host: &HostName,
 ) -> Option<&'a ResourceName> {
-    for (resource, link) in all_links(replicas, files) {
+    for (resource, link) in all_links(replicas, configured) {
         if link.is_connected() && link.leads_only_to(host) {
             return Some(resource);
         }
@@ -66,10 +66,10 @@ pub(crate) fn resource_connected_to<'a>(
 /// Whether the replica is connected to the host of a request or a migration.
 pub(crate) fn is_connected_to_partner(
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
     partner: &HostName,
 ) -> bool {
-    links(replica, Some(file))
+    links(replica, Some(configured))
         .iter()
         .any(|link| link.is_to_partner(partner) && link.is_connected())
 }
@@ -77,13 +77,15 @@ pub(crate) fn is_connected_to_partner(
 /// The links of all these replicas, each with the name of its resource.
 fn all_links<'a>(
     replicas: &'a [Replica],
-    files: &[ResourceConfig],
+    configured: &[ResourceConfig],
 ) -> Vec<(&'a ResourceName, DrbdLink<'a>)> {
-    let files: HashMap<&ResourceName, &ResourceConfig> =
-        files.iter().map(|file| (&file.resource, file)).collect();
+    let by_name: HashMap<&ResourceName, &ResourceConfig> = configured
+        .iter()
+        .map(|config| (&config.resource, config))
+        .collect();
     let mut all = Vec::new();
     for replica in replicas {
-        for link in links(replica, files.get(&replica.resource).copied()) {
+        for link in links(replica, by_name.get(&replica.resource).copied()) {
             all.push((&replica.resource, link));
         }
     }
@@ -108,13 +110,14 @@ impl Inventory {
             self.links().partition(DrbdLink::is_connected);
         let named_in_drbd_conf = self.drbd_peer_hosts();
         let mut found = hosts.to_vec();
-        // drbd.conf also has the resources that are not up, which have no links. A link also covers
-        // a host that drbd.conf does not name, as with `floating`.
+        // A host may have a replica if drbd.conf names it, even for a resource that is not up. It
+        // may also be at the end of an unconnected link for which no host is named, as with
+        // `floating`.
         found.retain(|host| {
             has_host(&named_in_drbd_conf, host)
                 || unconnected.iter().any(|link| link.may_lead_to(host))
         });
-        // A connection speaks for a host only if it is certain which host is at its other end.
+        // A connection rules a host out only if it is certain which host is at its other end.
         for connected_host in connected.iter().filter_map(DrbdLink::host) {
             found.retain(|host| !host.same_host(connected_host));
         }
@@ -123,7 +126,7 @@ impl Inventory {
 
     /// The other hosts that drbd.conf names for the resources of this host.
     pub(crate) fn drbd_peer_hosts(&self) -> Vec<HostName> {
-        let sections = self.configured.iter().flat_map(|file| &file.peers);
+        let sections = self.configured.iter().flat_map(|config| &config.peers);
         let mut hosts = Vec::new();
         for host in sections.flat_map(hosts_of_section) {
             add_host(&mut hosts, &host);
@@ -134,7 +137,7 @@ impl Inventory {
 
 /// The hosts that a section of drbd.conf names.
 fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
-    // Snapshots of the first release have only the name.
+    // Snapshots of the first release have no `hosts`, and at most one `name`.
     let names = if section.hosts.is_empty() {
         section.name.as_slice()
     } else {
@@ -178,6 +181,7 @@ impl<'a> DrbdLink<'a> {
         }
     }
 
+    /// Whether the link names that host. For a section `on alpha beta`, it names both.
     pub(crate) fn leads_to(&self, host: &HostName) -> bool {
         self.hosts.iter().any(|own| own.same_host(host))
     }

@@ -1,9 +1,9 @@
 //! Works out which replicas of a resource get the writes of a host, to tell whether the data of two
 //! writers has diverged.
 //!
-//! A *writer* is a host on which the resource is Primary. Two writers are in order while they are
-//! connected. They have diverged if they are not, and each is cut off from a disk that the other
-//! writes to.
+//! A *writer* is a host on which the resource is Primary. Two writers have the same data while they
+//! are connected. They have diverged if they are not, and each is cut off from a disk that the
+//! other writes to.
 
 use super::links::DrbdLink;
 use crate::core::names::{HostName, has_host};
@@ -49,6 +49,7 @@ impl WriteReach {
     }
 
     fn has_diverged_from(&self, other: &WriteReach) -> bool {
+        // `any_diverged` also compares each writer with itself.
         self.host != other.host && self.misses(other) && other.misses(self)
     }
 

@@ -20,6 +20,8 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Marks the data as outdated once DRBD here has lost its connection to `asker`, and returns its
 /// state afterwards. Only data that is [`DataState::Good`] is marked.
+///
+/// If `Good` is returned, the wait has ended before the data was seen to be outdated.
 pub(crate) fn outdate(
     system: &dyn System,
     resource: &ResourceName,

@@ -1,16 +1,20 @@
 //! Settles a migration: inspects both hosts, decides, and acts, until nothing is left to do.
 //!
-//! The decisions are made in [`crate::core::migration::outcome`]. This file repeats them, and knows
-//! how long to wait and when to give up. An *attempt* is one execution of the steps of a decision.
-//! A peer is *silent* if its inspection has failed in a way that may pass, as with a lost
-//! connection. A peer that denies the key is not silent, and waiting for it would not help.
+//! Each decision is a [`Settlement`] from [`crate::core::migration::outcome`]: where the domU is,
+//! which steps to do now, and what has to stay pending. This file has the loop around that, and
+//! knows how long to wait and when to give up. An *attempt* is one execution of the steps of a
+//! decision.
+//!
+//! A peer is *temporarily unreachable* if its inspection has failed in a way that may pass, as with
+//! a lost connection. Only such a peer is waited for. If it denies the key, for instance, waiting
+//! would not help.
 
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session, SettlementAndError};
 use crate::core::action::{Action, Side, Step};
 use crate::core::advice::Advice;
 use crate::core::exit::Failure;
 use crate::core::message::Message;
-use crate::core::migration::outcome::{Outcome, PeerView, Settlement, settle};
+use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::is_connected;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::names::{HostName, join, unique};
@@ -26,8 +30,8 @@ use std::time::Duration;
 /// How long a wait may last before it is announced.
 const ANNOUNCE_WAIT_AFTER: Duration = Duration::from_secs(2);
 
-/// How long to wait for a migration that is still moving, and for a peer that is silent while DRBD
-/// is connected to it.
+/// How long to wait for a migration that is still moving, and for a temporarily unreachable peer to
+/// which DRBD is connected. Without that connection, the shorter [`DEAD_PEER_LIMIT`] applies.
 const WAIT_LIMIT: Duration = Duration::from_secs(60);
 
 /// How long a domU may take to become healthy on the target: its disks connect only once it runs.
@@ -46,6 +50,13 @@ const MAX_FAILED_ATTEMPTS: u32 = 3;
 /// What inspecting the peer has given. `None`: there is no migration key to ask it with.
 type PeerInspectionResult = Option<Result<DomuSnapshot, PeerError>>;
 
+/// Something that still needs time.
+struct ReasonToWait {
+    what: Message,
+    /// When to give up, counted from the start of the loop.
+    limit: Duration,
+}
+
 impl Session<'_> {
     /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
     /// or to wait for. `success_reported`: `xl` has said that the target reported success.
@@ -58,16 +69,19 @@ impl Session<'_> {
         let settlement = settle_loop.run()?;
         let (is_placement_saved, step_error) =
             (settle_loop.is_placement_saved, settle_loop.step_error);
-        // The domU has arrived, but the loop, which needs the peer's answer, has not saved that.
+        // If the domU was taken over from a dead home, the record of that has to move with it. The
+        // loop does that only if the peer answers, so it may still be left to do.
         if matches!(settlement.outcome, Outcome::Arrived(_)) && !is_placement_saved {
             placement::record_unconfirmed_arrival(self, migration);
         }
         Ok((settlement, step_error))
     }
 
-    /// Writes the state file here after `xl` has reported success, and asks the target to clean up
-    /// its own side. That saves an inspection of both hosts and a round of steps. Returns the
-    /// snapshots of both hosts; `None` if they still have to be taken.
+    /// A shortcut after `xl` has reported success: writes the state file here, and asks the target
+    /// to clean up its own side. That saves an inspection of both hosts and an attempt.
+    ///
+    /// Returns the snapshots that both hosts take afterwards, or `None` if the shortcut was not
+    /// taken.
     fn finish_on_target(
         &mut self,
         migration: &Migration,
@@ -96,8 +110,8 @@ impl Session<'_> {
             .map(Some)
     }
 
-    /// Whether DRBD is still connected after the last steps. If all of them were on this host, the
-    /// snapshot before them is recent enough.
+    /// Whether DRBD is still connected after the steps of `settlement`. If all of them were on this
+    /// host, the snapshot `here` from before them is recent enough. Otherwise DRBD is asked again.
     fn is_connected_after(&self, settlement: &Settlement, here: &DomuSnapshot) -> bool {
         if settlement.steps.iter().all(|step| step.side == Side::Here) {
             here.replicas.iter().all(|r| r.replica.is_connected())
@@ -106,25 +120,21 @@ impl Session<'_> {
         }
     }
 
-    /// Notes in `migration` the steps that are tried only once, and gives DRBD time to connect.
-    fn note_done(&self, steps: &[Step], migration: &mut Migration) {
-        let before = migration.reconnected_resources.len();
-        for step in steps {
-            match &step.action {
-                Action::Connect(resource) => migration.reconnected_resources.push(resource.clone()),
-                Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
-                Action::Resume { .. } => migration.has_tried_resume = true,
-                _ => {}
-            }
+    /// If the steps have told DRBD to connect, gives it time for its handshake, or to find a split
+    /// brain.
+    fn wait_for_handshakes(&self, steps: &[Step]) {
+        let connecting = unique(steps.iter().filter_map(|step| match &step.action {
+            Action::Connect(resource) => Some(resource),
+            _ => None,
+        }));
+        if connecting.is_empty() {
+            return;
         }
-        if migration.reconnected_resources.len() > before {
-            // DRBD needs a moment for its handshake, or to find a split brain.
-            let connected = join(unique(&migration.reconnected_resources[before..]), ", ");
-            self.context
-                .warn(msg!("Waiting 5 s for DRBD to connect {} ...", connected));
-            let system = self.context.system;
-            system.sleep_uninterrupted(Duration::from_secs(5));
-        }
+        let resources = join(connecting, ", ");
+        self.context
+            .warn(msg!("Waiting 5 s for DRBD to connect {} ...", resources));
+        let system = self.context.system;
+        system.sleep_uninterrupted(Duration::from_secs(5));
     }
 }
 
@@ -136,10 +146,11 @@ struct SettleLoop<'s, 'a> {
     success_reported: bool,
     /// When the loop began. All limits count from then.
     start: Duration,
-    /// SIGINT or SIGTERM came before the loop. The outcome is still needed, and a domU that is on
-    /// the target needs its time there. So that signal only shortens the wait for a silent peer.
+    /// SIGINT or SIGTERM came before the loop began. The loop runs all the same, because it has to
+    /// find out where the domU is. Such a signal only shortens the wait for an unreachable peer.
     was_signalled_before: bool,
-    /// It is known where the domU runs, and its takeover, if it has one, was moved to that host.
+    /// A decision has said where the domU runs, and the record of its takeover, if it has one, was
+    /// moved to that host.
     is_placement_saved: bool,
     attempts: u32,
     failures_in_a_row: u32,
@@ -188,12 +199,12 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             }
 
             let settlement = self.decide_and_save_placement(&here, &there, waited);
-            let is_peer_silent = matches!(&there, Some(Err(error)) if error.is_transient());
-            if is_peer_silent {
-                // If a step has failed, that is probably why. So only the silence is reported.
+            let is_peer_temporarily_unreachable = is_temporarily_unreachable(&there);
+            if is_peer_temporarily_unreachable {
+                // If a step has failed, that is probably why. So its error is not reported.
                 self.step_error = None;
             }
-            let wait = self.reason_to_wait(&settlement, &here, is_peer_silent);
+            let wait = self.reason_to_wait(&settlement, &here, is_peer_temporarily_unreachable);
 
             // A decision can have steps as well as a reason to wait. The steps come first.
             if !settlement.steps.is_empty() {
@@ -207,7 +218,7 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             }
 
             // End if there is nothing to wait for, or the time is up.
-            let Some((what, limit)) = wait.filter(|(_, limit)| waited < *limit) else {
+            let Some(wait) = wait.filter(|wait| waited < wait.limit) else {
                 if settlement.is_over() && settlement.steps.is_empty() {
                     // Nothing is left to do. So a step that has failed was done after all, and only
                     // its answer was lost.
@@ -216,7 +227,7 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
                 return Ok(settlement);
             };
             if waited >= ANNOUNCE_WAIT_AFTER {
-                self.announce_wait(what, limit, is_peer_silent);
+                self.announce_wait(wait, is_peer_temporarily_unreachable);
             }
             if self.pause() == SleepEnd::Interrupted {
                 return Ok(settlement);
@@ -235,15 +246,16 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
         context.sleep(Duration::from_secs(1))
     }
 
-    /// Decides from the snapshots. The first decision that says where the domU runs is saved, if
-    /// the peer has answered.
+    /// Decides from the snapshots. If that settles where the domU runs, and the peer has answered,
+    /// it also moves the record of the domU's takeover to that host, once.
     fn decide_and_save_placement(
         &mut self,
         here: &DomuSnapshot,
         there: &PeerInspectionResult,
         waited: Duration,
     ) -> Settlement {
-        // Until then, a receiver on the target may end by itself. After that, it is stopped.
+        // A receiver that is left on the target gets this long to end by itself. After that, the
+        // decision is to stop it.
         self.migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
         // A suspended domain proves that the domU has written nothing here since the handover.
         // That is remembered, because a step may destroy the domain.
@@ -261,35 +273,36 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
         settlement
     }
 
-    /// What still needs time, and how long to wait for it.
+    /// What still needs time, if anything.
     fn reason_to_wait(
         &self,
         settlement: &Settlement,
         here: &DomuSnapshot,
-        is_peer_silent: bool,
-    ) -> Option<(Message, Duration)> {
-        if let Outcome::InProgress(what) = &settlement.outcome
-            && settlement.steps.is_empty()
-        {
-            return Some((what.clone(), WAIT_LIMIT));
-        }
-        if let Outcome::ArrivedWithProblems(what) = &settlement.outcome {
-            return Some((what.clone(), STARTUP_LIMIT));
-        }
-        // Otherwise only a silent peer is waited for, and only while something is open.
-        if settlement.is_over() || !is_peer_silent {
-            return None;
-        }
+        is_peer_temporarily_unreachable: bool,
+    ) -> Option<ReasonToWait> {
+        let (what, limit) = match &settlement.outcome {
+            Outcome::InProgress(what) if settlement.steps.is_empty() => (what.clone(), WAIT_LIMIT),
+            Outcome::ArrivedWithProblems(what) => (what.clone(), STARTUP_LIMIT),
+            // The peer is only needed while the domU's location is unknown, or a cleanup pending.
+            _ if is_peer_temporarily_unreachable && !settlement.is_over() => {
+                let what = msg!("{} does not answer", self.migration.to);
+                (what, self.limit_for_unreachable_peer(here))
+            }
+            _ => return None,
+        };
+        Some(ReasonToWait { what, limit })
+    }
+
+    fn limit_for_unreachable_peer(&self, here: &DomuSnapshot) -> Duration {
         let peer = &self.migration.to;
         let mut replicas = here.replicas.iter();
         // A peer to which DRBD is connected is up, and so is worth the longer wait.
         let is_alive = replicas.any(|resource| is_connected(resource, peer));
-        let limit = if is_alive && !self.was_signalled_before {
+        if is_alive && !self.was_signalled_before {
             WAIT_LIMIT
         } else {
             DEAD_PEER_LIMIT
-        };
-        Some((msg!("{} does not answer", peer), limit))
+        }
     }
 
     /// Does the steps of the decision. `Break` ends the loop: all is done, or it gives up with
@@ -305,14 +318,16 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             Ok(()) => {
                 self.step_error = None;
                 self.failures_in_a_row = 0;
-                // The steps were mere bookkeeping, so another inspection can be saved. But if DRBD
-                // has lost its connection, the loop goes on, and decides again with that known.
+                // If the steps have only restored options and written state files, all is done
+                // without another inspection. But if DRBD has lost its connection meanwhile, the
+                // loop goes on, and decides again with that known.
                 if settlement.needs_no_reinspection()
                     && session.is_connected_after(settlement, here)
                 {
                     return ControlFlow::Break(());
                 }
-                session.note_done(&settlement.steps, &mut self.migration);
+                note_steps_tried(&mut self.migration, &settlement.steps);
+                session.wait_for_handshakes(&settlement.steps);
             }
             Err(why) => {
                 let context = session.context;
@@ -330,15 +345,32 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
 
     /// Prints the reason to wait, unless the person knows it already: from the last such line, or
     /// from the warning that DRBD has lost the peer.
-    fn announce_wait(&mut self, what: Message, limit: Duration, is_peer_silent: bool) {
+    fn announce_wait(&mut self, wait: ReasonToWait, is_peer_temporarily_unreachable: bool) {
+        let ReasonToWait { what, limit } = wait;
         let is_known = what == self.announced_wait
-            || (is_peer_silent && self.session.has_warned_of_lost_peer.get());
+            || (is_peer_temporarily_unreachable && self.session.has_warned_of_lost_peer.get());
         if !is_known {
             let text = msg!("Waiting up to {} s: {}", limit.as_secs(), what);
             self.session.context.warn(text);
             self.announced_wait = what;
         }
     }
+}
+
+/// Notes the steps that are tried only once, so that the next decision does not repeat them.
+fn note_steps_tried(migration: &mut Migration, steps: &[Step]) {
+    for step in steps {
+        match &step.action {
+            Action::Connect(resource) => migration.reconnected_resources.push(resource.clone()),
+            Action::ConnectTo(..) => migration.has_reconnected_thirds = true,
+            Action::Resume { .. } => migration.has_tried_resume = true,
+            _ => {}
+        }
+    }
+}
+
+fn is_temporarily_unreachable(there: &PeerInspectionResult) -> bool {
+    matches!(there, Some(Err(error)) if error.is_transient())
 }
 
 /// Whether `xl list` shows a domain without a name on either host.
@@ -362,9 +394,10 @@ fn decide(
         Some(Err(_)) => PeerView::Unavailable(&reason),
         None => PeerView::NoMigrationKey,
     };
-    let mut settlement = settle(here, peer, migration, success_reported);
+    let mut settlement = outcome::settle(here, peer, migration, success_reported);
+    let is_anything_left = !settlement.pending.is_empty() || !settlement.advice.is_empty();
     if let Some(advice) = error.and_then(|error| error.advice.clone())
-        && !(settlement.pending.is_empty() && settlement.advice.is_empty())
+        && is_anything_left
     {
         settlement.advice.insert(0, advice);
     }

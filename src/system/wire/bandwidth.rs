@@ -35,11 +35,11 @@ pub(super) struct Bandwidth {
 
 impl Bandwidth {
     pub(super) fn new(real: &RealSystem, rate: Rate) -> Bandwidth {
-        let shared = FileInFolder::creating_folder(real, Path::new(&path(rate)))
-            .and_then(|folder| folder.open(OFlags::RDWR | OFlags::CREATE));
+        let opened = FileInFolder::creating_folder(real, Path::new(&path(rate)))
+            .and_then(|file| file.open(OFlags::RDWR | OFlags::CREATE));
         Bandwidth {
             rate,
-            bookings_file: shared.ok(),
+            bookings_file: opened.ok(),
             booked_until: Duration::ZERO,
         }
     }
@@ -75,7 +75,7 @@ fn read_time(file: &File) -> io::Result<Duration> {
     Ok(Duration::from_nanos(u64::from_le_bytes(nanoseconds)))
 }
 
-/// A monotonic clock that all processes share, which an `Instant` cannot be.
+/// The monotonic clock of the host. An `Instant` would not do: it cannot be written to a file.
 fn host_clock() -> Duration {
     Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default()
 }

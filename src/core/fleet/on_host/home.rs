@@ -1,0 +1,87 @@
+//! Where a domU belongs, as far as the files of one host tell.
+//!
+//! A host is *retired* for a domU if the operator has removed it from the domU's table entry and
+//! from drbd.conf. The state file may still name such a host as the domU's home.
+
+use super::DomuOnHost;
+use crate::core::lifecycle::notes::Takeover;
+use crate::core::names::HostName;
+use crate::core::placement::HostRecords;
+use crate::core::status_file::MigrationState;
+
+impl<'a> DomuOnHost<'a> {
+    /// What the host's files say about where the domU belongs.
+    pub(crate) fn records(&self) -> HostRecords<'a> {
+        HostRecords {
+            table_hosts: self.table_hosts,
+            state_entry: self.state_entry,
+            config_path: self.config_path,
+            takeover: self.takeover,
+            stop_mark: self.stop_mark,
+            notes_read_error: self.stop_mark_error,
+            ..HostRecords::empty(self.host)
+        }
+    }
+
+    /// Whether the table sends the domU to other hosts. An entry that names this host itself does
+    /// not count: it was copied from the table of the home.
+    pub(crate) fn has_own_entry(&self) -> bool {
+        self.records().has_own_table_entry()
+    }
+
+    /// The domU's home as far as this host knows: by the state file, else by the table.
+    pub fn home(&self) -> Option<&'a HostName> {
+        self.records().home()
+    }
+
+    /// Whether this host takes itself for the home, by [`Self::home`].
+    pub(crate) fn is_home(&self) -> bool {
+        self.records().is_home()
+    }
+
+    /// Whether this host is the home, and its table confirms that with an own entry.
+    ///
+    /// Neither test is enough alone. A table entry may serve only to forward a visitor. And a state
+    /// file cannot say that a home is unknown, so a domU without a known home is recorded on its
+    /// target as if it had come home.
+    pub(crate) fn is_home_by_table(&self) -> bool {
+        self.has_own_entry() && self.is_home()
+    }
+
+    /// Whether the domU runs here because this host has taken it over from `home`. A takeover that
+    /// names no home counts for any. With an own entry, the domU is this host's own instead.
+    pub(crate) fn runs_in_place_of(&self, home: &HostName) -> bool {
+        let is_from_there = |takeover: &Takeover| {
+            takeover
+                .home
+                .as_ref()
+                .is_none_or(|other| other.same_host(home))
+        };
+        self.running_domain().is_some()
+            && self.takeover.is_some_and(is_from_there)
+            && !self.has_own_entry()
+    }
+
+    /// Whether neither the table nor drbd.conf names that other host for the domU any more.
+    pub(crate) fn is_retired(&self, host: &HostName) -> bool {
+        let mut table_hosts = self.table_hosts.into_iter().flatten();
+        !host.same_host(self.host)
+            && !table_hosts.any(|other| other.same_host(host))
+            // Without a disk, nothing shows which hosts drbd.conf names.
+            && !self.disks.is_empty()
+            && self.disks.iter().all(|disk| !disk.may_be_on(host))
+    }
+
+    /// The home that the state file names, if that host is retired. `None` also while a migration
+    /// is unfinished, which `recover` has to end first.
+    pub(crate) fn retired_home(&self) -> Option<&'a HostName> {
+        let entry = self.state_entry.filter(|entry| !entry.is_unfinished())?;
+        let home = entry.home_for(self.host);
+        self.is_retired(home).then_some(home)
+    }
+
+    /// Whether this host has sent the domU on to a third host, and its home is retired.
+    pub(crate) fn has_forwarded_for_retired_home(&self) -> bool {
+        self.has_state(MigrationState::Passed) && self.retired_home().is_some()
+    }
+}

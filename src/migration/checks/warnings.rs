@@ -1,0 +1,113 @@
+//! The warnings about a migration that has passed its checks.
+
+use crate::core::command::OwnCommand;
+use crate::core::message::Message;
+use crate::core::migration::{Migration, Transfer, precheck};
+use crate::core::names::HostName;
+use crate::core::network;
+use crate::core::snapshot::DomuSnapshot;
+use crate::host::context::Context;
+use crate::host::observe::inspect::SnapshotPurpose;
+use crate::migration::session;
+use crate::msg;
+use crate::system::To;
+
+pub(super) fn print_warnings(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    target: Option<&DomuSnapshot>,
+    migration: &Migration,
+) {
+    if let Some(target) = target {
+        warn_of_network(context, source, target, migration);
+    }
+    match migration.transfer {
+        Transfer::Live => {
+            for warning in live_migration_warnings(context, source, target, &migration.to) {
+                context.warn(warning);
+            }
+        }
+        Transfer::Cold => {
+            if let Some(what) = no_room_for_rollback(context, source, migration) {
+                context.warn(msg!("Warning: {}", what));
+            }
+        }
+    }
+}
+
+/// Warns of network settings that may cut the guest off on the target.
+fn warn_of_network(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    target: &DomuSnapshot,
+    migration: &Migration,
+) {
+    let mut notes = network::warnings(source, target);
+    if migration.transfer == Transfer::Cold {
+        // A cold move restarts the guest, which gives each network card without `mac=` a new
+        // address. Both the present addresses and the config are taken from the source.
+        let (running, with_config) = (source, source);
+        notes.extend(network::cards_without_mac(running, with_config));
+    }
+    for note in notes {
+        let text = msg!("Warning: {}", note.what);
+        context
+            .console
+            .print_with_advice(To::Warning, &text, &note.advice, 2);
+    }
+}
+
+/// What a person should know of a live migration that is not refused.
+fn live_migration_warnings(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    target: Option<&DomuSnapshot>,
+    to: &HostName,
+) -> Vec<Message> {
+    // If the target's `reverse` has asked for the domU, that command has inspected both hosts, and
+    // the domU is on its way back already. So neither warning of a missing key applies.
+    let is_asked_by_target = context.asked_by.is_some();
+    let Some(target) = target else {
+        if is_asked_by_target {
+            return vec![];
+        }
+        let setup = OwnCommand::Setup(to.as_str()).as_fix();
+        return vec![msg!(
+            "Warning: no migration key; {} was not checked.\n  {}",
+            to,
+            setup
+        )];
+    };
+    let mut warnings: Vec<Message> = precheck::cautions(source, target)
+        .into_iter()
+        .map(|what| msg!("Warning: {}", what))
+        .collect();
+    if !is_asked_by_target && precheck::has_no_way_back(source, target) {
+        let setup = OwnCommand::Setup(source.host.as_str()).as_fix().on(to);
+        warnings.push(msg!(
+            "Warning: {} has no migration key, so {} cannot come back.\n  {}",
+            to,
+            source.domu,
+            setup
+        ));
+    }
+    warnings
+}
+
+/// The warning that the source lacks the memory to start the domU again if a cold move fails.
+fn no_room_for_rollback(
+    context: Context<'_>,
+    source: &DomuSnapshot,
+    migration: &Migration,
+) -> Option<Message> {
+    let what = precheck::no_room_for_rollback(source)?;
+    // A cold `reverse` runs on the target, which has only the snapshot that the source has sent.
+    if migration.is_reverse {
+        return Some(what);
+    }
+    // This host is the source, and its snapshot for sending has left out the free memory. So the
+    // warning may be false, and a full snapshot has to confirm it.
+    let host_state = session::host_state(context).ok()?;
+    let full = host_state.snapshot(context.system, &source.domu, &[], SnapshotPurpose::General);
+    precheck::no_room_for_rollback(&full.ok()?)
+}
