@@ -17,10 +17,12 @@ use std::time::Duration;
 /// same.
 const NOT_RUN: i32 = 126;
 
-/// Runs the program, and prints its output when it has ended. The output is collected first: if the
-/// program wrote to our own streams, SIGPIPE would kill it once the process that reads them is
-/// gone. A `limit_ms` of 0 means no time limit. Returns the program's exit code, or 128
-/// plus the number of its signal.
+/// Runs the program of the command line `words`, and returns its exit code, or 128 plus the number
+/// of its signal. A `limit_ms` of 0 means no time limit. No lock is taken here: this process has
+/// inherited it, and holds it until it exits.
+///
+/// The program's output is collected, and printed when it has ended. If it wrote to our own
+/// streams, SIGPIPE would kill it once the process that reads them is gone.
 pub(crate) fn run_holding_lock(
     system: &dyn System,
     console: &dyn Console,
@@ -35,6 +37,7 @@ pub(crate) fn run_holding_lock(
     call.limit = (limit_ms > 0).then(|| Duration::from_millis(limit_ms));
     match system.run(&call) {
         Ok(output) => {
+            // `To::Machine` is standard output, without translation.
             for (to, text) in [
                 (To::Machine, output.stdout.trim_end()),
                 (To::Err, output.stderr.trim_end()),
@@ -62,6 +65,9 @@ pub(crate) fn run_holding_lock(
 
 /// Replaces this process by the program, which the kernel kills when `parent` ends. Returns only if
 /// that fails.
+///
+/// This is how `Call::dies_with_parent` works: such a call starts our own executable as a helper,
+/// and the helper runs this function.
 pub(crate) fn run_bound_to_parent(console: &dyn Console, parent: u32, words: &[String]) -> i32 {
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;

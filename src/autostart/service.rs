@@ -1,8 +1,12 @@
 //! `xen-drbd-auto start`, `stop` and `reload`, as an init script calls them.
 //!
 //! `start` runs one round over the configs in the boot folder. If a domU cannot start yet, it
-//! leaves a daemon behind that runs further rounds. The daemon holds a lock while it lives, by
-//! which the commands here find it and signal it. They return the exit code of the process.
+//! leaves a daemon behind that runs further rounds. Each command returns its exit code.
+//!
+//! Two locks are involved:
+//!
+//! * The daemon holds `DAEMON` as long as it lives. The commands find and signal it by that lock.
+//! * Whoever runs a round holds `ROUND_LOCK`. [`lock_starts`] takes it, and waits if it is busy.
 
 use crate::autostart::round::RoundTrigger;
 use crate::autostart::{round, status};
@@ -16,8 +20,7 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;
 use crate::msg;
-use crate::start::lock::lock;
-use crate::start::lock::lock_starts;
+use crate::start::lock::{lock, lock_starts};
 use crate::system::{LockSignal, System, To};
 use std::time::Duration;
 
@@ -32,9 +35,11 @@ const START_LIMIT: Duration = Duration::from_secs(30);
 /// checking them in the background.
 pub(crate) fn start(context: Context<'_>, trigger: RoundTrigger) -> CommandResult<i32> {
     let system = context.system;
-    // The lock is held until a daemon is running. Otherwise a daemon that is about to exit could be
-    // taken for one that will look after the waiting domUs.
+    // Keep the lock after the round, until the waiting domUs are left to a daemon. Without it, the
+    // daemon that `leave_to_daemon` finds could be about to exit, and nobody would check them.
     let _lock = lock_starts(context, "xen-drbd-auto start")?;
+    // This round checks every domU, even one that an earlier round has finished with, and it
+    // detects the host's name and toolstack anew.
     let checks_all = true;
     let known_host_state = None;
     let round = round::run(context, trigger, checks_all, known_host_state)?;
@@ -74,30 +79,38 @@ fn signal_daemon(system: &dyn System, what: LockSignal) -> Result<bool, Failure>
 
 /// Leaves the waiting domUs to the running daemon, or starts one.
 fn leave_to_daemon(context: Context<'_>, boot_state: &BootState) -> Result<(), Failure> {
-    let system = context.system;
     let waiting = boot_state.describe_pending_work();
-    if !signal_daemon(system, LockSignal::Reload)? {
-        let mut argv = vec!["xen-drbd-auto".to_string()];
-        argv.extend(context.common_options());
-        argv.push("daemon".to_string());
-        system
-            .spawn_daemon(&argv)
-            .map_err(|why| failed(msg!("cannot start the daemon: {}", why)))?;
-        // A `stop` or `status` right after this must find the daemon, and a daemon that fails to
-        // start must be reported.
-        let start = system.clock();
-        while system.lock_holder(autostart_files::DAEMON).is_none() {
-            if system.clock().saturating_sub(start) > START_LIMIT {
-                let what = msg!("the daemon did not start, nothing waits for: {}", waiting);
-                return Err(failed(what)
-                    .with_advice(Advice::See("journalctl -t xen-drbd-auto".to_string()))
-                    .with_advice(OwnCommand::Autostart("start").as_fix()));
-            }
-            system.sleep_uninterrupted(Duration::from_millis(20));
-        }
+    let has_daemon = signal_daemon(context.system, LockSignal::Reload)?;
+    if !has_daemon {
+        start_daemon(context, &waiting)?;
     }
     let text = msg!("Still waiting in the background for: {}", waiting);
     context.console.print_message(To::Out, &text);
+    Ok(())
+}
+
+/// Starts the daemon, and waits until it holds its lock. `waiting` describes its work, for the
+/// error if it does not start.
+fn start_daemon(context: Context<'_>, waiting: &Message) -> Result<(), Failure> {
+    let system = context.system;
+    let mut argv = vec!["xen-drbd-auto".to_string()];
+    argv.extend(context.common_options());
+    argv.push("daemon".to_string());
+    system
+        .spawn_daemon(&argv)
+        .map_err(|why| failed(msg!("cannot start the daemon: {}", why)))?;
+    // A `stop` or `status` right after this must find the daemon, and a daemon that fails to
+    // start must be reported.
+    let start = system.clock();
+    while system.lock_holder(autostart_files::DAEMON).is_none() {
+        if system.clock().saturating_sub(start) > START_LIMIT {
+            let what = msg!("the daemon did not start, nothing waits for: {}", waiting);
+            return Err(failed(what)
+                .with_advice(Advice::See("journalctl -t xen-drbd-auto".to_string()))
+                .with_advice(OwnCommand::Autostart("start").as_fix()));
+        }
+        system.sleep_uninterrupted(Duration::from_millis(20));
+    }
     Ok(())
 }
 
@@ -106,6 +119,7 @@ pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
     let text = if stop_daemon(context)? {
         msg!("Stopped. Running domUs are not affected.")
     } else {
+        // A running daemon saves by itself that it was stopped. One that has crashed could not.
         record_daemon_stopped(context);
         msg!("No daemon is running.")
     };
@@ -118,8 +132,8 @@ pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     let system = context.system;
     let mut found = signal_daemon(system, LockSignal::Stop)?;
     if !found && system.lock_holder(autostart_files::ROUND_LOCK).is_some() {
-        // Another `start` is running, and may leave a daemon behind. So wait for it, and stop that
-        // daemon.
+        // A `start` is running, and may leave a daemon behind. The lock is taken only to wait until
+        // that `start` has ended. Then its daemon can be stopped.
         drop(lock_starts(context, "xen-drbd-auto start")?);
         found = signal_daemon(system, LockSignal::Stop)?;
     }
@@ -137,8 +151,10 @@ pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// Notes that an admin wants no daemon. After a crash of the daemon, `status` then no longer
-/// reports that it is missing.
+/// Saves that the operator wants no daemon. If the daemon has crashed while domUs were waiting,
+/// `status` reports that it is missing. This record ends that report.
+///
+/// It does nothing if a round or a daemon has begun in the meantime.
 pub(crate) fn record_daemon_stopped(context: Context<'_>) {
     let system = context.system;
     let Ok(_lock) = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto stop") else {
@@ -160,11 +176,11 @@ pub(crate) fn record_daemon_stopped(context: Context<'_>) {
 /// have changed.
 pub(crate) fn reload(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
-    // Look at the lock again after the signal, because a daemon that is about to exit ignores it.
-    // See `Daemon::end`.
-    if !signal_daemon(system, LockSignal::Reload)?
-        || system.lock_holder(autostart_files::DAEMON).is_none()
-    {
+    let was_signalled = signal_daemon(system, LockSignal::Reload)?;
+    // A daemon that is about to exit ignores the signal (see `Daemon::end`). So it counts only if
+    // it still holds its lock afterwards.
+    let will_recheck = was_signalled && system.lock_holder(autostart_files::DAEMON).is_some();
+    if !will_recheck {
         return start(context, RoundTrigger::Recheck);
     }
     context

@@ -30,8 +30,9 @@ struct HomewardSnapshots {
     target: DomuSnapshot,
 }
 
-/// Prints what speaks against migrating these domUs home. Returns an exit code for each domU, and a
-/// further one for each that is blocked only in the plan of all migrations.
+/// Prints what speaks against migrating these domUs home. Returns the exit codes of all checks,
+/// which the caller combines into one. A domU that passes by itself and is blocked in the common
+/// plan adds two codes, one for each check.
 pub(super) fn check_migrations_home(
     context: Context<'_>,
     us: &HostName,
@@ -39,7 +40,9 @@ pub(super) fn check_migrations_home(
 ) -> Vec<Exit> {
     let mut planner = Planner::default();
     let mut exits = Vec::new();
-    let mut leaving = Vec::new();
+
+    // Check each migration by itself.
+    let mut planned_sources = Vec::new();
     for visitor in visitors {
         let snapshots = match inspect_both_hosts(context, us, visitor) {
             Ok(snapshots) => snapshots,
@@ -52,7 +55,7 @@ pub(super) fn check_migrations_home(
         match add_to_plan(context, &mut planner, &visitor.home, &snapshots) {
             Ok(()) => {
                 exits.push(Exit::Done);
-                leaving.push(snapshots.source);
+                planned_sources.push(snapshots.source);
             }
             Err(blocked) => {
                 print_objections(context, us, visitor, &blocked);
@@ -60,17 +63,16 @@ pub(super) fn check_migrations_home(
             }
         }
     }
-    // The visitors of a host may leave before its own domUs come back.
-    for source in &leaving {
+
+    // Plan them together. A host can have visitors while its own domUs are away. The visitors can
+    // leave first, so their memory counts as free for the domUs that come home.
+    for source in &planned_sources {
         planner.count_memory_as_freed(source);
     }
     let plan = planner.plan();
     for visitor in visitors {
-        for blocked in plan
-            .blocked_domus
-            .iter()
-            .filter(|blocked| blocked.domu == visitor.domu)
-        {
+        let all_blocked = plan.blocked_domus.iter();
+        for blocked in all_blocked.filter(|blocked| blocked.domu == visitor.domu) {
             print_objections(context, us, visitor, blocked);
             exits.push(Exit::Refused);
         }
@@ -78,6 +80,7 @@ pub(super) fn check_migrations_home(
     exits
 }
 
+/// Inspects the domU's current host and its home. Either of them may be this host, or neither.
 fn inspect_both_hosts(
     context: Context<'_>,
     us: &HostName,
@@ -109,18 +112,18 @@ fn add_to_plan(
         home: Some(home.clone()),
         ..Migration::to(home, Moment::from(context.system.now()))
     };
-    let mut choice = planner.check_target(&snapshots.source, &snapshots.target, &migration);
+    let mut home_as_target = planner.check_target(&snapshots.source, &snapshots.target, &migration);
+    // `rebalance` has the home run `reverse`. So the source must also be willing to send the domU
+    // when the home asks for it, which the checks of a migration do not cover.
     let refusal_of_source = precheck::refusal_to_send(&snapshots.source, home);
-    choice.objections.extend(refusal_of_source);
-    planner.add_if_possible_alone(&snapshots.source, vec![choice])
+    home_as_target.objections.extend(refusal_of_source);
+    planner.add_if_possible_alone(&snapshots.source, vec![home_as_target])
 }
 
 fn print_objections(context: Context<'_>, us: &HostName, visitor: &Visitor, blocked: &BlockedDomu) {
-    for objection in blocked
-        .objections
-        .iter()
-        .flat_map(|(_, objections)| objections)
-    {
+    let by_target = blocked.objections.iter();
+    for objection in by_target.flat_map(|(_target, objections)| objections) {
+        // The advice of a check is meant for the source. Name that host, unless it is this one.
         let advice = objection.advice.clone().on(&visitor.host).as_seen_from(us);
         let note = Note::new(objection.what.clone(), [advice]);
         session::print_note(context, &visitor.domu, &note);

@@ -4,6 +4,15 @@
 //! need its DRBD, for example as the source of a resync or for the quorum. Such a domU is a
 //! *dependent*. This file finds the dependents, waits for them if there is a deadline, and prints
 //! them. For a batch that does not empty the host, it finds none.
+//!
+//! If another host cannot be asked, a dependency may be in doubt. Its [`Certainty`] decides what
+//! follows:
+//!
+//! | Certainty | Keeps this host up | A shutdown waits for it |
+//! | --- | --- | --- |
+//! | `Certain` | yes | yes |
+//! | `IfUnaskedHostGoes` | yes | no |
+//! | `IfUnaskedTiebreakerGoes`, `IfSilentHostIsUp` | no, there is only a warning | no |
 
 use crate::batch::retry::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
@@ -21,47 +30,48 @@ use crate::{fleet, msg};
 /// Why this host must stay up although it is empty.
 #[derive(Default)]
 pub(super) struct ReasonsToStayUp {
-    /// The domUs that are certain enough to need this host: see [`Dependent::keeps_host_up`].
+    /// The domUs that keep this host up.
     pub dependents: Vec<Dependent>,
-    /// Why DRBD could not be read. Other domUs may depend on this host then.
+    /// Why DRBD could not be read. That keeps this host up too, because it may hide a dependent.
     read_errors: Vec<String>,
-    /// The domUs whose need is too uncertain to keep this host up. They only get a warning.
-    possible_dependents: Vec<Dependent>,
+    /// The domUs that only get a warning, because their need is too uncertain.
+    doubtful_dependents: Vec<Dependent>,
 }
 
 impl ReasonsToStayUp {
     fn new(found: Vec<Dependent>, here: &HostState) -> ReasonsToStayUp {
-        let (dependents, possible_dependents) =
+        let (dependents, doubtful_dependents) =
             found.into_iter().partition(Dependent::keeps_host_up);
         ReasonsToStayUp {
             dependents,
             read_errors: here.drbd.read_errors.clone(),
-            possible_dependents,
+            doubtful_dependents,
         }
     }
 
-    /// Whether waiting can end one of the reasons. The `dependents` that are not `Certain` count
-    /// only because a host could not be asked or inspected, as without a migration key. Waiting
-    /// does not change that.
+    /// Whether waiting can end one of the reasons, as it does when a resync finishes. A dependent
+    /// that is not `Certain` counts only because a host could not be asked or inspected, for
+    /// example without a migration key. Waiting does not change that.
     fn may_end_by_waiting(&self) -> bool {
         let mut dependents = self.dependents.iter();
         dependents.any(|dependent| dependent.certainty == Certainty::Certain)
     }
 
-    /// Whether this result may replace the earlier one. It may not if a dependent could be missing
-    /// from it just because less was seen: DRBD could not be read, or a domU that needed this host
-    /// is now only a possible dependent, because its host is silent.
-    fn can_replace(&self, before: &ReasonsToStayUp) -> bool {
-        let was_needed = |possible: &Dependent| {
-            possible.certainty == Certainty::IfSilentHostIsUp
-                && before
-                    .dependents
-                    .iter()
-                    .any(|dependent| dependent.name == possible.name)
-        };
-        self.read_errors.is_empty() && !self.possible_dependents.iter().any(was_needed)
+    /// Whether these reasons may lack one of `earlier` only because less could be seen this time.
+    fn has_seen_less_than(&self, earlier: &ReasonsToStayUp) -> bool {
+        if !self.read_errors.is_empty() {
+            return true;
+        }
+        // A domU kept this host up before, and now its host has fallen silent. That turns it into a
+        // doubtful dependent, although it may need this host as much as before.
+        self.doubtful_dependents.iter().any(|now| {
+            let mut needed_before = earlier.dependents.iter();
+            now.certainty == Certainty::IfSilentHostIsUp
+                && needed_before.any(|before| before.name == now.name)
+        })
     }
 
+    /// Whether nothing keeps this host up. There may still be doubtful dependents.
     pub(super) fn is_empty(&self) -> bool {
         self.dependents.is_empty() && self.read_errors.is_empty()
     }
@@ -93,8 +103,10 @@ impl BatchRun<'_> {
         Ok(ReasonsToStayUp::new(found, &self.here))
     }
 
-    /// Marks this host as emptied, before the others are asked. If two hosts are emptied at the
-    /// same time, at least one of them then sees the mark of the other, and does not count on it.
+    /// Marks this host as emptied, so that no other host counts on its disks or its vote.
+    ///
+    /// This has to come before the search for dependents. If two hosts are emptied at the same
+    /// time, at least one of them then sees the mark of the other.
     pub(super) fn mark_emptied(&self) {
         if self.request.empties_host()
             && let Err(why) = shutdown_mark::mark_emptied(self.context.system)
@@ -106,8 +118,9 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Finds what keeps this host up. Unless it may go down, this takes back the mark of
-    /// [`Self::mark_emptied`], so that other hosts count on this one again.
+    /// Finds what keeps this host up, without waiting. If it has to stay up, because of such a
+    /// reason or a domU that is still here, this removes the mark of [`Self::mark_emptied`]. Other
+    /// hosts then count on this one again.
     pub(super) fn find_reasons_to_stay_up(
         &self,
         has_no_domus: bool,
@@ -124,9 +137,16 @@ impl BatchRun<'_> {
         reasons
     }
 
+    /// Finds the reasons from the last inspection of this host, and from what the others say now.
     fn current_reasons_to_stay_up(&self) -> CommandResult<ReasonsToStayUp> {
         let found = fleet::dependents(self.context, &self.here, &[]).map_err(inspection_failure)?;
         Ok(ReasonsToStayUp::new(found, &self.here))
+    }
+
+    /// Inspects this host again, and then finds the reasons.
+    fn refreshed_reasons_to_stay_up(&mut self) -> CommandResult<ReasonsToStayUp> {
+        self.inspect_here_again()?;
+        self.current_reasons_to_stay_up()
     }
 
     /// Waits until no domU elsewhere needs this host, or until the deadline, and returns what still
@@ -135,6 +155,7 @@ impl BatchRun<'_> {
         if !self.request.empties_host() {
             return Ok(ReasonsToStayUp::default());
         }
+        // Each pass of the loop has the same warnings, which are to be printed only once.
         let console = PrintOnce::new(self.context.console);
         let context = Context {
             console: &console,
@@ -155,12 +176,9 @@ impl BatchRun<'_> {
             }
             // Keep the earlier reasons if the inspection fails, or has seen less: neither shows
             // that the domUs have stopped needing this host.
-            match self
-                .inspect_here_again()
-                .and_then(|()| self.current_reasons_to_stay_up())
-            {
-                Ok(now) if now.can_replace(&reasons) => reasons = now,
-                Ok(_) => {}
+            match self.refreshed_reasons_to_stay_up() {
+                Ok(now) if now.has_seen_less_than(&reasons) => {}
+                Ok(now) => reasons = now,
                 Err(failure) => context.warn(msg!("Warning: {}", failure.text())),
             }
         }
@@ -175,18 +193,17 @@ impl BatchRun<'_> {
         if first.as_ref().is_ok_and(is_complete) {
             return first;
         }
-        let later = retry_inspection(self.context, || {
-            let reasons = self
-                .inspect_here_again()
-                .and_then(|()| self.current_reasons_to_stay_up());
-            reasons.ok().filter(is_complete).ok_or(())
+        let later = retry_inspection(self.context, || match self.refreshed_reasons_to_stay_up() {
+            Ok(reasons) if is_complete(&reasons) => Ok(reasons),
+            // Try again.
+            _ => Err(()),
         });
         // If no attempt has given a complete result, the first one counts.
         later.or(first)
     }
 
     /// Warns of running resyncs. No running domU needs this host for them, but until they end, the
-    /// data is on one disk fewer. At a shutdown it is too late for the advice not to reboot.
+    /// data is on one disk fewer. A shutdown gets no such warning, because it has already begun.
     fn warn_of_resyncs(&self) {
         let replicas = self.here.drbd.replicas.iter();
         let resyncing = replicas.filter(|replica| is_resyncing(replica));
@@ -199,9 +216,10 @@ impl BatchRun<'_> {
         }
     }
 
+    /// Prints the warnings, and then why this host must stay up, if it must.
     pub(super) fn print_reasons_to_stay_up(&self, reasons: &ReasonsToStayUp) {
         let (context, us) = (self.context, &self.here.host);
-        for dependent in &reasons.possible_dependents {
+        for dependent in &reasons.doubtful_dependents {
             let note = dependent.note();
             let text = msg!("Warning: {} {}", dependent.name, note.what);
             context
@@ -227,11 +245,10 @@ impl BatchRun<'_> {
             .dependents
             .iter()
             .any(|dependent| dependent.need == Dependency::Resync);
-        // `--wait` cannot be combined with `--shutdown`.
-        if has_resync_dependent
-            && self.request.retry_time().is_none()
-            && !self.request.is_shutdown()
-        {
+        // A resync ends by itself, so suggest `--wait`. That is pointless if it was given already,
+        // and it cannot be combined with `--shutdown`.
+        let can_add_wait = self.request.retry_time().is_none() && !self.request.is_shutdown();
+        if has_resync_dependent && can_add_wait {
             context.err(msg!("To wait for that, add: --wait TIME"));
         }
     }

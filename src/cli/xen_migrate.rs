@@ -103,6 +103,7 @@ pub struct FailoverArgs {
     /// With ALL: take back that the host is dead, and start nothing
     #[arg(long, conflicts_with_all = ["dry_run", "except", "dead", "accept_old_data"])]
     pub not_dead: bool,
+    // `failover ALL` runs one process for each domU, and passes it these two hidden options.
     /// Refuse unless its disks here are UpToDate: what ALL starts
     #[arg(long, hide = true)]
     pub only_up_to_date: bool,
@@ -253,13 +254,15 @@ impl XenMigrateVerb {
             XenMigrateVerb::Status(StatusArgs { domus, .. })
             | XenMigrateVerb::Check(CheckArgs { domus, .. }) => {
                 let has_all = domus.iter().any(|word| word == "ALL");
-                check_all_or_names(has_all, domus.len(), "")
+                let hint = "";
+                check_all_or_names(has_all, domus.len(), hint)
             }
             _ => Ok(()),
         }
     }
 }
 
+// The options that `migrate` and `reverse` have in common.
 #[derive(Debug, Clone, Default, Args)]
 pub struct MigrateFlags {
     /// Show what would be done
@@ -277,6 +280,7 @@ pub struct MigrateFlags {
     /// Slow a busy guest, or cancel, so that the last round takes at most TIME; 0: no limit
     #[arg(long, value_name = "TIME", value_parser = expected::<MaxPause>, conflicts_with = "cold")]
     pub max_pause: Option<MaxPause>,
+    // Set for a migration by Pacemaker. The limit is that of `--max-pause`.
     /// A pause above the limit does not cancel: the domU has to leave
     #[arg(long, hide = true)]
     pub never_cancel: bool,
@@ -289,7 +293,7 @@ pub struct MigrateFlags {
 }
 
 impl MigrateFlags {
-    /// The `--timeout` of a live migration. `0` is no limit, as for its other limits.
+    /// The `--timeout` of a live migration. `0` means no limit, as it does for `--max-pause`.
     pub(crate) fn live_timeout(&self) -> Option<Duration> {
         self.timeout.filter(|time| !time.is_zero())
     }

@@ -21,13 +21,14 @@ pub(crate) enum OwnFile {
     BootState,
     History,
     Maintenance,
-    /// The domU's mark and takeover.
+    /// What this host keeps about the domU, such as its stop mark and its takeover.
     DomuNotes(DomuName),
     OwnList,
     ReceivedList(HostName),
-    /// The bitmap UUIDs for absent hosts, as they were before a resync has rewritten them.
+    /// The original bitmap UUIDs for absent hosts, saved when a resync has replaced them.
     RewrittenUuids,
     SentAtShutdown,
+    /// The duplicate of the state file.
     StateFileCopy,
 }
 
@@ -60,6 +61,7 @@ impl OwnFile {
         let what = msg!("{} is damaged ({}): {}", path, why, self.consequence());
         let move_away = Advice::Fix(format!("mv {path} {path}.damaged"));
         let advice = match self {
+            // No other case may be without advice: `is_problem_of_domu` goes by that.
             OwnFile::DomuNotes(domu) if has_config(domu) => None,
             OwnFile::DomuNotes(domu) => Some(move_away.when(msg!("{} no longer exists", domu))),
             OwnFile::Maintenance => Some(OwnCommand::EndMaintenance.as_fix_if(msg!("it is over"))),

@@ -53,9 +53,11 @@ pub(crate) struct HistoryRecord {
     #[serde(with = "rfc3339")]
     pub time: Moment,
     pub domu: DomuName,
-    /// What was done: see [`Operation::word`].
+    /// The [`Operation`], as its [word](Operation::word).
     pub action: String,
+    /// The host that the domU has left, or on which it was stopped.
     pub from: Option<HostName>,
+    /// The host that the domU has gone to, or on which it was started.
     pub to: Option<HostName>,
     /// A user, a peer, `boot`, `Pacemaker` or `system`.
     pub who: String,
@@ -68,7 +70,9 @@ pub(crate) struct HistoryRecord {
     pub memory_copy: Option<MemoryCopy>,
     /// How it has ended: see [`outcome`].
     pub outcome: String,
+    /// The exit code.
     pub exit: i32,
+    /// Why it was done, as given with `--reason`.
     pub reason: Option<String>,
 }
 

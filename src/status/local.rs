@@ -22,7 +22,7 @@ use crate::msg;
 use crate::system::{System, To};
 
 /// Inspects this host, collects the problems in `report`, and prints the domUs as a table or as
-/// JSON. It fails only at the end for a name that is no known domU, after showing the others.
+/// JSON. If a name is no known domU, it still shows the others, and then fails.
 pub(super) fn run(
     context: Context<'_>,
     args: &StatusArgs,
@@ -32,6 +32,8 @@ pub(super) fn run(
     let named = super::named_domus(&args.domus)?;
     let status = LocalStatus::inspect(context, &named)?;
     let (host_state, here) = (&status.host_state, &status.fleet.here);
+    // Advice is worded for the host on which it is read.
+    let reader = &here.host;
     let domus = status.domus();
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|domu| status.knows(domu));
     let shows_all_domus = named.is_empty();
@@ -41,15 +43,15 @@ pub(super) fn run(
     report.add_domus(known.iter().copied());
     report.add_read_errors(&here.host, &here.read_errors);
     for domu in &known {
-        report.add_problems(&domu.problems(), &here.host);
+        report.add_problems(&domu.problems(), reader);
     }
     let mut config_problems_here = Vec::new();
     if shows_all_domus {
-        add_unlisted_resources(system, &status, report);
+        add_problems_of_unlisted_domus(system, &status, report);
         config_problems_here = status.config_problems(system);
     }
     for problem in &config_problems_here {
-        report.add_host_problem(&here.host, problem, &here.host);
+        report.add_host_problem(&here.host, problem, reader);
     }
 
     // Print the domUs and the problems.
@@ -61,6 +63,7 @@ pub(super) fn run(
             let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
             console.print_message(To::Err, &text);
         }
+        // If only unknown domUs were named, the error below is enough, without an empty table.
         let are_all_unknown = known.is_empty() && !unknown.is_empty();
         if !are_all_unknown {
             let lines: Vec<_> = known.iter().map(|domu| status_line(system, domu)).collect();
@@ -71,7 +74,7 @@ pub(super) fn run(
             console.print_with_advice(To::Err, &note.what, &note.advice, 2);
         }
         table::print_maintenance(context, here);
-        super::dead_hosts::print(context, here, &here.host);
+        super::dead_hosts::print(context, here, reader);
         for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
             console.print_message(To::Err, &text);
         }
@@ -103,6 +106,7 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     if let Some(disk) = here.disks.iter().find(|disk| is_resyncing(disk.replica)) {
         line.drbd.percent = drbd::resync_percent(system, disk.name()).map(Into::into);
     }
+    // The saved progress is current only while the process that migrates the domU holds its lock.
     if here.has_state(MigrationState::Leaving)
         && let Some(holder) = here
             .snapshot
@@ -114,8 +118,13 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     line
 }
 
-/// Reports the problems of DRBD resources that belong to no domU in the output.
-fn add_unlisted_resources(system: &dyn System, status: &LocalStatus, report: &mut ProblemReport) {
+/// Reports the problems of DRBD resources whose domUs `status` does not list, mostly because they
+/// run on other hosts: a replica that is StandAlone, Primary without its domU, or not connected.
+fn add_problems_of_unlisted_domus(
+    system: &dyn System,
+    status: &LocalStatus,
+    report: &mut ProblemReport,
+) {
     for problem in status.stray_replica_problems(system) {
         let advice = OwnCommand::RecoverAll.as_fix();
         report.add(Subject::Drbd, Note::new(problem.what, [advice]));

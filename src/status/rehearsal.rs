@@ -23,7 +23,8 @@ pub(super) struct FailoverRiskJson<'a> {
     accepted: bool,
 }
 
-/// Plans the failover of each host. The domUs of Pacemaker are left out, as in `failover ALL`.
+/// Plans the failover of each host. While Pacemaker runs, its domUs are left out, as in
+/// `failover ALL`: Pacemaker starts them itself.
 pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
     let of_pacemaker = ExternallyManagedDomus::started_after_fencing(system);
     Rehearsal::of_fleet(
@@ -42,6 +43,7 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
         .iter()
         .filter_map(|entry| entry.subject.domu());
     let mut domus_with_problems: HashSet<DomuName> = subjects.cloned().collect();
+    // A domU also has a problem if a host with its disks has not answered.
     let with_silent_host = report.domus.iter().filter(|domu| domu.has_silent_host);
     domus_with_problems.extend(with_silent_host.map(|domu| domu.name.clone()));
     for risk in rehearsal.risks_not_yet_reported(&domus_with_problems, &fleet.others) {
@@ -54,6 +56,7 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
     }
 }
 
+/// All risks and memory shortages, even those that [`add_to_report`] leaves out.
 pub(super) fn risks_as_json<'a>(
     rehearsal: &'a Rehearsal,
     this_host: &HostName,

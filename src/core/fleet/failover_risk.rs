@@ -2,8 +2,8 @@
 //! advice.
 //!
 //! `rehearsal.rs` finds them in advance, by planning a `failover ALL` as if one host had died. The
-//! *dying host* is that host, and the *survivors* are the others. The *standby* is the survivor
-//! that would start the domU.
+//! *dying host* is that host. The *standby* is the one of the remaining hosts that would start the
+//! domU.
 
 use crate::core::advice::{Advice, Note};
 use crate::core::command::OwnCommand;
@@ -34,7 +34,7 @@ pub(crate) enum FailoverObstacle {
     NoAnswer(HostName),
     /// The standby's disks are not up to date, or not connected to the dying host.
     NotReplicated(HostName),
-    /// A shared resource is Secondary.
+    /// A shared resource is Secondary on the standby, and a start does not promote it.
     NotPromoted(HostName, ResourceName),
     /// A volume is not active, or a file system is not mounted.
     DiskMissing(HostName, Box<DiskSnapshot>),
@@ -45,19 +45,20 @@ pub(crate) enum FailoverObstacle {
         /// The hosts of the resource that are not connected even now.
         absent: Vec<HostName>,
     },
-    /// The host that runs the domU has `disk none` for this resource, and only one other has the
-    /// data.
+    /// The host, which is the one that runs the domU, is diskless for this resource. Only the dying
+    /// host has its data.
     NoDiskOfItsOwn(HostName, ResourceName),
 
-    // What the survivors know.
-    /// The entry has `--ignore disks`, which no list has told the standby.
+    // What the remaining hosts know.
+    /// The domU has a disk outside DRBD, which its table entry allows with `--ignore disks`. The
+    /// standby would refuse that disk, because it has not received the list that tells it so.
     IgnoreDisksUnknown {
         standby: HostName,
         /// The host with that entry. `None` if it has `xm`, and so cannot send the list.
         sender: Option<HostName>,
     },
-    /// `failover ALL` would leave the domU down, because the survivors think that it is off, or
-    /// may be.
+    /// `failover ALL` would leave the domU down, because the remaining hosts think that it is off,
+    /// or may be.
     MarkedAsOff,
     /// The domU has left its home without a migration, so the home would take it for stopped.
     /// The host is that home.
@@ -74,17 +75,20 @@ pub(crate) enum FailoverObstacle {
     },
     /// The config lacks these resources, which the domU uses.
     ConfigLacksResources(HostName, Vec<ResourceName>),
-    /// The config differs from the running domU in this shared volume.
+    /// The config differs from the running domU in the shared volume with this path.
     ConfigVolumeDiffers(HostName, String),
-    /// The config has a writable disk outside DRBD.
+    /// The config has a writable disk outside DRBD. The message is the refusal of the start.
     LocalDisk(Message),
+    /// The standby could not create the domU from the config, for this reason.
     CannotBoot(HostName, Message),
     NoQemu(HostName),
+    /// The standby lacks the bridge of this name.
     NoBridge(HostName, String),
+    /// A bridge of the domU would not reach other machines on the standby.
     NoUplink(HostName, LostUplink),
 }
 
-/// The domUs of a host for which its survivors have no room.
+/// The domUs of a host for which the remaining hosts have no room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MemoryShortage {
     pub dying_host: HostName,
@@ -113,7 +117,7 @@ impl FailoverObstacle {
         )
     }
 
-    /// Whether the obstacle is only that this host is absent, so that it ends when the host is
+    /// Whether the obstacle is only that `absent_host` is absent, so that it ends when that host is
     /// back. A host that does not answer is reported anyway, so such a risk is left out.
     pub(super) fn is_absence_of(&self, absent_host: &HostName) -> bool {
         match self {

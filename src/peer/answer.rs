@@ -1,0 +1,125 @@
+//! The answer to a request, as the answering host prints it and the asking host reads it.
+//!
+//! An answer is one line of standard output: the name of the protocol, a space, and JSON.
+
+use super::release;
+use super::text::make_printable;
+use crate::core::absence::PeerAbsence;
+use crate::core::fencing::DataState;
+use crate::core::inventory::{Inventory, Reachability};
+use crate::core::message::Message;
+use crate::core::names::HostName;
+use crate::core::needs::Details;
+use crate::core::snapshot::{DomuSnapshot, PROTOCOL};
+use crate::core::standby::list::{ListReceipt, ListTransfer};
+use crate::core::stored_note::StoredMessage;
+use serde::{Deserialize, Serialize};
+
+/// The answer to a [`RequestKind`](crate::core::protocol::RequestKind), whose variants the comments
+/// below name. Released versions read the JSON, so its keys must not change.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Answer {
+    Pong(Pong),
+    #[serde(rename = "look")]
+    Snapshot(Box<DomuSnapshot>),
+    /// The answer to `Snapshots`: a snapshot for each domU, in the order of the request.
+    #[serde(rename = "looks")]
+    Snapshots(Vec<DomuSnapshot>),
+    /// The answer to `Inventory`.
+    Survey(Box<Inventory>),
+    Details(Details),
+    /// The answer to `Probe`: whether each host can be reached, in the order of the request.
+    #[serde(rename = "heard")]
+    Probed(Vec<(HostName, Reachability)>),
+    /// The answer to `Absences`: the answering host's own view of those resources.
+    Absences(Vec<PeerAbsence>),
+    /// The answer to `Outdate`: the state of the data afterwards.
+    Data(DataState),
+    /// The answer to `TakeList`. `None`: the answering host takes no lists.
+    ListReceipt(Option<ListReceipt>),
+    /// The answer to `ReturnList`.
+    List(Box<ListTransfer>),
+    /// The answer to `RunActions` and `Lifecycle`.
+    Done {
+        /// The actions that were done.
+        done: Vec<String>,
+        /// Why the next one has failed, in English. `None` if nothing has failed.
+        failed: Option<String>,
+        /// `failed` as a message that the asking host can translate.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<StoredMessage>,
+    },
+    /// The answer to a request that runs a command, such as `Send` or `Recover`: its exit code. A
+    /// request that has nothing to return, such as `NotDead`, is answered with 0.
+    Ended(i32),
+    /// The request was refused for this reason, and nothing was changed.
+    Refused(String),
+}
+
+/// The answer to `Ping`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Pong {
+    pub fqdn: String,
+    /// `uname -n` on the answering host.
+    pub host: HostName,
+    pub version: String,
+    /// The name of the host that asked, as the answering host knows it.
+    pub you: HostName,
+}
+
+impl Answer {
+    /// The answer that these actions were done, and why the next one has failed.
+    pub(crate) fn done(done: Vec<String>, failure: Option<Message>) -> Answer {
+        Answer::Done {
+            done,
+            failed: failure.as_ref().map(Message::english),
+            reason: failure.as_ref().map(StoredMessage::of),
+        }
+    }
+
+    /// The answer as it is printed for the host that has asked.
+    pub fn line(&self) -> String {
+        // `check` of release 0.1.0 warns of a peer whose inventory shows any other version of
+        // xen-drbd. So the true version is moved to a key that 0.1.0 does not read.
+        let json = if let Answer::Survey(_) = self {
+            let mut answer = serde_json::to_value(self).unwrap_or_default();
+            release::hide_version(&mut answer);
+            answer.to_string()
+        } else {
+            serde_json::to_string(self).unwrap_or_default()
+        };
+        format!("xen-migrate/{PROTOCOL} {json}")
+    }
+}
+
+/// Reads the JSON of an answer. It is read as plain values first, so that control characters can be
+/// replaced in all of its texts, and the version that [`Answer::line`] has moved can be put back.
+pub(super) fn parse_answer(json: &str) -> Option<Answer> {
+    let mut answer = serde_json::from_str(json).ok()?;
+    make_printable(&mut answer);
+    release::restore_version(&mut answer);
+    serde_json::from_value(answer).ok()
+}
+
+/// The protocol with which a line begins, whatever its number: `xen-migrate/1`, `xen-migrate/2`.
+pub(super) fn protocol_of(line: &str) -> Option<&str> {
+    let word = line.split(' ').next()?;
+    word.strip_prefix("xen-migrate/")?
+        .parse::<u32>()
+        .ok()
+        .map(|_| word)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_cannot_write_over_the_screen() {
+        let text = "\u{1b}]0;x\u{7}\u{9b}2J\r\u{8}\\u001b\\ é\n\"";
+        let answer = serde_json::json!({ "refused": text }).to_string();
+        let shown = "?]0;x??2J??\\u001b\\ é\n\"".to_string();
+        assert_eq!(parse_answer(&answer), Some(Answer::Refused(shown)));
+    }
+}

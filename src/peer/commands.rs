@@ -1,0 +1,172 @@
+//! The requests that change something on the peer.
+//!
+//! A short request has a time limit: the number of seconds that its method passes to `ask`. A long
+//! command, such as a migration, has none. `run_long_command` in `follow.rs` prints its messages on
+//! `console` as they come, and returns its exit code.
+
+use super::exchange::reason_of_older_peer;
+use super::{Answer, PeerError, PeerFault, RemoteHost};
+use crate::core::absence::PeerAbsence;
+use crate::core::action::Action;
+use crate::core::fencing::DataState;
+use crate::core::lifecycle::request::LifecycleRequest;
+use crate::core::message::Message;
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::protocol::RequestKind;
+use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
+use crate::system::Console;
+
+// The short requests.
+impl RemoteHost<'_> {
+    /// Does these actions on the peer, in this order, up to the first that fails.
+    pub fn act(&self, domu: &DomuName, actions: &[Action]) -> Result<(), PeerError> {
+        let kind = RequestKind::RunActions {
+            domu: domu.clone(),
+            actions: actions.to_vec(),
+        };
+        self.read_done_answer(self.ask(kind, 600)?)
+    }
+
+    /// Has the peer do its part of a command such as `stop`.
+    pub fn request_lifecycle(
+        &self,
+        domu: &DomuName,
+        request: &LifecycleRequest,
+    ) -> Result<(), PeerError> {
+        let kind = RequestKind::Lifecycle {
+            domu: domu.clone(),
+            request: request.clone(),
+        };
+        self.read_done_answer(self.ask(kind, request.timeout_seconds())?)
+    }
+
+    /// Reads an [`Answer::Done`]. If a step has failed, the error says why, and which steps the
+    /// peer had done before it.
+    fn read_done_answer(&self, answer: Answer) -> Result<(), PeerError> {
+        let Answer::Done {
+            done,
+            failed,
+            reason,
+        } = answer
+        else {
+            return Err(self.unexpected(&answer));
+        };
+        let Some(text) = failed else {
+            return Ok(());
+        };
+        let mut why = match reason {
+            Some(reason) => reason.to_message(),
+            None => reason_of_older_peer(&text),
+        };
+        if !done.is_empty() {
+            let describe = |word: String| match Action::from_request_word(&word) {
+                Some(action) => action.message(),
+                None => Message::plain(word),
+            };
+            let done = Message::join(done.into_iter().map(describe), ", ");
+            why += msg!("\n  done there before: {}", done);
+        }
+        Err(self.error_with_message(PeerFault::Failed, why))
+    }
+
+    /// Asks the peer to clean up after a migration that `xl` calls successful, and calls `work`
+    /// meanwhile. Returns the peer's snapshot after the cleanup. An older peer does not know the
+    /// request, and is only inspected.
+    pub fn finish_migration(
+        &self,
+        domu: &DomuName,
+        resources: &[ResourceName],
+        work: &mut dyn FnMut(),
+    ) -> Result<DomuSnapshot, PeerError> {
+        let kind = RequestKind::FinishMigration {
+            domu: domu.clone(),
+            resources: resources.to_vec(),
+        };
+        match self.snapshot(domu, kind, work) {
+            Err(error) if error.is_unknown_request() => self.inspect(domu, resources),
+            result => result,
+        }
+    }
+
+    /// Marks the peer's data of a resource as outdated, and returns its state afterwards. An older
+    /// peer does not know the request, and is only asked for the state.
+    pub fn outdate(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
+        let kind = RequestKind::Outdate {
+            resource: resource.clone(),
+        };
+        match self.ask(kind, 30) {
+            Ok(Answer::Data(state)) => Ok(state),
+            Ok(other) => Err(self.unexpected(&other)),
+            Err(error) if error.is_unknown_request() => self.data_state(resource),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Ends the peer's declaration that a host is dead. This needs no way for an older peer: a
+    /// release that does not know the request keeps no such declarations either.
+    pub(crate) fn end_dead_declaration(&self, host: &HostName) -> Result<(), PeerError> {
+        match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
+            Answer::Ended(0) => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Tells the peer since when other hosts have been absent here, and returns its own view.
+    /// Unlike `ask`, this sends each request only once.
+    pub(crate) fn exchange_absences(
+        &self,
+        absences_here: &[PeerAbsence],
+    ) -> Result<Vec<PeerAbsence>, PeerError> {
+        let mut absences_there = Vec::new();
+        for (call, _) in self.calls_for(absences_here, RequestKind::Absences) {
+            match self.read_answer(self.system.run(&call))? {
+                Answer::Absences(more) => absences_there.extend(more),
+                other => return Err(self.unexpected(&other)),
+            }
+        }
+        Ok(absences_there)
+    }
+}
+
+// The long commands.
+impl RemoteHost<'_> {
+    /// Has the peer migrate the domU to this host. `meanwhile` is called at least once a second.
+    pub fn send_domu_here(
+        &self,
+        console: &dyn Console,
+        domu: &DomuName,
+        options: &[String],
+        meanwhile: &mut dyn FnMut(),
+    ) -> Result<i32, PeerError> {
+        let kind = RequestKind::Send {
+            domu: domu.clone(),
+            options: options.to_vec(),
+        };
+        self.run_long_command(console, domu, kind, meanwhile)
+    }
+
+    /// Has the peer run `reverse`, which brings the domU back to the peer from wherever it is.
+    pub fn reverse(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
+        let kind = RequestKind::Reverse { domu: domu.clone() };
+        self.run_long_command(console, domu, kind, &mut || ())
+    }
+
+    /// Has the peer recover an interrupted migration between it and this host, which the peer has
+    /// begun.
+    pub fn settle_migration(
+        &self,
+        console: &dyn Console,
+        domu: &DomuName,
+    ) -> Result<i32, PeerError> {
+        let kind = RequestKind::RecoverMigration { domu: domu.clone() };
+        self.run_long_command(console, domu, kind, &mut || ())
+    }
+
+    /// Has the peer run `recover` for the domU. Unlike with `recover_migration`, this host need not
+    /// have taken part in the migration.
+    pub(crate) fn recover(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
+        let kind = RequestKind::Recover { domu: domu.clone() };
+        self.run_long_command(console, domu, kind, &mut || ())
+    }
+}

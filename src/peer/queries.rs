@@ -1,0 +1,177 @@
+//! The requests that only read something on the peer.
+//!
+//! The number that a method passes to `build_call` or `ask` is its time limit in seconds.
+
+use super::{Answer, DomuAndResources, PeerError, Pong, RemoteHost, retry};
+use crate::core::fencing::{DataState, data_state};
+use crate::core::inventory::{Inventory, InventoryScope, Reachability};
+use crate::core::names::{DomuName, HostName, ResourceName};
+use crate::core::needs::{Details, Inquiry};
+use crate::core::protocol::{self, RequestKind};
+use crate::core::snapshot::DomuSnapshot;
+use crate::system::{Call, CallError, Output};
+
+impl RemoteHost<'_> {
+    pub fn ping(&self) -> Result<Pong, PeerError> {
+        self.parse_pong(retry::run(self.system, &self.ping_call()))
+    }
+
+    pub(crate) fn ping_call(&self) -> Call {
+        self.call(RequestKind::Ping, 30)
+    }
+
+    /// Reads the output of [`RemoteHost::ping_call`].
+    pub(crate) fn parse_pong(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
+        match self.read_answer(output)? {
+            Answer::Pong(pong) => Ok(pong),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// The call that asks which of these hosts the peer can reach.
+    pub(crate) fn probe_call(&self, hosts: &[HostName]) -> Call {
+        let hosts = hosts.to_vec();
+        self.call(RequestKind::Probe { hosts }, 60)
+    }
+
+    /// Reads the output of [`RemoteHost::probe_call`].
+    pub fn parse_probe_results(
+        &self,
+        output: Result<Output, CallError>,
+    ) -> Result<Vec<(HostName, Reachability)>, PeerError> {
+        match self.read_answer(output)? {
+            Answer::Probed(probed) => Ok(probed),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Asks for the peer's snapshot of a domU, which is to show these resources too.
+    pub fn inspect(
+        &self,
+        domu: &DomuName,
+        resources: &[ResourceName],
+    ) -> Result<DomuSnapshot, PeerError> {
+        self.inspect_while(domu, resources, &mut || ())
+    }
+
+    /// Like `inspect`, and calls `work` while the peer prepares its answer.
+    pub(crate) fn inspect_while(
+        &self,
+        domu: &DomuName,
+        resources: &[ResourceName],
+        work: &mut dyn FnMut(),
+    ) -> Result<DomuSnapshot, PeerError> {
+        let kind = RequestKind::Snapshot {
+            domu: domu.clone(),
+            resources: resources.to_vec(),
+        };
+        self.snapshot(domu, kind, work)
+    }
+
+    /// Asks for a short snapshot, which is enough to begin a `reverse`, and calls `work` meanwhile.
+    /// An older peer does not know that request, and is then asked for a full snapshot.
+    pub(crate) fn inspect_briefly(
+        &self,
+        domu: &DomuName,
+        work: &mut dyn FnMut(),
+    ) -> Result<DomuSnapshot, PeerError> {
+        let kind = RequestKind::ShortSnapshot { domu: domu.clone() };
+        match self.snapshot(domu, kind, work) {
+            Err(error) if error.is_unknown_request() => self.inspect(domu, &[]),
+            result => result,
+        }
+    }
+
+    /// Sends a request whose answer is a snapshot of `domu`, and calls `work` meanwhile. It also
+    /// remembers the release that the snapshot shows.
+    pub(super) fn snapshot(
+        &self,
+        domu: &DomuName,
+        kind: RequestKind,
+        work: &mut dyn FnMut(),
+    ) -> Result<DomuSnapshot, PeerError> {
+        match self.ask_with_call(&self.call(kind, 90), work)? {
+            Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
+                self.release.set(Some(snapshot.capabilities().release));
+                // In JSON, a field that the peer has not read is just empty. Mark it as
+                // `NotRequested`, so that nobody takes it for known to be empty.
+                Ok(snapshot.with_omitted_fields_marked())
+            }
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// The calls that ask for the snapshots of several domUs, each with the domUs that it asks for.
+    /// There is only one, unless the names are too long for one request.
+    pub(crate) fn snapshot_calls<'d>(
+        &self,
+        domus: &'d [DomuAndResources],
+    ) -> Vec<(Call, &'d [DomuAndResources])> {
+        self.calls_for(domus, |domus| RequestKind::Snapshots { domus })
+    }
+
+    /// Reads the output of one of [`RemoteHost::snapshot_calls`], which has asked for `domus`.
+    pub fn parse_snapshots(
+        &self,
+        domus: &[DomuAndResources],
+        output: Result<Output, CallError>,
+    ) -> Result<Vec<DomuSnapshot>, PeerError> {
+        let asked = domus.iter().map(|(domu, _)| domu);
+        match self.read_answer(output)? {
+            Answer::Snapshots(snapshots) if snapshots.iter().map(|s| &s.domu).eq(asked) => {
+                Ok(snapshots)
+            }
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// Asks the peer for the details that an inquiry names, in several requests if it is long. The
+    /// first request that fails ends this, and the remaining details stay unknown.
+    pub fn details(&self, inquiry: &Inquiry) -> Details {
+        let mut details = Details::default();
+        for part in protocol::split_inquiry(inquiry) {
+            match self.ask(RequestKind::Details(part), 60) {
+                Ok(Answer::Details(answer)) => details.merge(answer),
+                _ => break,
+            }
+        }
+        details
+    }
+
+    /// The call that asks for an [`Inventory`]. [`RemoteHost::parse_inventory`] reads its output.
+    pub(crate) fn survey_call(&self, scope: &InventoryScope) -> Call {
+        // A Dom0 with a thousand domUs answers within half a minute. If it is asked for their
+        // health as well, it has to run programs for each of them.
+        let seconds = if scope.health { 120 } else { 30 };
+        self.call(RequestKind::Inventory(scope.clone()), seconds)
+    }
+
+    pub(crate) fn parse_inventory(
+        &self,
+        output: Result<Output, CallError>,
+    ) -> Result<Inventory, PeerError> {
+        match self.read_answer(output)? {
+            Answer::Survey(inventory) => Ok(*inventory),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
+    /// The state of the peer's data of a resource.
+    pub(crate) fn data_state(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
+        // A snapshot shows the resources that it is asked for, whichever domU it is of. So the name
+        // of the resource serves as the name of the domU.
+        let Ok(domu) = resource.as_str().parse() else {
+            return Err(self.invalid(resource.as_str()));
+        };
+        let there = self.inspect(&domu, std::slice::from_ref(resource))?;
+        match there.replica(resource) {
+            Some(snapshot) => Ok(data_state(
+                &snapshot.replica,
+                Some(&snapshot.configured),
+                &self.us,
+            )),
+            // The snapshot lacks the resource that was asked for, so it is no valid answer.
+            None => Err(self.invalid(&there.host.to_string())),
+        }
+    }
+}
