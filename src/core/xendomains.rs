@@ -24,12 +24,13 @@ pub(crate) const SHUTDOWN_ALL: &str = "XENDOMAINS_SHUTDOWN_ALL";
 /// The folder of the administrator's scripts that OpenRC runs at boot and at shutdown.
 pub(crate) const OPENRC_LOCAL: &str = "/etc/local.d";
 
+/// The usual value of [`AUTO_SETTING`].
 pub(crate) const USUAL_AUTO_FOLDER: &str = "/etc/xen/auto";
 
 /// What xendomains does on a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct XendomainsSnapshot {
-    /// The file that makes it save the domUs at shutdown.
+    /// The path of the settings file that makes it save the domUs at shutdown. `None`: it does not.
     pub saving_set_in: Option<String>,
     /// The domUs that it starts at boot, each with the way to prevent that.
     pub starts: BTreeMap<DomuName, AutoFolderFix>,
@@ -42,9 +43,9 @@ pub struct XendomainsSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NoShutdownReason {
-    /// The service is off, and this command enables it.
+    /// The service is off. The text is the shell command that enables it.
     Disabled(String),
-    /// The settings in this file leave our domUs out.
+    /// Its settings leave our domUs out. The text is the path of their file.
     Settings(String),
     /// The script of Alpine and Gentoo stops only the domUs that it starts.
     OpenRc,
@@ -99,16 +100,17 @@ impl NoShutdownReason {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AutoFolderFix {
-    /// This command takes the config out of the folder of xendomains.
+    /// A shell command that takes the config out of the folder of xendomains.
     Command(String),
-    /// The config is where it belongs, and the setting in this file is wrong.
+    /// The path of a settings file. The config is where it belongs, and [`AUTO_SETTING`] is wrong.
     ClearSetting(String),
-    /// The operator has to look: this config may be a link, or have links to it.
+    /// The path of the config. The operator has to look: it may be a link, or have links to it.
     ByHand(String),
 }
 
 impl XendomainsSnapshot {
-    /// What xendomains does as far as the configs show, for a release that does not send it.
+    /// What xendomains does as far as a host's configs show. This is for a peer whose release is
+    /// too old to send a [`XendomainsSnapshot`].
     pub(crate) fn inferred_from_configs(configs: &[ConfigSummary]) -> XendomainsSnapshot {
         let folder = format!("{USUAL_AUTO_FOLDER}/");
         let mut inferred = XendomainsSnapshot::default();

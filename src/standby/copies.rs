@@ -2,8 +2,9 @@
 //!
 //! Other hosts send their configs with their lists. For a domU that has no config file here, the
 //! received text is saved as a *copy*, from which it can start. When this host becomes its home and
-//! has a file of its own, the copy is *hidden*, so that it is no longer used. The operator may add
-//! or remove files at any time, not only when a list arrives.
+//! has a file of its own, the copy is *hidden*. Otherwise it would start the domU again after the
+//! operator has removed that file. The operator may add or remove files at any time, not only when
+//! a list arrives.
 
 use crate::core::message::Message;
 use crate::core::names::DomuName;
@@ -18,7 +19,8 @@ use crate::system::System;
 pub(crate) fn make_missing(system: &dyn System, host_state: &HostState) -> bool {
     let mut has_copied = false;
     for list in host_state.received_lists(system).values() {
-        // Reads all configs in one go, instead of one for each domU below.
+        // Reads all configs in one go, instead of one for each domU below. That happens only once,
+        // and not at all on a host without lists.
         host_state.all_configs(system);
         for (domu, _) in list.current_records() {
             has_copied |= make_if_missing(system, host_state, domu);
@@ -43,7 +45,8 @@ pub(crate) fn make_if_missing(
             sources.push((is_from_home, host, &config.digest));
         }
     }
-    // If several lists have the config, prefer that of the domU's home: `true` is the greater.
+    // If several lists have the config, prefer that of the domU's home: tuples are compared by
+    // their first field first, and `true` is the greater.
     let Some((_, host, digest)) = sources.into_iter().max() else {
         return false;
     };
@@ -64,14 +67,14 @@ pub(crate) fn make_if_missing(
 }
 
 /// Hides the copies of the domUs whose only home this host has become, once they have a file here.
-/// A copy would start the domU again after the operator has removed that file.
 pub(super) fn hide_replaced(
     system: &dyn System,
     host_state: &HostState,
     own_list: &DomuList,
 ) -> Result<(), Message> {
     for (domu, listed) in own_list.current_records() {
-        if listed.entry.is_some()
+        let is_home_here = listed.entry.is_some();
+        if is_home_here
             && config_copies::has_copy(system, domu)
             && !host_state.has_other_home(system, domu)
             && has_operators_file(system, host_state, domu)

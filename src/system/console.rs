@@ -14,6 +14,9 @@ static ENGLISH: Language = Language::english();
 /// The spaces between two columns of a table.
 const COLUMN_GAP: usize = 2;
 
+/// How much further the continuation lines of a wrapped message are indented than its first line.
+const HANGING_INDENT: usize = 2;
+
 /// Where a command prints, and where it asks questions.
 pub trait Console {
     /// Writes a text as it is. It is no error if its reader has ended.
@@ -33,7 +36,7 @@ pub trait Console {
     fn print_message(&self, to: To, message: &Message) {
         match to {
             To::Machine => self.say(to, &message.english()),
-            _ => self.say(to, &self.language().wrapped_text(message, 2)),
+            _ => self.say(to, &self.language().wrapped_text(message, HANGING_INDENT)),
         }
     }
 
@@ -48,7 +51,7 @@ pub trait Console {
         false
     }
 
-    /// Whether to print colors, by the terminal and the option `--color`.
+    /// Whether to print colours, by the terminal and the option `--color`.
     fn wants_colors(&self, when: ColorChoice) -> bool {
         match when {
             ColorChoice::Always => true,
@@ -63,7 +66,7 @@ pub trait Console {
         for advice in advice {
             let margin = Message::plain(" ".repeat(indent));
             let advice = Message::join([margin, advice.to_message()], "");
-            self.say(to, &self.language().wrapped_line(&advice, 2));
+            self.say(to, &self.language().wrapped_line(&advice, HANGING_INDENT));
         }
     }
 
@@ -141,7 +144,8 @@ fn style(color: Color, colors: bool) -> Style {
     }
 }
 
-/// Where a line goes, and what it is.
+/// What kind of line is printed. That decides where it goes, and some kinds carry the numbers in
+/// the line for a console that passes them on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum To {
     /// Standard output, for a person.
@@ -167,7 +171,8 @@ pub enum To {
     Cancelled,
 }
 
-/// A console whose lines go to a function.
+/// A console whose lines go to a function. Progress bars are still drawn on `console`. For the rest
+/// it has the defaults of [`Console`]: no colours, no questions, and times in UTC.
 pub(crate) struct RedirectedConsole<'a> {
     pub console: &'a dyn Console,
     pub say: &'a dyn Fn(To, &str),

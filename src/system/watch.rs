@@ -1,12 +1,15 @@
 //! Runs a long program, reports what it prints and sends, and ends it gently.
 //!
-//! `xl migrate` is ended by ending its transport: xl then sees the end of the stream, resumes the
-//! domU here and says so. SIGTERM to xl itself would leave the domU suspended, so it is sent only
-//! when xl has not ended long after its transport.
+//! The program is usually `xl migrate`, and its **transport** is the child that carries the memory.
+//! xl is ended by ending that child: it then sees the end of the stream, resumes the domU here and
+//! says so. SIGTERM to xl itself would leave the domU suspended, so it is sent only when xl has not
+//! ended long after its transport. [`KillStep`] has the order of the signals.
 //!
-//! A **companion** is a second program that runs beside the watched one, and whose lines are only
-//! counted. For `xl migrate` it is a `xenstore-watch`, which shows when the guest is asked to
-//! suspend. A **tick** is a regular event, at which the bytes through the transport are counted.
+//! A **companion** is a second program that runs beside the watched one. For `xl migrate` it is a
+//! `xenstore-watch`, which prints its second line and exits with success when the guest is asked to
+//! suspend. The caller is told the number of its lines, and its success protects xl for a while.
+//!
+//! A **tick** is a regular event, at which the bytes through the transport are counted.
 
 use crate::system::process;
 use crate::system::real::{RealSystem, Timeouts, now};
@@ -25,9 +28,16 @@ const MIN_PROGRESS_BYTES: u64 = 64 * 1024;
 /// At least so much of the end of each output is kept for the result, in bytes.
 const KEPT_OUTPUT_BYTES: usize = MAX_OUTPUT_BYTES / 4;
 
-/// How many of the steps that end a program signal its transport. The later ones signal the program
-/// itself.
-const TRANSPORT_KILL_STEPS: usize = 2;
+/// The steps that end a watched program, in their order. Each is taken only if the program has
+/// outlasted the one before. Its output is still read meanwhile.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum KillStep {
+    TerminateTransport,
+    KillTransport,
+    TerminateProgram,
+    KillProgram,
+    GiveUp,
+}
 
 /// Implements [`System::watch`]: runs `call` to its end, and passes its lines, its progress and the
 /// ticks to `on_event`. It is ended if `on_event` returns [`Flow::Stop`], or if it breaks a limit.
@@ -46,18 +56,19 @@ pub(crate) fn watch(
         transport: Transport::of(program.pid()),
         program,
         on_event,
-        flow: Flow::Continue,
+        has_caller_stopped_it: false,
         started: now(),
         last_progress_at: now(),
         sent_at_last_progress: 0,
         silence_limit: call.silence_limit,
-        kill_steps_taken: 0,
-        next_kill_step: None,
+        kill_step: KillStep::TerminateTransport,
+        kill_step_due: None,
         grace_until: None,
     };
     let mut next_tick = now() + real.timeouts.tick;
-    let mut was_stopping = real.is_stop_requested();
+    let mut was_signalled = real.is_stop_requested();
     let status = loop {
+        // Report what both programs have printed.
         if let Some(started) = &mut companion {
             let is_running = started.follow(&mut watched);
             if !is_running {
@@ -69,16 +80,19 @@ pub(crate) fn watch(
         if let Some(status) = watched.program.status()? {
             break status;
         }
-        // SIGINT or SIGTERM causes a tick at once. The caller then decides whether to stop.
-        let stopping = real.is_stop_requested();
-        if now() >= next_tick || stopping != was_stopping {
+        // SIGINT or SIGTERM to this process causes a tick at once. The caller then decides whether
+        // to stop.
+        let is_signalled = real.is_stop_requested();
+        if now() >= next_tick || is_signalled != was_signalled {
             watched.tick();
             next_tick = now() + real.timeouts.tick;
-            was_stopping = stopping;
+            was_signalled = is_signalled;
         }
-        let next_step = watched.end_if_due(real.timeouts)?;
-        let next = next_step.map_or(next_tick, |step| step.min(next_tick));
-        let time_left = next.saturating_duration_since(now());
+        let kill_step_due = watched.take_kill_step_if_due(real.timeouts)?;
+
+        // Sleep until a program prints or ends, or a tick or a kill step is due.
+        let wake_at = kill_step_due.map_or(next_tick, |due| due.min(next_tick));
+        let time_left = wake_at.saturating_duration_since(now());
         let others = companion.iter().map(|companion| &companion.program);
         running::wait_for(real, iter::once(&watched.program).chain(others), time_left);
     };
@@ -96,8 +110,10 @@ struct CompanionProgram<'a> {
 }
 
 impl<'a> CompanionProgram<'a> {
+    /// `None`: it could not be started. The watched program then runs without it.
     fn start(real: &'a RealSystem, call: &Call) -> Option<CompanionProgram<'a>> {
         let command = if call.dies_with_parent {
+            // A helper asks the kernel to kill it with this process, and then becomes the program.
             service::helper_command(real, &service::parent_bound_call(call))
         } else {
             process::command(real, call)
@@ -109,16 +125,18 @@ impl<'a> CompanionProgram<'a> {
         })
     }
 
-    /// Reports what this program has printed. Returns false once it has ended.
+    /// Reports the new lines of the companion, and notes its success. Returns false once it has
+    /// ended.
     fn follow(&mut self, watched: &mut WatchedProgram<'_>) -> bool {
         // The status comes before the reading, so that no line just before the end is missed.
         let status = self.program.status();
-        // Its success means that the guest was asked to suspend. If `xl` were killed during the
-        // suspend, nothing would resume the guest.
+        // The companion's success means that the guest was asked to suspend. If `xl` were killed
+        // during the suspend, nothing would resume the guest.
         if matches!(status, Ok(Some(status)) if status.success()) {
             watched.grace_until = Some(now() + watched.call.grace_after_companion);
         }
         self.program.read();
+        // Only complete lines count, and their text need not be kept.
         let (with_unfinished_line, kept_bytes) = (false, 0);
         let out = &mut self.program.out;
         for _ in out.take_new_lines(with_unfinished_line, kept_bytes) {
@@ -143,8 +161,8 @@ struct WatchedProgram<'a> {
     program: ChildProgram,
     transport: Transport,
     on_event: &'a mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    /// Whether the caller has asked to stop the program. That cannot be taken back.
-    flow: Flow,
+
+    // Its progress and its limits.
     started: Instant,
     /// When it last made progress: it printed a line, or sent enough through the transport.
     last_progress_at: Instant,
@@ -153,12 +171,15 @@ struct WatchedProgram<'a> {
     /// How long it may make no progress. A certain line can change that, see
     /// [`Call::silence_limit_after`].
     silence_limit: Option<Duration>,
-    /// How many steps were taken to end it: SIGTERM and SIGKILL to its transport, then to the
-    /// program itself. Its output is still read meanwhile.
-    kill_steps_taken: usize,
-    /// When the next step is due, once the first was taken.
-    next_kill_step: Option<Instant>,
-    /// Until then only the transport is signalled, because the companion has just succeeded. See
+
+    // Ending it.
+    /// `on_event` has returned [`Flow::Stop`]. That cannot be taken back.
+    has_caller_stopped_it: bool,
+    /// The step that is taken next.
+    kill_step: KillStep,
+    /// When that step is due. `None`: ending the program has not begun.
+    kill_step_due: Option<Instant>,
+    /// The program itself gets no SIGTERM before this time, because the guest is suspending. See
     /// [`Call::grace_after_companion`].
     grace_until: Option<Instant>,
 }
@@ -175,6 +196,7 @@ impl WatchedProgram<'_> {
         self.emit_lines(has_ended);
     }
 
+    /// Reports the new lines of both outputs. Each counts as progress.
     fn emit_lines(&mut self, has_ended: bool) {
         let ChildProgram { out, err, .. } = &mut self.program;
         let lines = [out, err].map(|printed| printed.take_new_lines(has_ended, KEPT_OUTPUT_BYTES));
@@ -189,6 +211,7 @@ impl WatchedProgram<'_> {
         }
     }
 
+    /// Reports the bytes that have gone through the transport, and then the tick itself.
     fn tick(&mut self) {
         self.transport.find_process();
         if let Some(sent) = self.transport.bytes_read() {
@@ -203,58 +226,72 @@ impl WatchedProgram<'_> {
 
     fn emit(&mut self, event: ProgramEvent<'_>) {
         if (self.on_event)(event) == Flow::Stop {
-            self.flow = Flow::Stop;
+            self.has_caller_stopped_it = true;
         }
     }
 
-    /// Takes the next step to end the program if it is due: the first one when the caller stops it
-    /// or it breaks one of its limits. Returns when the next one is due.
-    fn end_if_due(&mut self, timeouts: Timeouts) -> Result<Option<Instant>, CallError> {
-        let due = match self.next_kill_step {
-            None if self.flow == Flow::Stop => Some(now()),
+    /// Takes the next [`KillStep`] if it is due. The first is due when the caller stops the
+    /// program, or that breaks a limit. Returns when to call this again; `None` without a limit.
+    fn take_kill_step_if_due(&mut self, timeouts: Timeouts) -> Result<Option<Instant>, CallError> {
+        let due = match self.kill_step_due {
+            None if self.has_caller_stopped_it => Some(now()),
             None => self.deadline(),
-            Some(next_step) => Some(next_step),
+            Some(due) => Some(due),
         };
         if due.is_none_or(|due| now() < due) {
             return Ok(due);
         }
         // Without a transport, its steps are skipped.
-        if self.kill_steps_taken == 0 {
+        if self.kill_step == KillStep::TerminateTransport {
             self.transport.find_process();
             if !self.transport.was_found() {
-                self.kill_steps_taken = TRANSPORT_KILL_STEPS;
+                self.kill_step = KillStep::TerminateProgram;
             }
         }
-        let is_programs_turn = self.kill_steps_taken == TRANSPORT_KILL_STEPS;
-        if is_programs_turn && self.grace_until.is_some_and(|until| now() < until) {
-            self.next_kill_step = self.grace_until;
-            return Ok(self.next_kill_step);
+        // While the guest is suspending, the step against the program itself is put off.
+        if self.kill_step == KillStep::TerminateProgram
+            && self.grace_until.is_some_and(|until| now() < until)
+        {
+            self.kill_step_due = self.grace_until;
+            return Ok(self.kill_step_due);
         }
-        // The signal of each step, and how long to wait after it.
-        let steps = [
-            (Signal::TERM, timeouts.resume / 2),
-            (Signal::KILL, timeouts.resume / 2),
-            (Signal::TERM, timeouts.watched_after_sigterm),
-            (Signal::KILL, timeouts.after_sigkill),
-        ];
-        let Some((signal, time)) = steps.get(self.kill_steps_taken) else {
-            return Err(process::unkillable_error(self.call));
+        let wait = self.take_kill_step(timeouts)?;
+        self.kill_step_due = Some(now() + wait);
+        Ok(self.kill_step_due)
+    }
+
+    /// Sends the signal of the current step, and returns how long to wait before the next one.
+    fn take_kill_step(&mut self, timeouts: Timeouts) -> Result<Duration, CallError> {
+        // The two steps against the transport share the time that xl gets to resume the domU.
+        let (next_step, wait) = match self.kill_step {
+            KillStep::TerminateTransport => {
+                self.transport.send_signal(Signal::TERM);
+                (KillStep::KillTransport, timeouts.resume / 2)
+            }
+            KillStep::KillTransport => {
+                self.transport.send_signal(Signal::KILL);
+                (KillStep::TerminateProgram, timeouts.resume / 2)
+            }
+            KillStep::TerminateProgram => {
+                self.program.send_signal(Signal::TERM);
+                (KillStep::KillProgram, timeouts.watched_after_sigterm)
+            }
+            KillStep::KillProgram => {
+                self.program.send_signal(Signal::KILL);
+                (KillStep::GiveUp, timeouts.after_sigkill)
+            }
+            KillStep::GiveUp => return Err(process::unkillable_error(self.call)),
         };
-        if self.kill_steps_taken < TRANSPORT_KILL_STEPS {
-            self.transport.send_signal(*signal);
-        } else {
-            self.program.send_signal(*signal);
-        }
-        self.kill_steps_taken += 1;
-        self.next_kill_step = Some(now() + *time);
-        Ok(self.next_kill_step)
+        self.kill_step = next_step;
+        Ok(wait)
     }
 
     /// When it breaks one of its limits, if nothing happens until then.
     fn deadline(&self) -> Option<Instant> {
         let call = self.call;
         let (progress_at, sent) = (self.last_progress_at, self.sent_at_last_progress);
-        // Until the target has begun to read, the limit for waiting in its queue applies instead.
+        // The target receives one domU after the other. While so little was sent that this one may
+        // still wait for its turn, `queue_limit` replaces the limit of silence.
         let silence_limit = limit_of_silence(self.silence_limit, call.queue_limit, sent);
         let total_deadline = call.limit.and_then(|limit| self.started.checked_add(limit));
         let silence_deadline = silence_limit.and_then(|limit| progress_at.checked_add(limit));

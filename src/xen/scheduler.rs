@@ -9,7 +9,7 @@ use crate::system::{Call, System};
 const OTHER_SCHEDULER: &str = "libxl_domain_sched_params_get returned";
 
 /// The command that shows the parameters of the domain `id`. With more arguments, it sets them.
-fn call(scheduler: Scheduler, id: u32) -> Call {
+fn sched_call(scheduler: Scheduler, id: u32) -> Call {
     let command = match scheduler {
         Scheduler::Credit2 => "sched-credit2",
         Scheduler::Credit => "sched-credit",
@@ -33,14 +33,15 @@ pub(crate) fn scheduler_and_cap(
     Ok(None)
 }
 
+/// The cap of the domain `id`, in percent of one CPU; 0 is none. Fails under another scheduler.
 pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<u32, XenError> {
-    let call = call(scheduler, id);
+    let call = sched_call(scheduler, id);
     let output = run_checked(system, Toolstack::Xl, &call)?;
     parse(&output.stdout).ok_or_else(|| XenError::Unclear(format!("{call}: shows no cap")))
 }
 
-/// Parses the cap from a heading and a line for the domain (`xl_sched.c`). Before Xen 4.10, credit2
-/// has no caps.
+/// Parses the cap from a heading and a line for the domain (`xl_sched.c`). It is the last column.
+/// `None` if that has another heading: before Xen 4.10, credit2 has no caps.
 fn parse(text: &str) -> Option<u32> {
     let mut lines = text.lines();
     let (heading, domain_line) = (lines.next()?, lines.next()?);
@@ -57,7 +58,7 @@ pub(crate) fn set_cap(
     id: u32,
     cap: u32,
 ) -> Result<(), XenError> {
-    let mut call = call(scheduler, id);
+    let mut call = sched_call(scheduler, id);
     call.args.extend(["-c".to_string(), cap.to_string()]);
     // A command that sets a cap dies with this process. Otherwise it could take effect after
     // another process has cleaned up, and leave the domU slowed. One that removes a cap may go on.

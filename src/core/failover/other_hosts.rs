@@ -38,13 +38,13 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
 fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), FailoverRefusal> {
     for disk in there.disks.iter() {
         // Other guests may use a shared or read-only disk, so its role says nothing of this domU.
-        if !disk.is_shared() && !is_only_read(facts.local, disk.name()) {
+        if !disk.is_shared() && !is_read_only(facts.local, disk.name()) {
             check_disk(facts.domu.here(), there, disk)?;
         }
     }
     if let Some(entry) = there.state_entry
         && entry.state.is_in_flight()
-        && !is_abandoned(facts, there, entry)
+        && !cannot_finish_migration(facts, there, entry)
     {
         let host = there.host.clone();
         return Err(FailoverRefusal::UnfinishedMigrationElsewhere(
@@ -68,19 +68,25 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
     Ok(())
 }
 
-/// Whether the other host cannot end its unfinished migration, `entry`. A host with an unfinished
-/// migration to or from a dead one has to start the domU itself. Only if its disk has failed may
-/// this host do so instead.
-fn is_abandoned(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>, entry: &StateEntry) -> bool {
-    let is_partner_silent = !facts.fleet.has_answered(&entry.host);
+/// Whether the other host cannot end its unfinished migration, `entry`, so that it is no obstacle.
+///
+/// Say that host was migrating the domU when its partner died. Normally it has to start the domU
+/// itself. But it cannot if its disk has failed, and only then may this host do so instead.
+fn cannot_finish_migration(
+    facts: &FailoverFacts<'_>,
+    there: &DomuOnHost<'_>,
+    entry: &StateEntry,
+) -> bool {
+    let is_partner_unanswered = !facts.fleet.has_answered(&entry.host);
     // A process that still works on the domU, or waits for its memory, may yet start it there.
     let is_idle = there.activity == Activity::Idle;
-    is_partner_silent && is_idle && there.disks.iter().any(DiskOnHost::has_failed)
+    is_partner_unanswered && is_idle && there.disks.iter().any(DiskOnHost::has_failed)
 }
 
 /// Whether the domU only reads this disk. Other guests may use it too, so the start does not claim
 /// it. That is how it is recognised: it is a disk of the domU that the gate's permit leaves out.
-fn is_only_read(local: &LocalFacts, name: &ResourceName) -> bool {
+/// Without a permit, no disk counts as read-only.
+fn is_read_only(local: &LocalFacts, name: &ResourceName) -> bool {
     let is_claimed = |permit: &Permit| permit.proofs().iter().any(|(claimed, _)| claimed == name);
     local.disks.contains(name)
         && local
@@ -133,7 +139,8 @@ fn leads_here(
         let is_primary = disk_here.is_some_and(DiskOnHost::is_primary);
         return is_primary && our_link.is_some_and(DrbdLink::is_connected);
     }
-    // A connection with a name in drbd.conf has the same name on both hosts.
+    // A connection with a name in drbd.conf has the same name on both hosts. So if our link to that
+    // host has the name of `link`, the two are the ends of one connection.
     let our_peer = our_link.and_then(|link| link.peer);
     link.leads_to(here.host) || our_peer.is_some_and(|known| known.name == peer.name)
 }

@@ -28,10 +28,11 @@ struct Position {
     resource: ResourceName,
     peer: String,
     volume: u32,
-    /// The KiB that are still out of sync.
-    left: Option<u64>,
-    /// The progress, in hundredths of a percent.
-    done: Option<u16>,
+    #[serde(rename = "left")]
+    out_of_sync_kib: Option<u64>,
+    /// In hundredths of a percent.
+    #[serde(rename = "done")]
+    sync_progress: Option<u16>,
 }
 
 /// The resyncs that are to be watched now. `before`: what this returned at the last check.
@@ -40,10 +41,12 @@ pub(crate) fn resync_progress(
     before: &[ResyncProgress],
     now: Moment,
 ) -> Vec<ResyncProgress> {
-    let peers = replicas.iter().flat_map(|replica| &replica.peers);
-    let mut volumes = peers.flat_map(|peer| &peer.volumes);
     // With `resync-after`, a resync is paused while another one runs. That is no stall.
-    let is_any_active = volumes.any(|volume| is_in_resync(volume) && !is_paused(volume));
+    let is_any_active = replicas
+        .iter()
+        .flat_map(|replica| &replica.peers)
+        .flat_map(|peer| &peer.volumes)
+        .any(|volume| is_in_resync(volume) && !is_paused(volume));
     let mut found = Vec::new();
     for replica in replicas {
         for peer in &replica.peers {
@@ -58,8 +61,8 @@ pub(crate) fn resync_progress(
                     resource: replica.resource.clone(),
                     peer: peer.name.clone(),
                     volume: volume.number,
-                    left: volume.out_of_sync_kib,
-                    done: volume.sync_progress,
+                    out_of_sync_kib: volume.out_of_sync_kib,
+                    sync_progress: volume.sync_progress,
                 };
                 let same = before.iter().find(|earlier| earlier.position == position);
                 let since = same.map_or(now, |earlier| earlier.since);
@@ -82,11 +85,14 @@ pub(crate) fn stalled_resyncs(
         .collect()
 }
 
+/// Whether any volume is in a resync with any peer, in either direction.
 pub(crate) fn is_resyncing(replica: &Replica) -> bool {
     let mut volumes = replica.peers.iter().flat_map(|peer| &peer.volumes);
     volumes.any(is_in_resync)
 }
 
+/// Whether a resync is being prepared, runs or is paused. An online verify counts as established,
+/// and is none. Nor are Ahead and Behind, in which a congested link copies nothing.
 pub(super) fn is_in_resync(volume: &PeerVolume) -> bool {
     !volume.replication.is_established()
         && !matches!(

@@ -1,11 +1,17 @@
 //! What an event changes in the files behind a domU's placement, on each host.
 //!
-//! The placement says where a domU belongs and whether it should run. Events change these of its
-//! records: the mark of the last `stop` or `start`, a takeover with its note on local disks, and
-//! the state entry of a **visit**, which is the domU's stay on a host other than its home.
+//! The placement says where a domU belongs and whether it should run. Events change three of its
+//! records:
+//!
+//! * The **mark** of the last `stop` or `start`. Each host has its own, and the newest counts. A
+//!   domU is **off** while that is the mark of a `stop`, even if its guest has not shut down yet.
+//! * The **takeover**: a host keeps the domU in place of its home.
+//! * The state entries of a **visit**, which is the domU's stay on a host other than its home. If
+//!   the domU ends there, no migration takes it back, so these entries have to be removed.
 //!
 //! [`changes`] turns a [`PlacementEvent`] into a list of writes, which `host/placement` carries
-//! out. For example, a `stop` saves its mark here and on each other host that needs it.
+//! out. For example, a `stop` saves its mark here and on each other host that needs it. If a
+//! *required* write fails, the later ones are not made. After an *optional* one they are.
 
 use super::{DesiredState, takeover};
 use crate::core::contact::Ability;
@@ -19,7 +25,7 @@ use crate::core::status_file::{MigrationState, Moment, StateEntry};
 pub(crate) enum PlacementEvent<'a> {
     /// An operator stops the domU. It still runs.
     Stopping(&'a OperatorCommand),
-    /// The domain of a domU that is off has ended.
+    /// The guest of a domU that is off has shut down, and its domain has gone.
     Ended,
     /// An operator is about to start the domU here.
     Starting,
@@ -29,15 +35,19 @@ pub(crate) enum PlacementEvent<'a> {
     MarkReceived(&'a StopMark),
     /// The hosts were asked, and some may have missed a `stop` or `start`.
     MarksCompared,
-    /// The domU has come to run on a host that has answered. `lost_hosts`: the hosts that cannot
-    /// run it. If its home is among them, a takeover begins.
+    /// The domU has come to run on a host that has answered.
     RunsOn {
         host: &'a HostName,
+        /// The hosts that cannot run it, such as the dead ones of a failover. If its home is among
+        /// them, a takeover begins.
         lost_hosts: &'a [HostName],
     },
-    /// The domU runs on a host that was not asked. `has_entry`: that host's list has an entry for
-    /// it.
-    RunsOnUnasked { host: &'a HostName, has_entry: bool },
+    /// The domU runs on a host that was not asked, so there is no snapshot of it.
+    RunsOnUnasked {
+        host: &'a HostName,
+        /// The list of domUs that the host has sent shows a table entry, which makes it the home.
+        has_entry: bool,
+    },
     /// A failover has started the domU on the disks that this host has outside DRBD.
     RunsOnLocalDisks,
 }
@@ -58,7 +68,8 @@ pub(crate) enum PlacementWrite {
     /// Note that the host keeps the domU in place of its home.
     TakeOver(Takeover),
     EndTakeover,
-    /// Note that the domU has run on the disks that the host has outside DRBD.
+    /// Note that the domU has run on the disks that the host has outside DRBD. They hold its data
+    /// now, so later starts may use them although this is not its home.
     AcceptLocalDisks,
     /// Take this entry out of the state file. The domU is at home then.
     EndVisit(StateEntry),
@@ -83,7 +94,7 @@ pub(crate) struct PlacementChange {
     pub writes: Vec<HostWrite>,
 }
 
-/// Says what an event changes. `domu` is from before the event.
+/// Says what an event changes. `domu` has the records as they are before these writes.
 pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementChange {
     let here = domu.here();
     let writes = match event {
@@ -117,23 +128,24 @@ fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite>
         _ => new_stop_mark(domu, command),
     };
     let mut writes = mark_everywhere(domu, &mark);
-    if let Some(runner) = domu
+    let remote_runner = domu
         .current_host()
-        .filter(|on_host| on_host.host != domu.here().host)
-    {
+        .filter(|on_host| on_host.host != domu.here().host);
+    if let Some(runner) = remote_runner {
         writes.retain(|write| write.host != *runner.host);
         writes.insert(0, required_write(domu, runner, PlacementWrite::Mark(mark)));
     }
     writes
 }
 
-/// The writes when a domU that is off has ended. If it was away, it is at home from now on. Another
-/// host ends the visit when it gets the mark again, and sees that the domU runs nowhere.
+/// The writes when a domU that is off has ended. If it was away, it is at home from now on.
 fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
     let DesiredState::Off(mark) = &domu.placement.desired_state else {
         return Vec::new();
     };
     let mut writes = Vec::from_iter(end_of_visit_here(domu));
+    // The other hosts of the visit are sent the mark once more. Each then sees that the domU runs
+    // nowhere, and removes its own entry (see `writes_for_received_mark`).
     for on_host in domu.on_other_answering_hosts() {
         if on_host.state_entry.is_some() && on_host.release.supports(Ability::Lifecycle) {
             writes.push(optional_write(
@@ -147,11 +159,11 @@ fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
 }
 
 /// The writes before a start. A domU that has ended while it was away is taken out of the state
-/// files. The start would otherwise leave it to its last host.
+/// files. As long as the entry here says that another host has it, it could not start here.
 fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     let here = domu.here();
     // Only the home may end the visit, or a host that stands in for it.
-    if !here.is_home() && !has_passed_on_after_takeover(domu) {
+    if !here.is_home() && !stands_in_for_home(domu) {
         return Vec::new();
     }
     if !is_visit_over(domu) {
@@ -163,7 +175,8 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     }
     let mut writes = Vec::new();
     for on_host in domu.on_other_answering_hosts() {
-        // Another home keeps its entry: without it, the domU would count as at home there, too.
+        // The tables of two hosts may both have the domU. If that host is a home too, it keeps its
+        // entry: without it, the domU would count as at home on both.
         if !on_host.is_home()
             && let Some(entry) = on_host.state_entry
         {
@@ -187,9 +200,9 @@ fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
     writes
 }
 
-/// Whether the domU was taken over, this host has passed it on, and all other entries are those of
-/// a visit from here. This host then stands in for the home.
-fn has_passed_on_after_takeover(domu: &Domu<'_>) -> bool {
+/// Whether this host stands in for the home of a domU that was taken over. That is so if it has
+/// forwarded the domU, and no other host's entry tells of anything but that visit.
+fn stands_in_for_home(domu: &Domu<'_>) -> bool {
     let here = domu.here();
     let mut other_entries = domu
         .on_other_answering_hosts()
@@ -201,23 +214,24 @@ fn has_passed_on_after_takeover(domu: &Domu<'_>) -> bool {
 }
 
 /// Whether the domU runs nowhere, or at least no longer on the host that it was visiting. The
-/// latter can be known while a third host is absent. The gate still decides on the start.
+/// latter can be known while a third host is absent. It does not permit a start, which the gate
+/// still decides.
 fn is_visit_over(domu: &Domu<'_>) -> bool {
     let runs_nowhere = domu.location == Location::Stopped && domu.here().seems_stopped_everywhere();
     runs_nowhere || domu.has_ended_on_last_host()
 }
 
 /// The writes after a start by name. A new mark is written unless it is certain that no host knows
-/// of a `stop`. A host that could not be asked, or cannot read its mark, may know of one, which
-/// would turn the domU off when that host is back.
+/// of a `stop`. A host that could not be asked, or cannot read its mark, may know of one. Without a
+/// newer mark, that `stop` would turn the domU off when the host is back.
 fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
     let mut links = domu.here().links();
     // A peer that is not connected and has no name in drbd.conf cannot have been asked.
     let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
-    let is_certain = domu.placement.desired_state == DesiredState::Running
+    let is_stop_ruled_out = domu.placement.desired_state == DesiredState::Running
         && domu.relevant_unanswered_hosts().is_empty()
         && !misses_unnamed_host;
-    if !is_certain {
+    if !is_stop_ruled_out {
         return mark_everywhere(domu, &new_start_mark(domu, command));
     }
     // The newest mark, if there is one, is that of a `start`. Hosts that have missed it get it now.
@@ -243,24 +257,22 @@ fn writes_for_received_mark(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> 
     writes
 }
 
-/// The writes that bring the newest mark to the hosts that have missed it. Only a host that has
-/// this mark itself passes it on. That waits while a process works on the domU: a `start`, for one,
-/// replaces the mark only at its end.
+/// The writes that bring the newest mark to the hosts that have missed it.
 fn writes_for_missed_mark(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let mut writes = Vec::new();
-    if let Some(mark) = domu.stop_mark()
-        && domu.here().stop_mark == Some(mark)
-        && !domu.is_busy()
-    {
-        for on_host in domu.hosts_with_stale_stop_mark() {
-            writes.push(optional_write(
-                domu,
-                on_host,
-                PlacementWrite::Mark(mark.clone()),
-            ));
-        }
+    let Some(newest) = domu.stop_mark() else {
+        return Vec::new();
+    };
+    // Only a host that has this mark itself passes it on.
+    if domu.here().stop_mark != Some(newest) {
+        return Vec::new();
     }
-    writes
+    // A command that works on the domU may be about to replace the mark: `start` does that last.
+    if domu.is_busy() {
+        return Vec::new();
+    }
+    domu.hosts_with_stale_stop_mark()
+        .map(|on_host| optional_write(domu, on_host, PlacementWrite::Mark(newest.clone())))
+        .collect()
 }
 
 /// The writes when the domU has come to run on `host`. A takeover passes to the host that runs the
@@ -274,27 +286,29 @@ fn writes_for_new_host(
     let Some(runner) = domu.on(host) else {
         return Vec::new();
     };
-    let wanted = takeover::needed_takeover(domu, runner, lost_hosts);
+    // `None`: that host is the home, or there is no takeover and the home is not lost.
+    let needed = takeover::needed_takeover(domu, runner, lost_hosts);
     let mut writes = Vec::new();
-    if let Some(new) = wanted.as_ref().filter(|new| runner.takeover != Some(new)) {
+    if let Some(new) = needed.as_ref().filter(|new| runner.takeover != Some(new)) {
         writes.push(required_write(
             domu,
             runner,
             PlacementWrite::TakeOver(new.clone()),
         ));
     }
+    // Every other takeover ends.
     for on_host in &domu.hosts {
-        let is_keeper = wanted.is_some() && on_host.host == runner.host;
-        if on_host.takeover.is_some() && !is_keeper {
+        let needs_takeover = needed.is_some() && on_host.host == runner.host;
+        if on_host.takeover.is_some() && !needs_takeover {
             writes.push(optional_write(domu, on_host, PlacementWrite::EndTakeover));
         }
     }
     writes
 }
 
-/// The writes when the domU runs on a host that was not asked. A takeover cannot pass to a host
-/// that was not asked, but it ends if that is the home. It is the home if its list has an entry for
-/// the domU (`has_entry`), or if the takeover names it as the home.
+/// The writes when the domU runs on a host that was not asked. The takeover here cannot pass to
+/// such a host, but it ends if that is the home. Either its table entry shows that (`has_entry`),
+/// or the takeover names it as the home.
 fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
     let here = domu.here();
     let Some(takeover) = here.takeover else {
@@ -333,23 +347,22 @@ fn new_mark(domu: &Domu<'_>, command: &OperatorCommand, off: bool) -> StopMark {
     )
 }
 
-/// The writes that save a mark here, and on each other host that needs it: one whose release
-/// supports marks, that has something of the domU, and that has no mark or an older one.
+/// The writes that save a mark here, and on each other host that needs it.
 fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
     let write = PlacementWrite::Mark(mark.clone());
     let mut writes = vec![required_write(domu, domu.here(), write.clone())];
     for on_host in domu.on_other_answering_hosts() {
-        if on_host.release.supports(Ability::Lifecycle)
-            && (on_host.has_more_than_table_entry() || on_host.stop_mark.is_some())
-            && mark.replaces(on_host.stop_mark)
-        {
+        let knows_marks = on_host.release.supports(Ability::Lifecycle);
+        let is_concerned = on_host.has_more_than_table_entry() || on_host.stop_mark.is_some();
+        if knows_marks && is_concerned && mark.replaces(on_host.stop_mark) {
             writes.push(optional_write(domu, on_host, write.clone()));
         }
     }
     writes
 }
 
-/// The write that ends the visit of a domU that is off, if it runs nowhere.
+/// The write that removes the state entry here, for a domU that is off. `None` if there is none, if
+/// the domU may still run, or if a migration is unfinished, which is left to `recover`.
 fn end_of_visit_here(domu: &Domu<'_>) -> Option<HostWrite> {
     let here = domu.here();
     let entry = here.entry_of_ended_visit()?;

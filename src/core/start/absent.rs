@@ -2,10 +2,11 @@
 //! dead, has no current data, or was disconnected for a cold move.
 //!
 //! The gate asks [`proof`] about one resource at a time. A *link* is the connection of that
-//! resource to one peer, and the peer is *absent* if the link is not connected. With three or more
-//! disks, an absent peer may have caught up through another host. So every connected host with a
-//! disk must confirm, in its snapshot, what this host sees. In this file, such a host is called a
-//! *witness*.
+//! resource to one peer, and the peer is *absent* if the link is not connected.
+//!
+//! With three or more disks, this host's view is not enough: an absent peer may have caught up
+//! through another host. So each *survivor*, which is a connected peer with a disk, must confirm in
+//! its snapshot what this host sees.
 
 use crate::core::drbd::{Connection, Disk, Replica, ResourceConfig};
 use crate::core::fleet::{DrbdLink, links};
@@ -16,19 +17,19 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
 
-/// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one
-/// of them may be using the resource. `file` is the resource as drbd.conf defines it.
+/// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or none
+/// of the three proofs of this file holds. `configured` is the resource as drbd.conf defines it.
 pub(super) fn proof(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> Option<Proof> {
-    if is_disconnected_for_move(facts, replica, file) {
+    if is_disconnected_for_move(facts, replica, configured) {
         return Some(Proof::DisconnectedForMove);
     }
     let name = &replica.resource;
-    let all_links = links(replica, Some(file));
-    let (connected, mut absent): (Vec<_>, Vec<_>) =
+    let all_links = links(replica, Some(configured));
+    let (connected, absent): (Vec<_>, Vec<_>) =
         all_links.iter().cloned().partition(DrbdLink::is_connected);
     // Pacemaker has its own rules for absent hosts.
     if facts.cause.is_for_cluster() || absent.is_empty() {
@@ -42,62 +43,69 @@ pub(super) fn proof(
     if !connected.iter().all(DrbdLink::is_secondary) {
         return None;
     }
-    // Absent hosts without a disk need no proof. They cannot write while they are cut off from all
-    // disks.
-    absent.retain(|link| !link.is_diskless);
     if are_declared_dead(facts, name, &all_links) {
         return Some(Proof::DeclaredDeadEarlier);
     }
-    // Otherwise every absent disk must be Outdated, as seen from here and from each witness.
-    let witnesses: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
-    // What this host alone has noted is not enough (see `Proof::OutdatedPeers`).
-    if witnesses.is_empty() {
+    // Without the quorum that drbd.conf asks for, the guest could not write.
+    if configured.lacks_quorum(replica) {
         return None;
     }
-    // Without the quorum that drbd.conf asks for, the guest could not write.
-    if file.lacks_quorum(replica) {
-        return None;
+    have_no_current_data(facts, name, &absent, &connected).then_some(Proof::PeersWithoutData)
+}
+
+/// Whether each absent host has no disk, or one that this host and every survivor show as Outdated.
+fn have_no_current_data(
+    facts: &StartFacts<'_>,
+    name: &ResourceName,
+    absent: &[DrbdLink<'_>],
+    connected: &[DrbdLink<'_>],
+) -> bool {
+    let survivors: Vec<_> = connected.iter().filter(|link| !link.is_diskless).collect();
+    // This host's word alone is not enough. Its DRBD noted "Outdated" when it lost the connection,
+    // and does not know whether somebody has forced a promotion there since.
+    if survivors.is_empty() {
+        return false;
     }
     let is_outdated_everywhere = |link: &DrbdLink<'_>| {
         link.is_outdated()
-            && witnesses
+            && survivors
                 .iter()
-                .all(|witness| is_outdated_there(facts, name, witness, link))
+                .all(|survivor| confirms_outdated(facts, name, survivor, link))
     };
-    if absent.iter().all(is_outdated_everywhere) {
-        Some(Proof::PeersWithoutData)
-    } else {
-        None
-    }
+    // A host without a disk cannot write while it is cut off from all disks.
+    absent
+        .iter()
+        .all(|link| link.is_diskless || is_outdated_everywhere(link))
 }
 
-/// Whether hosts with a disk are absent, and each of them is validly declared dead.
+/// Whether hosts with a disk are absent, and the start may go without them because they are dead.
+/// Each must be declared dead, and every survivor must confirm that it is ahead of that host.
+/// Otherwise the host may have come back, and caught up through a survivor.
 pub(super) fn are_declared_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
     links: &[DrbdLink<'_>],
 ) -> bool {
     let with_disks = links.iter().filter(|link| !link.is_diskless);
-    let (connected, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
-    // Each connected host with a disk must confirm that it is ahead of the absent one. The absent
-    // host may have caught up through another host without this one knowing.
+    let (survivors, absent): (Vec<_>, Vec<_>) = with_disks.partition(|link| link.is_connected());
     let is_dead_everywhere = |link: &&DrbdLink<'_>| {
         is_waiting_for_peer(link)
             && is_declared_dead(facts, name, link)
-            && connected
+            && survivors
                 .iter()
-                .all(|witness| is_ahead_there(facts, name, witness, link))
+                .all(|survivor| confirms_being_ahead(facts, name, survivor, link))
     };
+    // Declarations do not count for Pacemaker, which has its own rules for absent hosts.
     !facts.cause.is_for_cluster() && !absent.is_empty() && absent.iter().all(is_dead_everywhere)
 }
 
-/// Whether both ends of a cold move have disconnected the absent hosts. They did so while the guest
-/// still ran, so those hosts cannot have started the domU (see [`thirds`]). DRBD itself keeps the
-/// two ends from both becoming Primary.
+/// Whether this start is part of a cold move whose two ends have disconnected all other hosts with
+/// a disk. They did so while the guest still ran, so those hosts cannot have started the domU (see
+/// [`thirds`]). The two ends stay connected, so DRBD keeps them from both becoming Primary.
 fn is_disconnected_for_move(
     facts: &StartFacts<'_>,
     replica: &Replica,
-    file: &ResourceConfig,
+    configured: &ResourceConfig,
 ) -> bool {
     if !facts.cause.is_cold_move() {
         return false;
@@ -107,20 +115,22 @@ fn is_disconnected_for_move(
         return false;
     };
     let other_end = &entry.host;
-    let links = links(replica, Some(file));
+    let links = links(replica, Some(configured));
     let have_both_ends_disconnected = facts
         .answers
         .disconnected_for_move
         .contains(&replica.resource);
+    let are_connected_peers_secondary = links
+        .iter()
+        .all(|link| link.is_secondary() || !link.is_connected());
     have_both_ends_disconnected
         && thirds::are_thirds_disconnected(&links, other_end)
-        && links
-            .iter()
-            .all(|link| link.is_secondary() || !link.is_connected())
-        && !file.lacks_quorum(replica)
+        && are_connected_peers_secondary
+        && !configured.lacks_quorum(replica)
 }
 
-/// Why the declaration that a peer is dead no longer counts, if there is one.
+/// Why the declaration that a peer is dead no longer counts. `None`: there is no declaration, or it
+/// still counts.
 pub(super) fn why_declaration_has_lapsed(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -134,7 +144,8 @@ pub(super) fn why_declaration_has_lapsed(
 }
 
 /// Counts the Consistent volumes of a replica as UpToDate. This is for a replica whose absent peers
-/// were declared dead: DRBD cannot tell whether they have newer data, but it is ahead of them.
+/// were declared dead. DRBD cannot tell whether those have newer data. But a declaration counts
+/// only while this replica is ahead of them.
 pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
     for volume in &mut replica.volumes {
         if volume.disk == Disk::Consistent {
@@ -144,8 +155,8 @@ pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
     replica
 }
 
-/// Whether DRBD tries in vain to reach the peer. In the other states the two have met, or somebody
-/// has disconnected them.
+/// Whether DRBD tries in vain to reach the peer, and does not show it as Primary. In the other
+/// states of a connection the two hosts have met, or somebody has disconnected them.
 fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
     let state = link.connection();
     matches!(
@@ -154,7 +165,8 @@ fn is_waiting_for_peer(link: &DrbdLink<'_>) -> bool {
     ) && !link.is_primary()
 }
 
-/// Whether the host behind this link was declared dead, and that still counts for this resource.
+/// Whether the host behind this link was declared dead, and that still counts for this resource:
+/// its bitmap UUIDs are unchanged, so DRBD has not been connected to that host since.
 pub(super) fn is_declared_dead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
@@ -167,36 +179,34 @@ pub(super) fn is_declared_dead(
     })
 }
 
-/// Whether the connected host `witness` has answered that it shows the absent host as Outdated,
-/// too.
-fn is_outdated_there(
+/// Whether the survivor has answered that it waits for the absent host too, and shows it as
+/// Outdated.
+fn confirms_outdated(
     facts: &StartFacts<'_>,
     name: &ResourceName,
-    witness: &DrbdLink<'_>,
+    survivor: &DrbdLink<'_>,
     absent: &DrbdLink<'_>,
 ) -> bool {
-    let there = answer_of(facts, witness);
-    let (Some(resource), Some(host)) = (
-        there.and_then(|snapshot| snapshot.replica(name)),
-        absent.host(),
-    ) else {
+    let Some(resource) = answer_of(facts, survivor).and_then(|there| there.replica(name)) else {
         return false;
     };
-    let links_of_witness = links(&resource.replica, Some(&resource.configured));
-    links_of_witness
+    let Some(host) = absent.host() else {
+        return false;
+    };
+    let links_of_survivor = links(&resource.replica, Some(&resource.configured));
+    links_of_survivor
         .iter()
         .any(|link| link.leads_only_to(host) && is_waiting_for_peer(link) && link.is_outdated())
 }
 
-/// Whether the connected host `witness` has answered that its disk has gone on without the absent
-/// host, too.
-fn is_ahead_there(
+/// Whether the survivor has answered that its disk has gone on without the absent host, too.
+fn confirms_being_ahead(
     facts: &StartFacts<'_>,
     name: &ResourceName,
-    witness: &DrbdLink<'_>,
+    survivor: &DrbdLink<'_>,
     absent: &DrbdLink<'_>,
 ) -> bool {
-    let mut ahead_of = answer_of(facts, witness)
+    let mut ahead_of = answer_of(facts, survivor)
         .into_iter()
         .flat_map(|snapshot| &snapshot.ahead_of_absent_hosts);
     ahead_of.any(|(resource, host)| resource == name && absent.leads_only_to(host))

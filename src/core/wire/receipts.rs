@@ -20,7 +20,8 @@ pub(crate) const BYTES_PER_RECEIPT: u64 = 256 * 1024;
 /// pause.
 const TIME_IN_FLIGHT: Duration = Duration::from_millis(250);
 
-/// The smallest window, which keeps the link busy until the next receipt.
+/// The smallest window. A receipt comes only after [`BYTES_PER_RECEIPT`], and the other half keeps
+/// the link busy until it has arrived.
 const MIN_IN_FLIGHT: u64 = BYTES_PER_RECEIPT * 3 / 2;
 
 /// The receipts of the last [`TIME_IN_FLIGHT`], each with its time and its bytes.
@@ -40,7 +41,8 @@ impl RecentReceipts {
         MIN_IN_FLIGHT.max(self.bytes())
     }
 
-    /// How many bytes the link carries in this time, at its recent speed.
+    /// How many bytes the link carries in this time, at its speed as of the last `add` or `window`.
+    /// The source sizes its read-ahead by that.
     pub(crate) fn bytes_carried_in(&self, time: Duration) -> u64 {
         (self.bytes() as f64 * time.div_duration_f64(TIME_IN_FLIGHT)) as u64
     }
@@ -69,7 +71,7 @@ pub(crate) enum ReceiptFilter {
 }
 
 impl ReceiptFilter {
-    /// Returns what is for `xl`, and how many bytes of the stream are confirmed.
+    /// Returns what is for the source's `xl`, and how many bytes of the stream are confirmed.
     pub(crate) fn split(&mut self, bytes: &[u8]) -> (Vec<u8>, u64) {
         let (mut answers, mut confirmed) = (Vec::new(), 0);
         for &byte in bytes {

@@ -1,9 +1,9 @@
 //! The checks of the target before a migration: it is the right host, has no domain of the domU,
 //! and has the same config.
 //!
-//! `here` is the source's snapshot of the domU, and `there` the target's. A check that fails adds
-//! an objection, which is a reason to refuse the migration, with advice. The later checks still
-//! run.
+//! `here` is the source's snapshot of the domU, and `there` the target's. [`Checks`] holds the
+//! planned migration and collects the objections. A check that fails adds one, which is a reason to
+//! refuse the migration, with advice. The later checks still run.
 
 use crate::core::advice::Advice;
 use crate::core::command::OwnCommand;
@@ -106,8 +106,8 @@ impl Checks<'_> {
                 stay_up,
             );
         } else if there.was_just_emptied && self.migration.empties_source {
-            // `empties_source` means a typed `migrate ALL`, whose refusal does no harm. For an
-            // evacuation at shutdown, such a target is better than none.
+            // Only a typed `migrate ALL` is refused, which does no harm. For an evacuation at
+            // shutdown, such a target is better than none.
             let what = msg!("{} has just been emptied, and may reboot", there.host);
             self.add_objection(Check::Host, what, stay_up);
         }
@@ -238,8 +238,8 @@ impl Checks<'_> {
         if home.is_none_or(|home| !home.same_host(&there.host)) {
             return false;
         }
-        // If a takeover has recorded no home, `Migration::planned` takes any target for the home.
-        // So the target has to confirm that.
+        // If a takeover has recorded no home, `Migration::planned` only assumes that the target is
+        // the home. So the target's own files have to confirm that.
         let takeover = self.here.takeover();
         let is_home_assumed = takeover.is_some_and(|takeover| takeover.home.is_none());
         !is_home_assumed || there.is_at_home()
@@ -260,9 +260,9 @@ impl Checks<'_> {
         let has_config_copy =
             |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
         let is_harmless = match self.migration.transfer {
-            // A copy of the config may be old, and is only for an emergency, so it may differ. But
-            // not when the domU comes home: if it was started from a copy, it may have other disks
-            // than its home knows of.
+            // A copy of the config is only for an emergency and may be old, so it may differ. The
+            // exception is a domU that was started from a copy and now comes home: it may have
+            // disks that its home does not know of.
             Transfer::Live => has_config_copy(there) || (has_config_copy(here) && !comes_home),
             // The target is about to get the source's config.
             Transfer::Cold => self.migration.copies_config(here, there),

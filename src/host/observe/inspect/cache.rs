@@ -1,0 +1,162 @@
+//! Reads a [`HostState`], and reuses the parts that hardly ever change.
+//!
+//! Every inspection begins with a [`HostStateCache`], which for the first one is empty. A command
+//! that inspects the host again gets its cache from the last state, with [`HostState::to_cache`].
+//! The domains, DRBD's replicas, the table and the state file are read anew each time.
+
+use super::{HostState, InspectError};
+use crate::core::names::HostName;
+use crate::core::xen::{Domain, Toolstack};
+use crate::drbd;
+use crate::host::observe::bridges;
+use crate::host::observe::domu_configs::ConfigReader;
+use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
+use crate::host::store::{migrate_tab, status_file};
+use crate::system::{Call, CallError, Output, System};
+use crate::xen::{self, XenError};
+use std::cell::OnceCell;
+use std::path::Path;
+use std::rc::Rc;
+
+/// The parts of a [`HostState`] that hardly ever change. They are kept so that the next inspection
+/// need not read them again.
+#[derive(Debug, Clone)]
+pub(crate) struct HostStateCache {
+    pub host: HostName,
+    pub toolstack: Toolstack,
+    /// DRBD as it was seen before. Its drbd.conf and version are reused, but not its replicas.
+    /// `None`: the next inspection reads drbd.conf.
+    pub drbd: Option<DrbdState>,
+    /// The output of `xl info`. It is not read again, so its free memory is that of the first time.
+    info: Rc<OnceCell<xen::XenInfo>>,
+    config_reader: ConfigReader,
+}
+
+impl HostState {
+    /// What the next inspection can reuse. It reads drbd.conf again.
+    pub(crate) fn to_cache(&self) -> HostStateCache {
+        HostStateCache {
+            host: self.host.clone(),
+            toolstack: self.toolstack,
+            drbd: None,
+            info: self.info.clone(),
+            config_reader: self.config_reader.clone(),
+        }
+    }
+
+    /// Like `to_cache`, but also keeps drbd.conf, unless it could not be read. This is for a
+    /// command that has only just read it.
+    pub(crate) fn to_cache_with_drbd_conf(&self) -> HostStateCache {
+        HostStateCache {
+            drbd: Some(self.drbd.clone()).filter(|drbd| drbd.read_errors.is_empty()),
+            ..self.to_cache()
+        }
+    }
+}
+
+impl HostStateCache {
+    /// An empty cache.
+    pub(super) fn new(host: &HostName, toolstack: Toolstack) -> HostStateCache {
+        HostStateCache {
+            host: host.clone(),
+            toolstack,
+            drbd: None,
+            info: Rc::default(),
+            config_reader: ConfigReader::default(),
+        }
+    }
+
+    /// Inspects the parts of this host that do change. Fails if the toolstack has been replaced
+    /// meanwhile, because the cached one can then no longer list the domains.
+    pub(crate) fn inspect(self, system: &dyn System) -> Result<HostState, InspectError> {
+        let toolstack = self.toolstack;
+        let Some(drbd) = self.drbd.clone() else {
+            let (domains, drbd) = self.read_domains_and_drbd_conf(system)?;
+            return self.into_host_state(system, domains, drbd);
+        };
+        // drbd.conf is known. But the options that are in force may have changed, so they are read
+        // while the domains are listed.
+        let calls = [xen::argv::list(toolstack), drbd::argv::show_all()];
+        let (domain_list, shown_options) = run_side_by_side(system, calls);
+        let options = drbd::parse_show_all(shown_options);
+        let domains = xen::parse_domains(toolstack, domain_list)?;
+        Ok(HostState {
+            drbd_options: OnceCell::from(options),
+            ..self.into_host_state(system, domains, drbd)?
+        })
+    }
+
+    /// Like `inspect`, but does not read DRBD's options in advance. This saves a call for a caller
+    /// that is unlikely to need them.
+    pub(crate) fn inspect_domains(self, system: &dyn System) -> Result<HostState, InspectError> {
+        let Some(drbd) = self.drbd.clone() else {
+            return self.inspect(system);
+        };
+        let domains = xen::domains(system, self.toolstack)?;
+        self.into_host_state(system, domains, drbd)
+    }
+
+    /// Lists the domains and reads drbd.conf, with both programs running at the same time.
+    pub(super) fn read_domains_and_drbd_conf(
+        &self,
+        system: &dyn System,
+    ) -> Result<(Vec<Domain>, DrbdState), XenError> {
+        let toolstack = self.toolstack;
+        // Without `--toolstack`, `xm` is tried first, and most hosts do not have it. So drbd.conf
+        // is read only after `xm` has answered.
+        if toolstack == Toolstack::Xm {
+            let domains = xen::domains(system, toolstack)?;
+            return Ok((domains, read_drbd_conf(system, &self.host)));
+        }
+        let calls = [xen::argv::list(toolstack), drbd::argv::dump_xml()];
+        let (domain_list, dump) = run_side_by_side(system, calls);
+        let domains = xen::parse_domains(toolstack, domain_list)?;
+        Ok((domains, parse_drbd_conf(system, &self.host, dump)))
+    }
+
+    /// Completes the state of this host with its table, its state file and DRBD's replicas.
+    pub(super) fn into_host_state(
+        self,
+        system: &dyn System,
+        domains: Vec<Domain>,
+        drbd: DrbdState,
+    ) -> Result<HostState, InspectError> {
+        Ok(HostState {
+            table: migrate_tab::read(system)?,
+            status_file: status_file::read(system, &self.host)?,
+            domains,
+            drbd: drbd.with_replicas(system),
+            interfaces: system.list(Path::new(bridges::FOLDER)).unwrap_or_default(),
+            host: self.host,
+            toolstack: self.toolstack,
+            info: self.info,
+            config_reader: self.config_reader,
+            all_configs: Rc::default(),
+            boot_files: Rc::default(),
+            taken_over: Rc::default(),
+            own_list: Rc::default(),
+            received_lists: Rc::default(),
+            fqdn: Rc::default(),
+            offers: OnceCell::new(),
+            bridges: Rc::default(),
+            balloon: OnceCell::new(),
+            domain_details: Rc::default(),
+            domain_disks: Rc::default(),
+            with_guests_on_top: Rc::default(),
+            disk_users: Rc::default(),
+            drbd_options: OnceCell::new(),
+            is_for_many_domus: false,
+        })
+    }
+}
+
+/// Runs two programs at the same time, and returns their results in the order of `calls`.
+fn run_side_by_side(
+    system: &dyn System,
+    calls: [Call; 2],
+) -> (Result<Output, CallError>, Result<Output, CallError>) {
+    let mut results = system.run_all(&calls, calls.len());
+    let second = results.remove(1);
+    let first = results.remove(0);
+    (first, second)
+}

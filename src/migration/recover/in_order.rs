@@ -1,0 +1,56 @@
+//! Decides whether a domU is *in order*, so that `recover` has no migration to settle.
+//!
+//! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
+
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
+use crate::core::status_file::MigrationState;
+
+/// Whether the domU is where the state file here says, and nothing is left of a migration.
+/// Without a snapshot of the peer, only this host is judged.
+pub(super) fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
+    is_state_entry_settled(here, there)
+        && here.domains.iter().all(has_own_name)
+        && there.is_none_or(|there| is_peer_clean(here, there))
+}
+
+/// Whether the state entry here, if there is one, leaves nothing to do and says where the domU is.
+fn is_state_entry_settled(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
+    let Some(entry) = &here.state_entry else {
+        return true;
+    };
+    if !entry.resources_to_restore.is_empty() {
+        return false;
+    }
+    match entry.state {
+        MigrationState::Away | MigrationState::Passed => {
+            here.domains.is_empty() && there.is_none_or(|there| there.running_domain().is_some())
+        }
+        MigrationState::Visiting => here.running_domain().is_some(),
+        // The migration is in flight.
+        MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => false,
+        // A cleanup is pending.
+        MigrationState::Here => false,
+    }
+}
+
+/// Whether the peer has nothing left of a migration with this host.
+fn is_peer_clean(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+    // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
+    // twice.
+    let is_on_both =
+        here.domains.iter().any(has_own_name) && there.domains.iter().any(has_own_name);
+    // A renamed domain there is left over if the domU runs here. If it does not, that domain may
+    // belong to a migration between the peer and another host.
+    let has_leftover_there =
+        here.running_domain().is_some() && !there.domains.iter().all(has_own_name);
+    let is_migrating_with_us = there
+        .state_entry
+        .as_ref()
+        .is_some_and(|entry| entry.state.is_in_flight() && entry.host.same_host(&here.host));
+    !is_on_both && !has_leftover_there && !is_migrating_with_us
+}
+
+/// Whether the domain has the domU's own name, and not one that a migration gives.
+fn has_own_name(domain: &DomainSnapshot) -> bool {
+    domain.name_kind == DomainNameKind::Plain
+}

@@ -1,0 +1,222 @@
+//! The part of `recover` for a host that is not the source of an interrupted migration.
+//!
+//! On whichever host `recover` is typed, the decision is left to the source, if that has the
+//! migration in its state file. So the two hosts cannot decide differently at the same time. Any
+//! other host first inspects the peer, with one of three results:
+//!
+//! * The peer has to run the recovery, and is asked to.
+//! * There is no migration to settle. This host reports how the domU is.
+//! * This host has to settle the migration after all, which is left to the caller.
+//!
+//! `here` is this host's snapshot of the domU, and `there` the peer's.
+
+use super::in_order::is_in_order;
+use super::{RecoveryScope, reconnect, report};
+use crate::core::action::{Action, Step};
+use crate::core::advice::Advice;
+use crate::core::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::fleet::DomuOnHost;
+use crate::core::migration::split_brain;
+use crate::core::names::HostName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, StateEntry};
+use crate::migration::reverse;
+use crate::migration::session::{self, Session};
+use crate::msg;
+use crate::peer::RemoteHost;
+
+/// How the recovery goes on.
+pub(super) enum RecoveryCourse {
+    /// It is over, and its result was printed.
+    Ended(Exit),
+    /// The caller has to settle a migration on this host.
+    SettleHere,
+}
+
+/// Inspects the peer, and ends the recovery unless this host has to settle a migration.
+pub(super) fn recover_without_settling(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    peer: &HostName,
+    scope: RecoveryScope,
+) -> CommandResult<RecoveryCourse> {
+    let Some(answer) = session.inspect_peer() else {
+        // Without a migration key the peer cannot be asked, so only this host counts.
+        return Ok(end_if_in_order(session, here, None));
+    };
+    match answer {
+        Ok(there) => act_on_answer(session, here, &there, peer, scope),
+        Err(error) if is_in_order(here, None) && here.running_domain().is_some() => {
+            let exit = report::report_uninspected_peer(session.context, here, peer, &error);
+            Ok(RecoveryCourse::Ended(exit))
+        }
+        // The domU does not run here, or something is left. Settling also works without the peer's
+        // answer, and reports what stays undecided.
+        Err(_) => Ok(RecoveryCourse::SettleHere),
+    }
+}
+
+/// Goes through the cases that the peer's snapshot can show. Two of them change something, and then
+/// begin again with new snapshots.
+fn act_on_answer(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    peer: &HostName,
+    scope: RecoveryScope,
+) -> CommandResult<RecoveryCourse> {
+    // A command on the peer is working on the domU. A `reverse` or `recover` is no obstacle: it
+    // holds its lock while it waits for another host, and may have asked for this recovery.
+    if let Some(holder) = &there.locked_by
+        && !holder.waits_for_peer()
+    {
+        return Err(session::locked_failure(&here.domu, holder));
+    }
+
+    if must_peer_recover(there, here) {
+        return delegate_to_peer(session, peer).map(RecoveryCourse::Ended);
+    }
+
+    // This host only forwarded the domU, for a home that no table or drbd.conf names any more. The
+    // peer no longer has it as a visitor either, so the entry here is obsolete.
+    if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
+        remove_state_entry(session, peer)?;
+        return begin_again(session, peer, scope);
+    }
+
+    if should_reconnect(session, here, there, scope) && reconnect::try_reconnect(session)? {
+        return begin_again(session, peer, scope);
+    }
+
+    // The domU has migrated to the peer, and has stopped or is paused there.
+    if reverse::has_ended_away(here, there) {
+        let exit = report::report_not_running_on_peer(session.context, here, there);
+        return Ok(RecoveryCourse::Ended(exit));
+    }
+    Ok(end_if_in_order(session, here, Some(there)))
+}
+
+fn begin_again(
+    session: &mut Session<'_>,
+    peer: &HostName,
+    scope: RecoveryScope,
+) -> CommandResult<RecoveryCourse> {
+    let here = session.inspect_here()?;
+    recover_without_settling(session, &here, peer, scope)
+}
+
+/// Ends the recovery if the domU is where the state file says, and no migration has left anything.
+fn end_if_in_order(
+    session: &Session<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> RecoveryCourse {
+    if is_in_order(here, there) {
+        RecoveryCourse::Ended(report::report_nothing_to_settle(session, here, there))
+    } else {
+        RecoveryCourse::SettleHere
+    }
+}
+
+/// Whether replicas are StandAlone, and it is the time to reconnect them.
+fn should_reconnect(
+    session: &Session<'_>,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+    scope: RecoveryScope,
+) -> bool {
+    // After an unfinished migration, DRBD's options have to be restored first.
+    let is_unfinished = here
+        .state_entry
+        .as_ref()
+        .is_some_and(StateEntry::is_unfinished);
+    // Each action of the session sets this, also an attempt to reconnect. So an attempt that has
+    // failed is not repeated when the recovery begins again.
+    let has_acted = session.may_have_changed.get();
+    scope == RecoveryScope::Everything
+        && !is_unfinished
+        && !has_acted
+        && !split_brain::standalone_problems(here, Some(there)).is_empty()
+}
+
+/// Whether the peer has to run the recovery.
+fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
+    // The peer accepts that request only from the host that its state entry names.
+    let is_with_us = |entry: &&StateEntry| entry.host.same_host(&here.host);
+    let Some(peer_entry) = there.state_entry.as_ref().filter(is_with_us) else {
+        return false;
+    };
+    // The peer is the source.
+    if peer_entry.state == MigrationState::Leaving {
+        return true;
+    }
+    // The peer waits for this host to clean up its side, as after a failover there. If this host
+    // waits in the same way, each would leave the recovery to the other, so neither does.
+    let state_here = here.state_entry.as_ref().map(|entry| entry.state);
+    if waits_since_failover_for(there, &here.host) && state_here != Some(MigrationState::Here) {
+        return true;
+    }
+    // A migration has left a cap on the peer, which can only be lifted there.
+    if there.has_migration_cap() {
+        return true;
+    }
+    // This host still expects the domU, so the peer was the source. Its entry is no longer
+    // `Leaving`, but its side is still unfinished if it has DRBD's options to restore.
+    state_here.is_some_and(|state| state.is_incoming())
+        && !peer_entry.resources_to_restore.is_empty()
+}
+
+/// Whether the domU was started there while `host` was dead, and the state file there still waits
+/// for `host` to clean up its side. [`MigrationState::Here`] is the state for that wait.
+pub(super) fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
+    let waits =
+        |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
+    there.state_entry.as_ref().is_some_and(waits)
+}
+
+/// Runs `recover` on the peer, and prints what is here afterwards. The message calls the peer the
+/// source, which it is in the usual case.
+fn delegate_to_peer(session: &mut Session<'_>, peer: &HostName) -> CommandResult {
+    let (context, domu) = (session.context, session.domu.clone());
+    context.step(msg!("{}: recovering on {}, its source", domu, peer));
+    session.may_have_changed.set(true);
+    let remote = RemoteHost::new(context.system, &session.us, peer);
+    let exit = match remote.settle_migration(context.console, &domu) {
+        Ok(code) => Exit::from_code(code),
+        Err(error) if error.has_changed_nothing() => return Err(error.into()),
+        // The peer may have begun the recovery, so its result is not known.
+        Err(error) => {
+            let failure = Failure::new(Exit::Undecided, error.message());
+            let failure = error.advice.into_iter().fold(failure, Failure::with_advice);
+            let when = msg!("{} is reachable again", peer);
+            return Err(failure.with_advice(Advice::recover(&domu).when(when)));
+        }
+    };
+    let after = session.inspect_here()?;
+    context.step(msg!("  {}: {}", session.us, after.describe_domains()));
+    if check_away_entry_is_obsolete(session, &after) {
+        remove_state_entry(session, peer)?;
+    }
+    Ok(exit)
+}
+
+/// Whether the entry `away` here is obsolete, for which the peer may be inspected once more.
+///
+/// That happens if the domU came home, and this host lost its power before it recorded that. The
+/// peer has closed the migration and has no entry any more, and the domU is down on both hosts.
+fn check_away_entry_is_obsolete(session: &Session<'_>, here: &DomuSnapshot) -> bool {
+    let is_away =
+        |entry: &StateEntry| entry.state == MigrationState::Away && !entry.is_unfinished();
+    here.state_entry.as_ref().is_some_and(is_away)
+        && here.seems_stopped_everywhere()
+        && matches!(
+            session.inspect_peer(),
+            Some(Ok(there)) if there.state_entry.is_none() && there.seems_stopped_everywhere()
+        )
+}
+
+/// Removes the domU's entry from the state file of this host.
+fn remove_state_entry(session: &Session<'_>, peer: &HostName) -> CommandResult<()> {
+    let remove = Step::here(Action::RemoveStateEntry);
+    session.execute(peer, &[remove]).map_err(failed)
+}

@@ -1,0 +1,165 @@
+//! The steps of `recover` for one domU: lock it, find the peer, and settle the migration with it.
+//!
+//! The *peer* is the other host of the migration, or without one the host that matters most for the
+//! domU ([`Domu::recovery_peer`]). `here` is this host's snapshot of the domU.
+
+use super::in_order::is_in_order;
+use super::lost_peer::{self, PeerLoss};
+use super::not_source::{self, RecoveryCourse};
+use super::report::report_nothing_to_settle;
+use super::{RecoveryScope, hosts, reconnect, settling};
+use crate::core::advice::Advice;
+use crate::core::exit::{CommandResult, Exit, Failure};
+use crate::core::fleet::Domu;
+use crate::core::history::Operation;
+use crate::core::migrate_tab;
+use crate::core::migration::{Migration, split_brain};
+use crate::core::names::DomuName;
+use crate::core::snapshot::DomuSnapshot;
+use crate::core::status_file::{MigrationState, Moment};
+use crate::host::context::Context;
+use crate::host::observe::hostname;
+use crate::host::store::caps;
+use crate::host::store::history::HistoryRecorder;
+use crate::migration::pause;
+use crate::migration::replicas::{self, RepairScope};
+use crate::migration::session::Session;
+use crate::msg;
+
+/// Locks the domU, lifts the cap with which a migration may have slowed it, and recovers it.
+pub(super) fn recover(
+    context: Context<'_>,
+    domu: &DomuName,
+    scope: RecoveryScope,
+) -> CommandResult {
+    let us = hostname::host(context.system)?;
+    let purpose = format!("xen-migrate recover {domu}");
+    let session = Session::start(context, &us, domu, &purpose)?;
+    // A cap that cannot be lifted must not keep the domU from being recovered, so that error is
+    // returned last.
+    let mut cap_lifted = pause::lift_leftover_cap(context, domu);
+    // This ends the session, which releases the lock.
+    let recovered = settle_and_repair_replicas(session, scope);
+
+    // If the guest was rebooting, the first attempt found no domain and kept the record of the cap.
+    // The new domain has that cap too, so it is lifted now, under a new lock.
+    if cap_lifted.is_ok()
+        && matches!(caps::read(context.system, domu), Ok(Some(_)))
+        && let Ok(_locked) = Session::start(context, &us, domu, &purpose)
+    {
+        cap_lifted = pause::lift_leftover_cap(context, domu);
+    }
+    let exit = recovered?;
+    cap_lifted?;
+    Ok(exit)
+}
+
+/// Settles the migration, and then makes the domU's connected replicas agree.
+fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
+    let here = session.inspect_here()?;
+    // Only with three or more disks can DRBD show replicas as in order although they disagree.
+    if !here.has_three_or_more_replicas() {
+        return find_peer_and_settle(session, here, scope);
+    }
+    let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
+    let exit = find_peer_and_settle(session, here, scope)?;
+    // A full repair may resync most of a disk, so it is not done just to end a migration.
+    let repair_scope = match scope {
+        RecoveryScope::Migration => RepairScope::Generations,
+        RecoveryScope::Everything => RepairScope::Everything,
+    };
+    let repair_exit = replicas::repair(context, &us, &domu, repair_scope);
+    Ok(exit.max(repair_exit))
+}
+
+/// Finds the peer, and settles the migration with it. Each early return is a case in which this
+/// host has nothing to settle.
+fn find_peer_and_settle(
+    mut session: Session<'_>,
+    here: DomuSnapshot,
+    scope: RecoveryScope,
+) -> CommandResult {
+    let (context, domu) = (session.context, &here.domu);
+    let now = Moment::from(context.system.now());
+    let entry = here.state_entry.as_ref();
+    // Another domU may run on the disks by now, as when this one was renamed.
+    hosts::refuse_if_disks_are_taken(context, &here)?;
+
+    // An unfinished migration names the peer. Without one, the other hosts with the disks are asked
+    // where the domU is.
+    let others = hosts::inspect_replicas_unless_migrating(context, &here);
+    let domu_on_hosts = Domu::from_snapshots(&here, &others);
+    // The state entry says that the domU went to one host, and it runs on another. Only that name
+    // has to be corrected.
+    if let Some(correction) = domu_on_hosts.state_entry_correction() {
+        return hosts::correct_state_entry(&mut session, &correction);
+    }
+    let Some(peer) = domu_on_hosts.recovery_peer() else {
+        return recover_without_peer(&mut session, &here, scope);
+    };
+
+    // If the peer is lost, this ends the migration without it.
+    match lost_peer::end_migration(&mut session, &here, scope)? {
+        // A dead peer still has the disks, so whatever else is left has to wait for it.
+        Some(PeerLoss::Dead) => return Ok(Exit::Done),
+        // No table or drbd.conf names a retired peer any more, so the domU may have another by now.
+        Some(PeerLoss::Retired) => return go_on_without_retired_peer(session, scope),
+        // Nothing was ended, so the recovery goes on with the peer.
+        None => {}
+    }
+
+    session.connect_peer(&peer);
+    // `Leaving` is the entry of the source. The target has `Arriving` or `Returning`.
+    let is_source = entry.is_some_and(|entry| entry.state == MigrationState::Leaving);
+    if !is_source {
+        match not_source::recover_without_settling(&mut session, &here, &peer, scope)? {
+            RecoveryCourse::Ended(exit) => return Ok(exit),
+            RecoveryCourse::SettleHere => {}
+        }
+    }
+    let migration = match entry {
+        Some(entry) => Migration::of_entry(entry, now),
+        None => Migration::to(&peer, now),
+    };
+    HistoryRecorder::begin(context, Operation::Recover, domu)
+        .end_with(settling::settle(session, &here, migration, scope))
+}
+
+/// The recovery if no other host is known to work with. It can only reconnect DRBD. What a
+/// migration has left needs a peer, so the operator is asked to name one in the table.
+fn recover_without_peer(
+    session: &mut Session<'_>,
+    here: &DomuSnapshot,
+    scope: RecoveryScope,
+) -> CommandResult {
+    if !is_in_order(here, None) {
+        return Err(unknown_peer_failure(here));
+    }
+    let is_disconnected = !split_brain::standalone_problems(here, None).is_empty();
+    if is_disconnected && scope == RecoveryScope::Everything && reconnect::try_reconnect(session)? {
+        let here_now = session.inspect_here()?;
+        return Ok(report_nothing_to_settle(session, &here_now, None));
+    }
+    Ok(report_nothing_to_settle(session, here, None))
+}
+
+fn unknown_peer_failure(here: &DomuSnapshot) -> Failure {
+    let domu = &here.domu;
+    let domains = here.describe_domains();
+    let text = msg!("{}: {}, and its peer is unknown.", here.host, domains);
+    let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
+    Failure::new(Exit::Undecided, text)
+        .with_advice(Advice::Do(add))
+        .with_advice(Advice::recover(domu))
+}
+
+/// Begins the recovery again after a migration was ended without its retired peer.
+fn go_on_without_retired_peer(mut session: Session<'_>, scope: RecoveryScope) -> CommandResult {
+    let here = session.inspect_here()?;
+    // A visitor keeps its entry, which names its retired home, until a `reverse`. A new beginning
+    // would only find that host again.
+    if here.state_entry.is_some() {
+        return Ok(Exit::Done);
+    }
+    find_peer_and_settle(session, here, scope)
+}

@@ -1,0 +1,190 @@
+//! What `recover` prints when it has no migration to settle. Each report returns the exit code
+//! that goes with it.
+//!
+//! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
+
+use crate::core::advice::Advice;
+use crate::core::exit::Exit;
+use crate::core::fleet::{Domu, Problem};
+use crate::core::message::{Message, ToMessage};
+use crate::core::migration::split_brain::{self, ResourceProblem};
+use crate::core::names::HostName;
+use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
+use crate::host::context::Context;
+use crate::migration::session::{self, Session};
+use crate::migration::{replicas, reverse};
+use crate::msg;
+use crate::peer::{PeerError, PeerFault};
+use crate::system::To;
+
+/// Reports on a domU of which no migration has left anything to settle. It may still have other
+/// problems: disconnected replicas, or a cap on the peer.
+pub(super) fn report_nothing_to_settle(
+    session: &Session<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> Exit {
+    let context = session.context;
+    let disconnected = split_brain::standalone_problems(here, there);
+    let exit = report_disconnected(context, &here.host, &disconnected);
+    if let Some(there) = there.filter(|there| there.has_migration_cap()) {
+        let text = msg!("{} is still slowed on {}.", here.domu, there.host);
+        let advice = Advice::recover(&here.domu).on(&there.host);
+        print_problem(context, &text, &[advice]);
+        return Exit::Failed;
+    }
+    // "Nothing to recover" would be wrong if replicas disagree. `one_domu` repairs those
+    // afterwards.
+    if exit == Exit::Done && !replicas::disagree(context.system, here) {
+        context.out(closing_message(session, here, there));
+        session::warn_if_unwatched(context, here);
+    }
+    exit
+}
+
+/// Says that there is nothing to recover, or how to get a paused or stopped domU running.
+fn closing_message(
+    session: &Session<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> Message {
+    let context = session.context;
+    match sole_paused_domain(here, there) {
+        Some((snapshot, domain_snapshot)) => {
+            let unpause = format!("{} unpause {}", snapshot.toolstack, here.domu);
+            let unpause = Advice::Fix(unpause).on(&snapshot.host);
+            let unpause = context.advice(&unpause, &here.host);
+            let name = &domain_snapshot.domain.name;
+            msg!("{} is paused on {}.\n  {}", name, snapshot.host, unpause)
+        }
+        None if here.is_at_home() && here.is_stopped_everywhere() => {
+            stopped_domu_message(context, here, there)
+        }
+        None if session.may_have_changed.get() => {
+            msg!("{}: nothing else to recover.", here.domu)
+        }
+        None => msg!("{}: nothing to recover.", here.domu),
+    }
+}
+
+/// The domU's only domain with the snapshot of its host, if it is paused and can safely be
+/// unpaused. That is what the repair of a split brain leaves: the operator has paused both domains,
+/// and then destroyed one of them.
+fn sole_paused_domain<'a>(
+    here: &'a DomuSnapshot,
+    there: Option<&'a DomuSnapshot>,
+) -> Option<(&'a DomuSnapshot, &'a DomainSnapshot)> {
+    // Without a snapshot of the peer, it is unknown whether that has a domain too.
+    let there = there?;
+    let mut domains = Vec::new();
+    for snapshot in [here, there] {
+        for domain_snapshot in &snapshot.domains {
+            domains.push((snapshot, domain_snapshot));
+        }
+    }
+    let [(snapshot, domain_snapshot)] = domains[..] else {
+        return None;
+    };
+    let state = &domain_snapshot.domain.state;
+    // While a replica is not connected, the domU may run on a host that is not seen from here.
+    let is_connected = here
+        .all_replicas()
+        .all(|resource| resource.replica.is_connected());
+    if is_connected && state.paused && state.shutdown.is_none() {
+        Some((snapshot, domain_snapshot))
+    } else {
+        None
+    }
+}
+
+/// The message for a stopped domU, which says how to start it. But if a disk is back at the data
+/// that a failover has abandoned, the message describes that problem instead.
+fn stopped_domu_message(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: Option<&DomuSnapshot>,
+) -> Message {
+    let domu_on_hosts = Domu::from_snapshots(here, there);
+    if let Some(old) = domu_on_hosts.abandoned_data() {
+        let problem = Problem::StoppedOnOldData(old.clone());
+        let note = domu_on_hosts
+            .problem_on(domu_on_hosts.here(), problem)
+            .note(&here.host);
+        let advice = Message::join(note.advice.iter().map(Advice::to_message), "\n  ");
+        return msg!("{}: {}\n  {}", here.domu, note.what, advice);
+    }
+    msg!(
+        "{}: nothing to recover, but it is stopped.\n  {}",
+        here.domu,
+        context.advice(&here.how_to_start(), &here.host)
+    )
+}
+
+/// Reports that the domU runs here and is in order, but that the peer could not be inspected.
+pub(super) fn report_uninspected_peer(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    peer: &HostName,
+    error: &PeerError,
+) -> Exit {
+    let (domu, us) = (&here.domu, &here.host);
+    let again = Advice::recover(domu).when(msg!("{} is reachable again", peer));
+    let advice: Vec<Advice> = error.advice.clone().into_iter().chain([again]).collect();
+    let text = msg!("{} is running on {}. {}", domu, us, error.message());
+    print_problem(context, &text, &advice);
+    let exit = match error.fault {
+        PeerFault::Unreachable(_) => Exit::Unreachable,
+        _ => Exit::Undecided,
+    };
+    let disconnected = split_brain::standalone_problems(here, None);
+    exit.max(report_disconnected(context, us, &disconnected))
+}
+
+/// Reports that the domU has migrated to the peer, and does not run there any more.
+pub(super) fn report_not_running_on_peer(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    there: &DomuSnapshot,
+) -> Exit {
+    context.err(reverse::not_running_failure(here, there).text());
+    let disconnected = split_brain::standalone_problems(here, Some(there));
+    report_disconnected(context, &here.host, &disconnected);
+    // A paused domU is no failure: it may have been paused on purpose.
+    let is_paused = there
+        .domains
+        .iter()
+        .any(|snapshot| snapshot.domain.state.paused);
+    if is_paused {
+        Exit::Done
+    } else {
+        Exit::Undecided
+    }
+}
+
+/// Prints the replicas that are StandAlone, and the commands for them. `recover` does not run these
+/// itself, because they may discard changes.
+pub(super) fn report_disconnected(
+    context: Context<'_>,
+    us: &HostName,
+    disconnected: &[ResourceProblem],
+) -> Exit {
+    for split in disconnected {
+        context.err(msg!("{}.", split.what));
+        for advice in &split.advice {
+            context.err(msg!("  {}", context.advice(advice, us)));
+        }
+    }
+    if disconnected.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Failed
+    }
+}
+
+/// Prints a problem on standard error, and its advice below it.
+fn print_problem(context: Context<'_>, text: &Message, advice: &[Advice]) {
+    let indent = 2;
+    context
+        .console
+        .print_with_advice(To::Err, text, advice, indent);
+}
